@@ -9,9 +9,9 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 use unisono::Builder;
 use unisono::{
-    Cluster, RoleContext, RoleSpec,
+    RoleContext, RoleSpec,
     error::MessageError,
-    role::{Balance, Handover, Message, RoleProtocol, RoleResult},
+    role::{Handover, Message, RoleProtocol, RoleResult},
 };
 
 use super::attendant::{self, Attendant};
@@ -23,11 +23,16 @@ const GATE_CALL_TIMEOUT: Duration = Duration::from_secs(12);
 /// How long a gate waits for the attendant. After that, the caller tries again.
 const ATTENDANT_CALL_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// How long a gate may take to answer a roll call.
-const ROLL_CALL_TIMEOUT: Duration = Duration::from_secs(5);
-
 /// How many calls a gate serves at the same time. Other calls wait in its mailbox.
 const MAX_CONCURRENT_CALLS: usize = 256;
+
+unisono::signals! {
+    /// What makes a node busy. A gate that needs a node goes to the least busy one.
+    struct Load {
+        /// The cars at its gates. A hundred weigh as much as one role.
+        count waiting_cars: 0.001,
+    }
+}
 
 /// The protocol of a gate.
 pub(crate) struct Gate;
@@ -70,23 +75,23 @@ pub(crate) type SharedLot = Arc<OnceLock<Lot>>;
 
 /// Registers everything that makes a node part of the car park.
 pub(crate) fn register_car_park(builder: Builder, rules: Rules, here: SharedLot) -> Builder {
-    let gates = (1..=rules.gates).map(|gate| {
+    let count_cars = move |(): (), _| std::future::ready(here.get().map(|lot| lot.cars().len()));
+    let mut builder = attendant::register_role(builder, rules)
+        .role_kind("gate", move |context| run_gate(context, rules))
+        .handler(CAR_COUNT_HANDLER, count_cars);
+    for gate in 1..=rules.gates {
         let spec = RoleSpec::new(gate_role_name(gate)).kind("gate").partition(rules.partition);
         // Two instances of a gate for a moment do no harm, because gates do not admit cars. A missing gate does harm.
-        spec.handover(Handover::MakeBeforeBreak).stop_grace(ATTENDANT_CALL_TIMEOUT)
-    });
-    // The first node runs all gates and keeps them. The others take them over when it dies. Spreading them has no
-    // advantage, because one node can run all of them.
-    let builder = attendant::register_role(builder.balance(Balance::Off), rules);
-    let builder =
-        builder.handler(CAR_COUNT_HANDLER, move |(): (), _| std::future::ready(here.get().map(|lot| lot.cars().len())));
-    gates.fold(builder.role_kind("gate", move |context| run_gate(context, rules)), Builder::role)
+        builder = builder.role(spec.handover(Handover::MakeBeforeBreak).stop_grace(ATTENDANT_CALL_TIMEOUT));
+    }
+    builder
 }
 
 /// The task of a gate. It serves calls until the cluster wants it elsewhere, and then finishes the calls that it began.
 /// A real gate would open its barrier here.
 async fn run_gate(context: RoleContext, rules: Rules) -> RoleResult {
     let lot = Lot::open(context.cluster().clone(), rules)?;
+    let load: Load = context.cluster().signals()?;
     let mut mailbox = context.mailbox::<Gate>();
     let mut serving = JoinSet::new();
     loop {
@@ -96,7 +101,11 @@ async fn run_gate(context: RoleContext, rules: Rules) -> RoleResult {
             message = mailbox.next(), if serving.len() < MAX_CONCURRENT_CALLS => match message {
                 Some(Message::Call(call, responder)) => {
                     let lot = lot.clone();
-                    serving.spawn(async move { responder.reply(on_call(&lot, call).await) });
+                    let waiting = load.hold_waiting_cars();
+                    serving.spawn(async move {
+                        responder.reply(on_call(&lot, call).await);
+                        drop(waiting);
+                    });
                 }
                 Some(Message::Cast(())) => {}
                 None => break,
@@ -151,7 +160,8 @@ async fn call_gate_with_retries(lot: &Lot, gate: u32, call: impl Fn(bool) -> Cal
     let until = Instant::now() + GATE_CALL_TIMEOUT;
     let mut again = false;
     loop {
-        let left = until.saturating_duration_since(Instant::now());
+        // In whole seconds, since an error shows this time.
+        let left = Duration::from_secs_f64((until - Instant::now()).as_secs_f64().ceil());
         let refusal = match gate.call_within(call(again), left).await {
             Ok(Answer::Opened | Answer::Here) => return Ok(()),
             Ok(Answer::Refused(why)) => why,
@@ -169,37 +179,4 @@ async fn call_gate_with_retries(lot: &Lot, gate: u32, call: impl Fn(bool) -> Cal
         // The gate may still be there, while its attendant is gone.
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-}
-
-/// The result of a roll call.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(crate) struct RollCallResult {
-    pub(crate) answered: Vec<u32>,
-    pub(crate) missing: Vec<(u32, String)>,
-    pub(crate) slowest: Duration,
-}
-
-/// Calls all gates at once.
-pub(crate) async fn roll_call(cluster: &Cluster, gates: u32) -> RollCallResult {
-    let mut calls = JoinSet::new();
-    for gate in 1..=gates {
-        let role = cluster.role::<Gate>(&gate_role_name(gate));
-        calls.spawn(async move {
-            let began = Instant::now();
-            (gate, role.call_within(Call::Roll, ROLL_CALL_TIMEOUT).await, began.elapsed())
-        });
-    }
-    let mut roll = RollCallResult::default();
-    while let Some(called) = calls.join_next().await {
-        let Ok((gate, outcome, took)) = called else { continue };
-        roll.slowest = roll.slowest.max(took);
-        match outcome {
-            Ok(Answer::Here) => roll.answered.push(gate),
-            Ok(other) => roll.missing.push((gate, format!("unexpected answer: {other:?}"))),
-            Err(why) => roll.missing.push((gate, why.to_string())),
-        }
-    }
-    roll.answered.sort_unstable();
-    roll.missing.sort_unstable();
-    roll
 }

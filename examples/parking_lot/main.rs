@@ -1,17 +1,11 @@
-//! Shows a car park that several nodes run together.
+//! A car park that several nodes run together.
 //!
 //! ```text
-//! cargo run --example parking_lot                    # three processes; two are killed, then all three restart
-//! cargo run --example parking_lot -- --web           # three processes, and a page on which you can kill them
-//! cargo run --example parking_lot -- load --rate 500 # a load test; add --release for figures that count
-//! cargo run --example parking_lot -- node larry      # one node that reads commands; start gary in another terminal
-//! cargo run --example parking_lot -- node larry --data-dir DIR  # the same; its cars outlast a stop of all nodes
-//! cargo run --example parking_lot -- --other OLD     # gary, and later larry, run OLD: another version
-//! cargo run --example parking_lot -- upgrade --other OLD  # a rolling upgrade from OLD, and a downgrade back
-//! cargo run --example parking_lot -- help
+//! cargo run --example parking_lot                 # three processes: two kills, a split, and a restart of all
+//! cargo run --example parking_lot -- --web        # a page on which you kill them, and cut them off
+//! cargo run --example parking_lot -- node larry   # one node that reads commands; start gary in another terminal
+//! cargo run --example parking_lot -- help         # also a load test, and an upgrade from another version
 //! ```
-//!
-//! The first command prints each step with its time, then a table of measurements. It fails if a step does not happen.
 //!
 //! ```text
 //!        larry                gary               harry          nodes: they find each other on the subnet
@@ -25,83 +19,51 @@
 //!   └───────────────────────────────────────────────────┘
 //! ```
 //!
-//! Read [`node::start`] first: it has all the code that joins the cluster. [`lot`] says what the car park promises. The
-//! roles [`gate`] and [`attendant`] let cars in and out. The rest is a terminal ([`command`], [`line`], [`rush`]), and
-//! a script that starts, calls and kills three processes ([`script`], [`stage`]). `inspect` adds the inspector
-//! and the metrics, `web` is the page, and [`load`] the load test. [`upgrade`] and [`released`] are for other versions.
+//! The application is [`open_car_park`] and four files. You need nothing from the folder `demo`.
+//!
+//! | File | Shows |
+//! |---|---|
+//! | [`cash_desk`] | a `DistrServer`, and a counter that adds up after a split |
+//! | [`gate`] | roles that any node calls, and a load signal |
+//! | [`attendant`] | one role that decides, and waits until all nodes know |
+//! | [`lot`] | the table of cars, and what the car park promises |
 
-#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a program for a terminal")]
 #![allow(clippy::disallowed_methods, reason = "the ban on reading clocks is for the library's core, not its users")]
 
 mod attendant;
-mod command;
-#[cfg(feature = "inspector")]
-#[path = "../support/cross_site.rs"]
-mod cross_site;
-#[path = "../support/data_dirs.rs"]
-mod data_dirs;
-mod doctor;
-mod event_log;
+mod cash_desk;
+mod demo;
 mod gate;
-mod harness;
-mod histogram;
-#[cfg(feature = "inspector")]
-mod inspect;
-mod line;
-mod load;
-#[path = "../support/logging.rs"]
-mod logging;
 mod lot;
-mod measurements;
-mod node;
-mod options;
-mod output_compat;
-mod rush;
-mod script;
-mod traffic;
-mod upgrade;
-#[cfg(feature = "inspector")]
-mod web;
 
+use std::error::Error;
 use std::process::ExitCode;
 
-use options::{Options, RunMode};
+use unisono::Builder;
+use unisono::server::LocalServer;
+
+use cash_desk::CashDesk;
+use gate::SharedLot;
+use lot::{Lot, Rules};
+
+/// The car park on one node.
+struct CarPark {
+    lot: Lot,
+    cash_desk: LocalServer<CashDesk>,
+}
+
+/// Joins the cluster that `builder` names, or founds it.
+async fn open_car_park(builder: Builder, rules: Rules) -> Result<CarPark, Box<dyn Error>> {
+    let shared_lot = SharedLot::default();
+    let cluster = gate::register_car_park(builder, rules, shared_lot.clone()).start().await?;
+    let is_durable = cluster.storage().is_some();
+    let cash_desk = cluster.serve(move || CashDesk { is_durable })?;
+    let lot = Lot::open(cluster, rules)?;
+    shared_lot.get_or_init(|| lot.clone());
+    Ok(CarPark { lot, cash_desk })
+}
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    logging::init_logging();
-    let options = match Options::parse(std::env::args().skip(1)) {
-        Ok(options) => options,
-        Err(why) => {
-            eprintln!("{why}\n\n{}", options::USAGE);
-            return ExitCode::from(2);
-        }
-    };
-    let result = match &options.mode {
-        RunMode::Help => {
-            println!("{}", options::USAGE);
-            Ok(())
-        }
-        RunMode::Script { times } => script::run_script(&options, *times).await,
-        RunMode::Doctor { name } => doctor::check_before_start(name, &options).await,
-        RunMode::Upgrade => upgrade::run_rolling_upgrade(&options).await,
-        RunMode::Load => load::run_load_test(&options).await,
-        #[cfg(feature = "inspector")]
-        RunMode::Web => web::serve_demo_page(&options).await,
-        RunMode::Node { name } => {
-            let result = node::run(name, &options).await;
-            if let Err(why) = &result {
-                eprintln!("{name}: {why}");
-            }
-            // Returning would wait for the thread that still reads the terminal.
-            std::process::exit(i32::from(result.is_err()));
-        }
-    };
-    match result {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(why) => {
-            eprintln!("FAILED: {why}");
-            ExitCode::FAILURE
-        }
-    }
+    demo::run().await
 }

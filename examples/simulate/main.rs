@@ -10,22 +10,19 @@
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command-line program")]
 #![allow(clippy::disallowed_methods, reason = "the ban on reading clocks is for the library's core")]
 
-mod broadcast;
-mod cycle;
-mod idle;
-mod measure;
 mod options;
 #[path = "../support/percentiles.rs"]
 mod percentiles;
 mod progress;
 mod replay;
+mod rigs;
 mod scenarios;
-mod traffic;
 mod trials;
 
 use std::process::ExitCode;
 
 use options::{Options, Task};
+use rigs::{broadcast, idle};
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();

@@ -5,9 +5,9 @@ use std::time::Duration;
 use unisono::config::Preset;
 use unisono::testkit::Plan;
 
-use crate::measure::{MeasuredEvent, Measurement};
+use crate::rigs::measure::{MeasuredEvent, Measurement};
+use crate::rigs::traffic;
 use crate::scenarios::Scenario;
-use crate::traffic;
 
 /// The usage text.
 pub(crate) const USAGE: &str = "\

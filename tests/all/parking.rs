@@ -13,7 +13,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::task::JoinHandle;
-use unisono::role::PartitionPolicy;
+use unisono::Builder;
+use unisono::role::{Balance, PartitionPolicy};
 use unisono::testkit::TestCluster;
 
 use gate::SharedLot;
@@ -32,7 +33,7 @@ async fn node(cluster: &TestCluster, name: &str, rules: Rules) -> Lot {
     let started = cluster.start(name, move |builder| {
         let here = SharedLot::default();
         *handler.lock().unwrap() = Arc::clone(&here);
-        gate::register_car_park(builder, rules, here)
+        gate::register_car_park(builder.balance(Balance::Off), rules, here)
     });
     let lot = Lot::open(started.await.unwrap(), rules).unwrap();
     latest.lock().unwrap().set(lot.clone()).unwrap();
@@ -117,7 +118,10 @@ fn gates_on_all_nodes_admit_as_many_cars_as_there_are_spaces() {
         let other = Car::new(1 + car.gate % RULES.gates, car.entered_by, car.entered_us);
         assert_eq!(gate::enter(&lots[3], &plate, other).await, Err(Refusal::AlreadyInside { plate }));
         assert!(lots.iter().all(|lot| lot.cars().len() == SPACES));
-        assert_eq!(gate::roll_call(lots[0].cluster(), RULES.gates).await.answered, [1, 2, 3]);
+        for number in 1..=RULES.gates {
+            let gate = lots[0].cluster().role::<gate::Gate>(&lot::gate_role_name(number));
+            assert_eq!(gate.call(gate::Call::Roll).await, Ok(gate::Answer::Here));
+        }
     });
 }
 
@@ -261,7 +265,9 @@ fn the_disk_of_a_dead_attendant_brings_back_no_car_too_many() {
     TestCluster::run_seeds(sample(0..30), |cluster| async move {
         let mut lots = Vec::new();
         for name in &NODE_NAMES[..3] {
-            let setup = |builder| gate::register_car_park(builder, RULES, SharedLot::default()).data_dir("/data");
+            let setup = |builder: Builder| {
+                gate::register_car_park(builder.balance(Balance::Off), RULES, SharedLot::default()).data_dir("/data")
+            };
             lots.push(Lot::open(cluster.start(name, setup).await.unwrap(), RULES).unwrap());
         }
         cluster.settle().await.unwrap();

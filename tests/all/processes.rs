@@ -3,6 +3,8 @@
 use std::process::Stdio;
 use std::time::Duration;
 
+use tokio::io::AsyncWriteExt;
+
 use crate::support::stage::{Failure, ProcessHarness, all_see_car};
 use crate::support::{parking_lot, run_async_test};
 
@@ -38,6 +40,10 @@ fn the_script_of_the_example_succeeds_and_tells_every_step() {
             "larry is back, with all the cars",
             "which ran the attendant, was killed in a rush",
             "97 were admitted to 97 spaces",
+            "WEST 1 came in by gate 1, let in at larry; seen by larry\n",
+            "EAST 2 came in by gate 1, let in at gary; seen by gary, harry\n",
+            "all nodes have both cars and both payments",
+            "the lot is over full, with 101 cars",
             "all three left in order",
             "all three started again, and found the 99 cars on their disks",
             "kill -9 → its gates run elsewhere",
@@ -171,6 +177,42 @@ fn every_question_is_answered_as_json() {
         }
         let who = stage.query("larry", "cars-at mary").await?.to_string();
         assert!(who.contains("no node \"mary\""), "{who}");
+        Ok(())
+    });
+}
+
+#[test]
+fn a_node_outlives_bad_input_and_leaves_at_quit_and_at_exit() {
+    run_async_test(async {
+        for last in ["quit", "exit"] {
+            let mut command = tokio::process::Command::new(parking_lot());
+            command.args(["node", "larry", "--cluster", &format!("{last}-{}", std::process::id())]);
+            let mut node = command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
+            // It stays open, since its end would end the node too.
+            let mut input = node.stdin.take().unwrap();
+            input.write_all(b"\xff\nenter 1 A\x1b[2J\npay 250\nsplit\n").await.unwrap();
+            input.write_all(format!("{last}\r\n").as_bytes()).await.unwrap();
+            let output = tokio::time::timeout(TIMEOUT, node.wait_with_output()).await.unwrap().unwrap();
+            let text = String::from_utf8(output.stdout).unwrap();
+            for expected in ["not UTF-8", "opens for A\\u{1b}[2J", "taken 250 cents", "UNISONO_KEYS", "node has left"] {
+                assert!(text.contains(expected), "{expected}: {text}");
+            }
+            assert!(output.status.success() && !text.contains("larry>") && !text.contains('\x1b'), "{text}");
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_node_that_has_lost_its_name_shows_no_lot() {
+    run_async_test(async {
+        let mut stage = pair("twin", 1, SLOW_PROBES).await?;
+        let mut twin = tokio::process::Command::new(parking_lot());
+        twin.args(["node", "larry", "--json", "--cluster", &format!("twin-{}", std::process::id())]);
+        stage.start("twin", twin)?;
+        stage.wait_until("it gives up", TIMEOUT, |seen| seen["twin"].keeps_name == Some(false)).await?;
+        let answer = stage.query("twin", "lot").await?.to_string();
+        assert!(answer.contains("another process has its name"), "{answer}");
         Ok(())
     });
 }

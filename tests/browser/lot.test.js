@@ -40,3 +40,28 @@ test('the gates of a node move when it is killed on the page of the parking lot'
     assert.equal(await page.textContent('#problem'), '');
   });
 });
+
+/** Runs in the page. */
+const eachGateRuns = (times) =>
+  [...document.querySelectorAll('#gates b')].every((hosts) => hosts.textContent.match(/ry\b/g)?.length === times);
+
+test('both sides of a split admit cars, and after the heal the lot says that it is over full', async (t) => {
+  await withPage(browser, await startLot(t), async (page) => {
+    await page.emulateMedia({ reducedMotion: 'reduce' });
+    await press(page, 'Cut off harry');
+    await see(page, '#situation', /The network is split/);
+    await page.waitForFunction(eachGateRuns, 2);
+    await checkLook(page, 'lot-split');
+
+    for (const node of ['larry', 'harry']) {
+      await press(page, `Rush at ${node}`);
+      await see(page, `.node[data-node=${node}] .holds`, /has (9\d|100) cars/);
+    }
+    await press(page, 'Heal harry');
+    await see(page, '#situation', /Over full: 1\d\d cars for 100 spaces/);
+    for (const node of ['larry', 'gary', 'harry']) await see(page, `.node[data-node=${node}] .holds`, /has 1\d\d cars/);
+    await page.waitForFunction(eachGateRuns, 1);
+    await checkLook(page, 'lot-healed');
+    assert.equal(await page.textContent('#problem'), '');
+  });
+});

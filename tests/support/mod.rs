@@ -4,13 +4,13 @@
 
 pub(crate) mod child;
 pub(crate) mod lab;
-#[path = "../../examples/parking_lot/line.rs"]
+#[path = "../../examples/parking_lot/demo/line.rs"]
 pub(crate) mod line;
 #[path = "../../examples/support/process.rs"]
 pub(crate) mod process;
 pub(crate) mod resource;
 pub(crate) mod scratch;
-#[path = "../../examples/parking_lot/harness.rs"]
+#[path = "../../examples/parking_lot/demo/harness.rs"]
 pub(crate) mod stage;
 
 use std::io::Write as _;

@@ -3,8 +3,8 @@
 use unisono::doctor::Severity;
 use unisono::{Cluster, Config, config::Settings};
 
-use crate::line::Line;
-use crate::options::Options;
+use crate::demo::line::Line;
+use crate::demo::options::Options;
 
 pub(crate) async fn check_running_node(cluster: &Cluster) -> Line {
     match cluster.doctor().await {

@@ -8,8 +8,8 @@ use unisono::internal::store::TableName;
 use unisono::testkit::{NetworkRule, NodeIndex, NodeOptions, Simulation};
 use unisono::{ReplicaId, RoleSpec, config::Preset};
 
-use crate::cycle;
 use crate::percentiles::Percentiles;
+use crate::rigs::cycle;
 
 /// What is measured.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

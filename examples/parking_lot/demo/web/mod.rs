@@ -24,10 +24,11 @@ use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
-use crate::cross_site::reject_cross_site;
-use crate::harness::Failure;
-use crate::options::Options;
-use crate::script::{ALL_NODES, current_executable, shared_options};
+use crate::demo::cross_site::reject_cross_site;
+use crate::demo::harness::Failure;
+use crate::demo::netsplit;
+use crate::demo::options::Options;
+use crate::demo::script::{ALL_NODES, current_executable, shared_options};
 use page_state::{PageState, State};
 use supervisor::{ProcessSupervisor, SupervisorCommand};
 
@@ -44,13 +45,15 @@ pub(crate) async fn serve_demo_page(options: &Options) -> Result<(), Failure> {
     let url = format!("http://{}/", listener.local_addr().map_err(failed)?);
     let (program, mut arguments) = (current_executable()?, shared_options(options, 1)?);
     arguments.extend(["--spread", "--traffic", "--link", &url].map(str::to_owned));
-    let board = watch::Sender::new(PageState::new(options));
+    let key = netsplit::demo_key(options);
+    let board = watch::Sender::new(PageState::new(options, key.is_some()));
     let (mut orders, mut keepers) = (SupervisorSenders::new(), JoinSet::new());
     for (index, name) in ALL_NODES.into_iter().enumerate() {
         let (order, ordered) = mpsc::channel(4);
         let (program, arguments, board) = (program.clone(), arguments.clone(), board.clone());
         keepers.spawn(
-            ProcessSupervisor { index, program, arguments, board, commands: ordered, address: None }.supervise(),
+            ProcessSupervisor { index, program, arguments, key: key.clone(), board, commands: ordered, address: None }
+                .supervise(),
         );
         orders.insert(name, order);
     }
@@ -86,8 +89,10 @@ async fn start_nodes(orders: &SupervisorSenders, mut board: watch::Receiver<Page
 
 fn router(orders: SupervisorSenders, board: watch::Receiver<PageState>) -> Router {
     let file = |kind: &'static str, text: &'static str| get(([(header::CONTENT_TYPE, kind)], text));
-    let order =
-        move |Path((node, verb)): Path<(String, String)>| std::future::ready(on_node_action(&orders, &node, &verb));
+    let state = board.clone();
+    let order = move |Path((node, verb)): Path<(String, String)>| {
+        std::future::ready(on_node_action(&orders, &state.borrow(), &node, &verb))
+    };
     Router::new()
         .route("/", get(Html(include_str!("index.html"))))
         .route("/lot.css", file("text/css; charset=utf-8", include_str!("lot.css")))
@@ -97,12 +102,20 @@ fn router(orders: SupervisorSenders, board: watch::Receiver<PageState>) -> Route
         .layer(middleware::from_fn(reject_cross_site))
 }
 
-fn on_node_action(orders: &SupervisorSenders, node: &str, verb: &str) -> Result<StatusCode, HttpError> {
+fn on_node_action(
+    orders: &SupervisorSenders,
+    state: &PageState,
+    node: &str,
+    verb: &str,
+) -> Result<StatusCode, HttpError> {
     let keeper = orders.get(node).ok_or((StatusCode::NOT_FOUND, "the nodes are larry, gary and harry"))?;
     let order = match verb {
         "kill" => SupervisorCommand::Kill,
         "start" => SupervisorCommand::Start,
-        _ => return Err((StatusCode::NOT_FOUND, "say kill or start")),
+        "split" | "heal" if state.can_split => SupervisorCommand::CutOff(verb == "split"),
+        "split" | "heal" => return Err((StatusCode::CONFLICT, "a split needs a key that the demo has made")),
+        "rush" => SupervisorCommand::Rush(state.spaces),
+        _ => return Err((StatusCode::NOT_FOUND, "say kill, start, split, heal or rush")),
     };
     keeper.try_send(order).map_err(|_| (StatusCode::SERVICE_UNAVAILABLE, "earlier orders still wait; try again"))?;
     Ok(StatusCode::ACCEPTED)

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use crate::harness::{Failure, ProcessHarness, all_see_car};
-use crate::line::Line;
-use crate::options::Options;
-use crate::script::{ALL_NODES, STEP_TIMEOUT, shared_options, start_node};
+use crate::demo::harness::{Failure, ProcessHarness, all_see_car};
+use crate::demo::line::Line;
+use crate::demo::options::Options;
+use crate::demo::script::{ALL_NODES, STEP_TIMEOUT, shared_options, start_node};
 
 /// Starts three nodes of the version `--other`, and replaces each of them twice. Without that option, all nodes run
 /// this program.
@@ -14,7 +14,7 @@ pub(crate) async fn run_rolling_upgrade(options: &Options) -> Result<(), Failure
     let (shared, other) = (shared_options(options, 1)?, options.other_version.as_deref());
     let mut rollout = Rollout { stage: ProcessHarness::new(), shared, gates: options.gates, cars: BTreeSet::new() };
     for node in ALL_NODES {
-        start_node(&mut rollout.stage, node, other, &rollout.shared, None)?;
+        start_node(&mut rollout.stage, node, other, &rollout.shared, None, None)?;
     }
     rollout.stage.wait_settled("three nodes start", STEP_TIMEOUT, &ALL_NODES, options.gates).await?;
     for node in ALL_NODES {
@@ -46,7 +46,7 @@ impl Rollout {
     /// a deployment waits for.
     async fn replace(&mut self, node: &str, other: Option<&Path>) -> Result<(), Failure> {
         self.stage.leave(node).await?;
-        start_node(&mut self.stage, node, other, &self.shared, None)?;
+        start_node(&mut self.stage, node, other, &self.shared, None, None)?;
         self.stage.wait_until(&format!("{node} is ready"), STEP_TIMEOUT, |seen| seen[node].ready).await?;
         self.expect_all_cars(node).await?;
         self.stage.wait_settled(&format!("{node} is back"), STEP_TIMEOUT, &ALL_NODES, self.gates).await?;

@@ -6,10 +6,10 @@ use std::time::Instant;
 use serde::Serialize;
 use unisono::Event;
 
-use crate::line::{Line, ParkedCar};
-use crate::node::now_us;
-use crate::options::Options;
-use crate::script::ALL_NODES;
+use crate::demo::clock::now_us;
+use crate::demo::line::{Line, ParkedCar};
+use crate::demo::options::Options;
+use crate::demo::script::ALL_NODES;
 
 /// The number of log entries that the page shows.
 const MAX_LOG_ENTRIES: usize = 40;
@@ -17,7 +17,8 @@ const MAX_LOG_ENTRIES: usize = 40;
 #[derive(Clone, Debug, Default, Serialize)]
 pub(super) struct PageState {
     gates: u32,
-    spaces: usize,
+    pub(super) spaces: usize,
+    pub(super) can_split: bool,
     pub(super) nodes: [Node; 3],
     /// The newest is the last.
     notes: VecDeque<LogEntry>,
@@ -32,6 +33,7 @@ pub(super) struct PageState {
 pub(super) struct Node {
     name: &'static str,
     pub(super) state: State,
+    is_cut_off: bool,
     pid: Option<u32>,
     inspector: Option<String>,
     roles: BTreeSet<String>,
@@ -58,9 +60,9 @@ struct LogEntry {
 }
 
 impl PageState {
-    pub(super) fn new(options: &Options) -> Self {
+    pub(super) fn new(options: &Options, can_split: bool) -> Self {
         let nodes = ALL_NODES.map(|name| Node { name, ..Node::default() });
-        Self { gates: options.gates, spaces: options.spaces, nodes, ..Self::default() }
+        Self { gates: options.gates, spaces: options.spaces, can_split, nodes, ..Self::default() }
     }
 
     pub(super) fn on_process_started(&mut self, index: usize, pid: Option<u32>) {
@@ -76,6 +78,11 @@ impl PageState {
             self.lost.clear();
         }
         self.log(index, how.to_owned());
+    }
+
+    pub(super) fn on_cut_off(&mut self, index: usize, is_cut_off: bool) {
+        self.nodes[index].is_cut_off = is_cut_off;
+        self.log(index, if is_cut_off { "was cut off" } else { "was reconnected" }.to_owned());
     }
 
     pub(super) fn on_line(&mut self, index: usize, line: Line) {
@@ -94,6 +101,7 @@ impl PageState {
                 self.log(index, format!("stopped {role}"));
             }
             Line::Event { event: Event::Down { node, .. } } => self.log(index, format!("sees that {node} is down")),
+            Line::Event { event: Event::Rejoined { node, .. } } => self.log(index, format!("sees {node} again")),
             Line::Event { event: Event::Unready { .. } } => self.log(index, line.to_string()),
             _ => {}
         }

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use unisono::inspector::{Inspector, InspectorError, InspectorServer};
 use unisono::metrics::Metrics;
 
+use crate::demo::options::Options;
 use crate::lot::{GateCounters, Lot};
-use crate::options::Options;
 
 /// Starts the inspector, if the options ask for one.
 pub(crate) fn serve(lot: &Lot, options: &Options) -> Result<Option<InspectorServer>, String> {

@@ -10,14 +10,14 @@ use tokio::process::Command;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::Instant;
 
+use crate::demo::clock::{arriving_car, as_micros};
+use crate::demo::harness::{Failure, ObservedNodes, ProcessHarness};
+use crate::demo::line::Line;
+use crate::demo::options::Options;
+use crate::demo::rigs::histogram::WaitHistogram;
+use crate::demo::script::{ALL_NODES, current_executable, shared_options};
 use crate::gate;
-use crate::harness::{Failure, ObservedNodes, ProcessHarness};
-use crate::histogram::WaitHistogram;
-use crate::line::Line;
 use crate::lot::{Lot, Refusal};
-use crate::node::{arriving_car, as_micros};
-use crate::options::Options;
-use crate::script::{ALL_NODES, current_executable, shared_options};
 
 /// Maximum number of cars of one node that are under way. Further cars count as errors.
 const MAX_CARS_IN_FLIGHT: usize = 10_000;

@@ -3,9 +3,9 @@
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::time::Duration;
 
+use crate::demo::clock::{arriving_car, now_us};
 use crate::gate;
 use crate::lot::Lot;
-use crate::node::{arriving_car, now_us};
 
 /// Lets about one car per second in or out, until the node leaves. A lot that is nearly empty fills faster.
 pub(crate) async fn simulate(lot: Lot) {

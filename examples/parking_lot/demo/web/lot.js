@@ -32,13 +32,18 @@ function build(lot) {
     write($("h2", card), name);
     $("a", card).ariaLabel = `Inspector of ${name}`;
     $("button", card).onclick = () => order(name, card.dataset.state === "down" ? "start" : "kill");
+    $(".split", card).onclick = () => order(name, card.dataset.state === "cut off" ? "heal" : "split");
+    $(".split", card).hidden = !lot.can_split;
+    $(".rush", card).onclick = () => order(name, "rush");
+    $(".rush", card).ariaLabel = `Rush at ${name}`;
   }
   for (let number = 1; number <= lot.gates + 1; number++) {
     const gate = $("#gates").appendChild(make("#gate"));
     const isAttendant = gate.classList.toggle("attendant", number > lot.gates);
     gate.dataset.role = isAttendant ? "attendant" : `gate-${number}`;
     write($("span", gate), gate.dataset.role);
-    $("#wires").append(document.createElementNS($("#wires").namespaceURI, "path"));
+    // In a split, a gate runs on each side.
+    $("#wires").append(...lot.nodes.map(() => document.createElementNS($("#wires").namespaceURI, "path")));
   }
   const length = Math.min(lot.spaces, MOST_SPACES);
   $("#spaces").append(...Array.from({ length }, () => document.createElement("div")));
@@ -47,8 +52,11 @@ function build(lot) {
 function drawNode(node, index) {
   const card = $("#nodes").children[index];
   const verb = node.state === "down" ? "Start" : "Kill";
-  card.dataset.state = node.state;
-  write($(".state", card), node.state);
+  card.dataset.state = node.is_cut_off ? "cut off" : node.state;
+  write($(".state", card), card.dataset.state);
+  write($(".split", card), node.is_cut_off ? "Heal" : "Cut off");
+  $(".split", card).ariaLabel = `${$(".split", card).textContent} ${node.name}`;
+  $(".split", card).disabled = $(".rush", card).disabled = node.state !== "running";
   write($(".holds", card), node.pid ? `has ${node.cars.length} car${node.cars.length === 1 ? "" : "s"}` : "no process");
   write($("button", card), verb);
   $("button", card).ariaLabel = `${verb} ${node.name}`;
@@ -65,12 +73,18 @@ function middle(element) {
 function drawGates(nodes) {
   [...$("#gates").children].forEach((gate, index, all) => {
     const hosts = nodes.filter((node) => node.roles.includes(gate.dataset.role));
-    const wire = $("#wires").children[index];
-    gate.dataset.node = wire.dataset.node = hosts[0]?.name ?? "";
+    gate.dataset.node = hosts[0]?.name ?? "";
     write($("b", gate), hosts.map((node) => node.name).join(", ") || "closed");
-    if (!hosts.length) return;
-    const from = middle($("#nodes").children[nodes.indexOf(hosts[0])]) + 14 * (index / (all.length - 1) - 0.5);
-    wire.setAttribute("d", `M${from} 0C${from} 60 ${middle(gate)} 40 ${middle(gate)} 100`);
+    for (const place of nodes.keys()) {
+      const wire = $("#wires").children[index * nodes.length + place];
+      wire.dataset.node = hosts[place]?.name ?? "";
+      if (hosts[place]) {
+        const from = middle($("#nodes").children[nodes.indexOf(hosts[place])]) + 14 * (index / (all.length - 1) - 0.5);
+        wire.setAttribute("d", `M${from} 0C${from} 60 ${middle(gate)} 40 ${middle(gate)} 100`);
+      } else if (place > 0) {
+        wire.removeAttribute("d");
+      }
+    }
   });
 }
 
@@ -137,6 +151,14 @@ function drawNotes(notes) {
   while ($("#notes").children.length > notes.length) $("#notes").lastChild.remove();
 }
 
+function describeSituation(lot, cars) {
+  if (witness && lot.nodes.some((node) => node.is_cut_off)) {
+    return `The network is split, and each side has its own cars until it heals. This is the lot of ${witness.name}.`;
+  }
+  if (cars.length <= lot.spaces) return "";
+  return `Over full: ${cars.length} cars for ${lot.spaces} spaces. Both sides of a split admitted cars, and none is lost.`;
+}
+
 function draw(lot) {
   const isFirst = !$("#nodes").firstChild;
   if (isFirst) build(lot);
@@ -148,6 +170,7 @@ function draw(lot) {
   drawCars(cars, !isFirst && !calm.matches && !document.hidden);
   drawNotes(lot.notes);
   $("#spaces").ariaLabel = `${cars.length} of ${lot.spaces} spaces are taken`;
+  write($("#situation"), describeSituation(lot, cars));
   write($("#taken"), cars.length);
   write($("#free"), Math.max(0, lot.spaces - cars.length));
   write($("#takeover"), lot.takeover_ms === null ? "–" : `${lot.takeover_ms} ms`);

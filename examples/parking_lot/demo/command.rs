@@ -8,6 +8,11 @@ enter GATE PLATE   a car comes in:   enter 1 \"ABC 123\"
 exit GATE PLATE    a car goes out:   exit 2 \"ABC 123\"
 lot                the cars inside, as this node sees them
 gates              which node runs which gate, and which one the attendant
+pay CENTS          pays at the cash desk of this node
+takings            what all cash desks have taken
+busy               how busy each node is, and with what
+split              cuts this node off from the others; all need the same UNISONO_KEYS
+heal               ends that
 roll               calls every gate from here, and says which answered
 cars-at NODE       asks another node how many cars it has in its table
 explain ROLE       why a role is where it is:   explain gate-1
@@ -21,7 +26,7 @@ converged          waits until all nodes see the same, or says what is missing
 snapshot           everything that this node knows
 story              what happened here lately, and why; SIGUSR1 writes it to a file
 help               this text
-leave              leaves the cluster, and ends";
+leave, quit, exit  leaves the cluster, and ends";
 
 /// A command.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -30,6 +35,10 @@ pub(crate) enum Command {
     Exit { gate: u32, plate: String },
     Lot,
     Gates,
+    Pay { cents: u32 },
+    Takings,
+    Busy,
+    CutOff(bool),
     Roll,
     CarsAt { node: String },
     Rush { cars: u32, every_ms: u32 },
@@ -48,6 +57,10 @@ pub(crate) enum Command {
 }
 
 impl Command {
+    pub(crate) fn parse_bytes(line: &[u8]) -> Result<Option<Self>, String> {
+        Self::parse(str::from_utf8(line).map_err(|_| "this line is not UTF-8; type it again")?)
+    }
+
     /// Parses a line. A blank line is no command.
     pub(crate) fn parse(line: &str) -> Result<Option<Self>, String> {
         let line = line.trim();
@@ -58,12 +71,18 @@ impl Command {
                 let (gate, plate) = parse_gate_and_plate(word, rest)?;
                 Self::Enter { gate, plate }
             }
+            "exit" if rest.is_empty() => Self::Leave,
             "exit" => {
                 let (gate, plate) = parse_gate_and_plate(word, rest)?;
                 Self::Exit { gate, plate }
             }
             "lot" => without_arguments(line, Self::Lot)?,
             "gates" => without_arguments(line, Self::Gates)?,
+            "pay" => Self::Pay { cents: rest.trim().parse().map_err(|_| "pay: say how many cents, as in `pay 250`")? },
+            "takings" => without_arguments(line, Self::Takings)?,
+            "busy" => without_arguments(line, Self::Busy)?,
+            "split" => without_arguments(line, Self::CutOff(true))?,
+            "heal" => without_arguments(line, Self::CutOff(false))?,
             "roll" => without_arguments(line, Self::Roll)?,
             "cars-at" => match rest.split_whitespace().collect::<Vec<_>>()[..] {
                 [node] => Self::CarsAt { node: node.to_owned() },
@@ -88,7 +107,7 @@ impl Command {
             "converged" => without_arguments(line, Self::Converged)?,
             "snapshot" => without_arguments(line, Self::Snapshot)?,
             "story" => without_arguments(line, Self::Story)?,
-            "leave" => without_arguments(line, Self::Leave)?,
+            "leave" | "quit" => without_arguments(line, Self::Leave)?,
             "help" => without_arguments(line, Self::Help)?,
             other => return Err(format!("{other}: there is no such command; try `help`")),
         };

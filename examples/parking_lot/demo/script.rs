@@ -1,4 +1,4 @@
-//! The script: three processes, some cars, two kills, and a stop of all. The first step that does not happen ends it.
+//! The script: three processes, some cars, two kills, a split, and a stop of all. A step that does not happen ends it.
 
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
@@ -7,12 +7,14 @@ use std::time::{Duration, Instant};
 
 use tokio::process::Command;
 use unisono::role::PartitionPolicy;
+use unisono::security::Key;
 
-use crate::data_dirs::DataDirs;
-use crate::harness::{Failure, ObservedNodes, ProcessHarness, all_see_car, each_gate_runs_once};
-use crate::line::Line;
-use crate::measurements::{self, Measurements};
-use crate::options::Options;
+use crate::demo::data_dirs::DataDirs;
+use crate::demo::harness::{Failure, ObservedNodes, ProcessHarness, all_see_car, each_gate_runs_once};
+use crate::demo::line::Line;
+use crate::demo::measurements::{self, Measurements};
+use crate::demo::netsplit;
+use crate::demo::options::Options;
 
 /// How long each step may take.
 pub(crate) const STEP_TIMEOUT: Duration = Duration::from_secs(15);
@@ -67,9 +69,11 @@ pub(crate) fn start_node(
     other: Option<&Path>,
     shared: &[String],
     data_dir: Option<PathBuf>,
+    key: Option<&Key>,
 ) -> Result<Instant, Failure> {
     let mut command = Command::new(other.map_or_else(current_executable, |other| Ok(other.to_owned()))?);
     command.args(["node", node]).args(shared);
+    netsplit::give_key(&mut command, key);
     if let Some(directory) = data_dir.filter(|_| other.is_none()) {
         command.arg("--data-dir").arg(directory);
     }
@@ -85,6 +89,8 @@ struct ScriptRun {
     shared: Vec<String>,
     /// The executable of another version, if some nodes run it.
     other: Option<PathBuf>,
+    /// `None` if the script leaves the split out.
+    key: Option<Key>,
     /// Whether larry was started before.
     larry_ran: bool,
     /// Dropped last, after the processes.
@@ -97,7 +103,8 @@ impl ScriptRun {
         let (stage, began) = (ProcessHarness::new(), Instant::now());
         let (gates, spaces, other) = (options.gates, options.spaces, options.other_version.clone());
         let data_dirs = cfg!(feature = "storage").then(|| DataDirs::create("parking")).transpose()?;
-        Ok(Self { stage, began, gates, spaces, shared, other, larry_ran: false, data_dirs })
+        let key = netsplit::demo_key(options).filter(|_| options.partition == PartitionPolicy::Overlap);
+        Ok(Self { stage, began, gates, spaces, shared, other, key, larry_ran: false, data_dirs })
     }
 
     async fn run(mut self) -> Result<Measurements, Failure> {
@@ -109,6 +116,10 @@ impl ScriptRun {
         let failover = self.larry_is_killed().await?;
         let caught_up = self.larry_comes_back().await?;
         let longest = self.the_attendant_is_killed_in_a_rush().await?;
+        if self.key.is_some() {
+            self.the_network_splits().await?;
+            self.the_network_heals().await?;
+        }
         self.all_nodes_stop().await?;
         let spans = [first, converged, visible, answered, failover, caught_up, longest];
         Ok(Measurements { spans, admitted_per_s })
@@ -306,6 +317,42 @@ impl ScriptRun {
         Ok(longest)
     }
 
+    /// Each side gives the last space away.
+    async fn the_network_splits(&mut self) -> Result<(), Failure> {
+        self.exit("KLM 012").await?;
+        self.stage.execute("larry", "split").await?;
+        self.log_step("one space is free, and the network splits: larry is cut off");
+        for (side, plate) in [(&["larry"][..], "WEST 1"), (&WITHOUT_LARRY, "EAST 2")] {
+            self.stage.wait_settled("each side runs all gates", STEP_TIMEOUT, side, self.gates).await?;
+            self.enter(side[0], plate, side).await?;
+            self.stage.execute(side[0], "pay 250").await?;
+        }
+        Ok(())
+    }
+
+    async fn the_network_heals(&mut self) -> Result<(), Failure> {
+        self.stage.execute("larry", "heal").await?;
+        self.stage.wait_settled("the network heals", STEP_TIMEOUT, &ALL_NODES, self.gates).await?;
+        let all_report = |seen: &ObservedNodes| seen.values().all(|seen| seen.overfull);
+        self.stage.wait_until("all report that the lot is over full", STEP_TIMEOUT, all_report).await?;
+        let cars = self.spaces + 1;
+        for node in ALL_NODES {
+            let inside = self.stage.parked_cars(node).await?.len();
+            let takings = self.stage.query(node, "takings").await?.to_string();
+            if inside != cars || !takings.contains(" 500 ") {
+                return Err(format!("after the split, {node} has {inside} of {cars} cars, and says: {takings}"));
+            }
+        }
+        self.log_step("the network healed: each gate runs once again, and all nodes have both cars and both payments");
+        self.log_step(&format!("all report that the lot is over full, with {cars} cars; WEST 1 leaves"));
+        self.exit("WEST 1").await
+    }
+
+    async fn exit(&mut self, plate: &str) -> Result<(), Failure> {
+        self.stage.execute("harry", &format!("exit 1 \"{plate}\"")).await?;
+        self.stage.wait_settled(&format!("all see {plate} go"), STEP_TIMEOUT, &ALL_NODES, self.gates).await.map(drop)
+    }
+
     /// One car goes out after larry has left, so larry's disk still has it. It must not come back.
     async fn all_nodes_stop(&mut self) -> Result<(), Failure> {
         self.stage.leave("larry").await?;
@@ -345,7 +392,14 @@ impl ScriptRun {
             _ => false,
         };
         let data_dir = self.data_dirs.as_ref().map(|directories| directories.of(node));
-        start_node(&mut self.stage, node, self.other.as_deref().filter(|_| uses_other), &self.shared, data_dir)
+        start_node(
+            &mut self.stage,
+            node,
+            self.other.as_deref().filter(|_| uses_other),
+            &self.shared,
+            data_dir,
+            self.key.as_ref(),
+        )
     }
 
     /// Lets a car in by gate 1 at one node, and waits until all of `witnesses` see it.

@@ -7,7 +7,7 @@ use serde_json::Value;
 use unisono::Event;
 use unisono::role::StopReason;
 
-use crate::line::{ALL_LINES_ENV, Line};
+use crate::demo::line::{ALL_LINES_ENV, Line};
 
 const RELEASED_LINES: &str = "ready event entered exited overfull missed done refused lot gates roll cars_at rush explained \
     moves members keys findings snapshot story help gone load inspector";

@@ -8,7 +8,7 @@ use unisono::RoleSpec;
 use unisono::internal::store::TableName;
 use unisono::testkit::{NodeIndex, Sent, Simulation};
 
-use crate::measure::Measurement;
+use crate::rigs::measure::Measurement;
 
 /// The event whose traffic is counted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

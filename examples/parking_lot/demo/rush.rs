@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use tokio::task::JoinSet;
 
+use crate::demo::clock::arriving_car;
 use crate::gate;
 use crate::lot::{Lot, Refusal};
-use crate::node::arriving_car;
 
 /// The maximum number of cars that wait for an answer at the same time.
 const MAX_CARS_IN_FLIGHT: usize = 64;

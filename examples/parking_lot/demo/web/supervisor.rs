@@ -7,16 +7,21 @@ use std::process::Stdio;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, Command};
 use tokio::sync::{mpsc, watch};
+use unisono::security::Key;
 
 use super::page_state::PageState;
-use crate::line::Line;
-use crate::script::ALL_NODES;
+use crate::demo::line::Line;
+use crate::demo::netsplit;
+use crate::demo::script::ALL_NODES;
 
-/// `Start` for a running process and `Kill` for a dead one do nothing.
+/// `Start` does nothing for a running process, and the others nothing for a dead one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum SupervisorCommand {
     Start,
     Kill,
+    CutOff(bool),
+    /// Send this many cars at once.
+    Rush(usize),
     /// Kill the process, and take no more commands.
     End,
 }
@@ -26,6 +31,7 @@ pub(super) struct ProcessSupervisor {
     pub(super) index: usize,
     pub(super) program: PathBuf,
     pub(super) arguments: Vec<String>,
+    pub(super) key: Option<Key>,
     pub(super) board: watch::Sender<PageState>,
     pub(super) commands: mpsc::Receiver<SupervisorCommand>,
     /// Where the last inspector listened. The next one tries the same address, so that an open page finds it.
@@ -50,8 +56,10 @@ impl ProcessSupervisor {
     /// Runs one process. Returns the command that ended it, if any.
     async fn run_process(&mut self) -> io::Result<Option<SupervisorCommand>> {
         let address = self.address.take();
+        let mut command = Command::new(&self.program);
+        netsplit::give_key(&mut command, self.key.as_ref());
         // A node leaves when its input ends, so none is left even if this process gets SIGKILL.
-        let mut process = Command::new(&self.program)
+        let mut process = command
             .args(["node", ALL_NODES[self.index], "--inspector", address.as_deref().unwrap_or("127.0.0.1:0")])
             .args(&self.arguments)
             .env_remove("UNISONO_TOKEN")
@@ -73,15 +81,24 @@ impl ProcessSupervisor {
     async fn read_output(&mut self, process: &mut Child) -> Option<SupervisorCommand> {
         let (stdin, stdout) = (process.stdin.as_mut()?, process.stdout.as_mut()?);
         let mut lines = BufReader::new(stdout).lines();
-        // At most one `lot` command is unanswered, so a write never waits.
+        // At most one `lot` command is unanswered, so they do not fill the pipe.
         let (mut is_stale, mut is_asked) = (false, false);
         loop {
             let text = tokio::select! {
                 text = lines.next_line() => text.ok()??,
-                order = self.commands.recv() => match order.unwrap_or(SupervisorCommand::End) {
-                    SupervisorCommand::Start => continue,
-                    order => return Some(order),
-                },
+                order = self.commands.recv() => {
+                    let typed = match order.unwrap_or(SupervisorCommand::End) {
+                        SupervisorCommand::Start => continue,
+                        SupervisorCommand::Rush(cars) => format!("rush {cars}\n"),
+                        SupervisorCommand::CutOff(is_cut_off) => {
+                            self.board.send_modify(|board| board.on_cut_off(self.index, is_cut_off));
+                            if is_cut_off { "split\n" } else { "heal\n" }.to_owned()
+                        }
+                        order => return Some(order),
+                    };
+                    stdin.write_all(typed.as_bytes()).await.ok()?;
+                    continue;
+                }
             };
             let Ok(line) = serde_json::from_str(&text) else { continue };
             match &line {

@@ -9,10 +9,10 @@ use unisono::{config::Preset, role::PartitionPolicy};
 pub(crate) const USAGE: &str = "\
 A car park run by several nodes without a leader.
 
-  parking_lot [--bench N]        starts three nodes, kills two, restarts all, and checks what happens; N times
+  parking_lot [--bench N]        starts three nodes, kills two, splits them, restarts all, and checks it; N times
   parking_lot node NAME          runs one node, which reads commands (type `help`)
   parking_lot doctor NAME        checks whether that node could start here and reach the others
-  parking_lot --web              starts three nodes with some traffic, and a page on which you can kill them
+  parking_lot --web              starts three nodes with some traffic, and a page on which you kill or split them
   parking_lot load               starts three nodes, sends cars at a fixed rate, and draws how long they wait
   parking_lot upgrade            starts three nodes of the version --other, replaces one after the other by this
                                  version and back again, and checks that no car is lost
@@ -43,6 +43,7 @@ Options
   --rate N         load: cars per second, of all nodes together (500)
   --seconds N      load: how long cars come (10)
 
+The script and the page split the network with keys. So they do not with --cluster, --other or your own keys.
 A node reads all other settings of unisono from the environment, as in UNISONO_PEERS=app:4871.";
 
 /// What to do.

@@ -1,0 +1,176 @@
+//! One node: it joins the cluster, reads commands and prints what happens.
+
+use std::error::Error;
+use std::time::Duration;
+
+use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::sync::mpsc;
+use unisono::{Cluster, Config, Event, config::Settings, error::LeaveError, role::Balance, table::Change};
+
+use crate::demo::clock::now_us;
+use crate::demo::command::Command;
+use crate::demo::execution::execute_command;
+use crate::demo::line::Line;
+use crate::demo::options::Options;
+use crate::demo::output::Output;
+use crate::lot::{Car, Rules};
+use crate::{CarPark, open_car_park};
+
+/// How long a drained process waits for SIGTERM. The caller still needs its answer, and a preStop hook must end before
+/// the process does, or it is killed with the container.
+const SIGTERM_WAIT_AFTER_DRAIN: Duration = Duration::from_secs(3);
+
+async fn start(name: &str, options: &Options) -> Result<CarPark, Box<dyn Error>> {
+    let rules = Rules { gates: options.gates, spaces: options.spaces, partition: options.partition };
+    let mut settings = Settings::from(Config { cluster: "parking".to_owned(), ..Config::default() });
+    settings.declarative_roles = true;
+    let mut builder = Cluster::builder().settings(settings.with_env(std::env::vars_os())?).node(name);
+    if let Some(cluster) = &options.cluster {
+        builder = builder.name(cluster);
+    }
+    if let Some(net) = &options.net {
+        builder = builder.net(net);
+    }
+    if let Some(port) = options.port {
+        builder = builder.port(port);
+    }
+    if let Some(preset) = options.preset {
+        builder = builder.preset(preset);
+    }
+    if let Some(directory) = &options.data_dir {
+        builder = builder.data_dir(directory);
+    }
+    let balance = if options.rendezvous {
+        Balance::Rendezvous
+    } else if options.spread {
+        Balance::Sticky
+    } else {
+        // The first node runs all gates until it dies.
+        Balance::Off
+    };
+    open_car_park(builder.balance(balance), rules).await
+}
+
+/// Runs a node until the command `leave`, the end of its input, Ctrl-C or SIGTERM. In each case its gates finish their
+/// calls and move.
+pub(crate) async fn run(name: &str, options: &Options) -> Result<(), Box<dyn Error>> {
+    let interrupted = unisono::shutdown_signal()?;
+    let json = options.json;
+    let output = Output::new(name, json);
+    let say = |line: Line| output.say(line);
+    let CarPark { lot, cash_desk } = start(name, options).await?;
+    let cluster = lot.cluster();
+    crate::demo::event_log::dump_on_panic_or_sigusr1(cluster)?;
+    let mut events = cluster.events();
+    let mut changes = lot.cars().watch();
+    #[cfg(feature = "inspector")]
+    let _inspector =
+        crate::demo::inspect::serve(&lot, options)?.inspect(|it| say(Line::Inspector { at: it.at().into() }));
+    let mut typed = BufReader::new(tokio::io::stdin()).split(b'\n');
+    let mut overfull = None;
+    let mut agreed = Vec::new();
+    let (commands, mut ordered) = mpsc::unbounded_channel();
+    let worker = tokio::spawn({
+        let lot = lot.clone();
+        let output = output.clone();
+        async move {
+            while let Some(command) = ordered.recv().await {
+                output.say(match command {
+                    Ok(command) => execute_command(command, &lot, &cash_desk).await,
+                    Err(why) => Line::Refused { why },
+                });
+            }
+        }
+    });
+
+    let ready = cluster.wait_ready(Duration::from_secs(30));
+    tokio::pin!(ready, interrupted);
+    let mut is_ready = false;
+    loop {
+        tokio::select! {
+            result = &mut ready, if !is_ready => {
+                result?;
+                is_ready = true;
+                say(Line::Ready { node: name.to_owned(), address: cluster.address().to_string() });
+                if options.traffic {
+                    tokio::spawn(crate::demo::traffic::simulate(lot.clone()));
+                }
+            }
+            event = events.next() => match event {
+                Some(Ok(Event::Ready)) => {} // said above, with the address
+                // The members agree again after each move of a gate. For people, only a new list of members is news.
+                Some(Ok(Event::Converged { view })) if !json && view == agreed => {}
+                Some(Ok(event)) => {
+                    if let Event::Converged { view } = &event {
+                        agreed.clone_from(view);
+                    }
+                    say(Line::Event { event });
+                }
+                Some(Err(lagged)) => say(Line::Missed { lines: lagged.missed }),
+                None if options.inspector.is_some() => {
+                    say(Line::Gone { how: "if it was drained, the caller has the result".to_owned() });
+                    let _ = tokio::time::timeout(SIGTERM_WAIT_AFTER_DRAIN, interrupted).await;
+                    return Ok(());
+                }
+                None => break,
+            },
+            // The watch ends if this node loses its name. The events go on, and say why.
+            Some(change) = changes.next(), if !options.quiet => {
+                say(change.map_or_else(|lagged| Line::Missed { lines: lagged.missed }, change_to_line));
+                let now = lot.overfull();
+                if let Some((cars, spaces)) = now.filter(|_| now != overfull) {
+                    say(Line::Overfull { cars, spaces });
+                }
+                overfull = now;
+            }
+            line = typed.next_segment() => match line?.as_deref().map(Command::parse_bytes) {
+                None | Some(Ok(Some(Command::Leave))) => {
+                    // Commands that were typed before are executed first.
+                    drop(commands);
+                    worker.await?;
+                    break;
+                }
+                Some(Ok(None)) => output.prompt(),
+                Some(Ok(Some(command))) => commands.send(Ok(command))?,
+                Some(Err(why)) => commands.send(Err(why))?,
+            },
+            () = &mut interrupted => break,
+        }
+    }
+    let how = leave(cluster, lot.cars().len()).await;
+    cluster.stop_recording().await;
+    say(Line::Gone { how });
+    Ok(())
+}
+
+/// Leaves, and returns what happened to the cars.
+async fn leave(cluster: &Cluster, cars: usize) -> String {
+    let others =
+        cluster.members().iter().filter(|member| member.in_view && member.replica != cluster.replica()).count();
+    match cluster.leave().await {
+        Ok(lost) if lost.is_empty() && others == 0 && cluster.storage().is_some() => {
+            "no other node was left, and the cars are in the data directory".to_owned()
+        }
+        Ok(lost) if lost.is_empty() && others == 0 => "no other node was left".to_owned(),
+        Ok(lost) if lost.is_empty() => "the other nodes have all rows of this node".to_owned(),
+        // The rows include those of the cash desk.
+        Ok(lost) | Err(LeaveError::Unsaved { rows: lost }) => {
+            format!("lost cars, which no other node has: {}", lost.rows.min(cars as u64))
+        }
+        Err(why) => why.to_string(),
+    }
+}
+
+/// A change of the table of cars, as a line.
+fn change_to_line(change: Change<String, Car>) -> Line {
+    match change.new {
+        Some(car) => Line::Entered {
+            plate: change.key,
+            gate: car.gate,
+            by: car.entered_by,
+            entered_us: car.entered_us,
+            seen_us: now_us(),
+        },
+        None => Line::Exited { plate: change.key },
+    }
+}

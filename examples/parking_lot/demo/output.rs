@@ -1,0 +1,91 @@
+//! How a node prints its lines: as JSON for a script, or as sentences for people, with a prompt on a terminal.
+
+use std::io::{IsTerminal, Write};
+
+use unisono::Event;
+
+use crate::demo::line::Line;
+use crate::demo::output_compat;
+
+const HINT: &str = "Try `enter 1 ABC 123`, `lot` and `gates`. `help` has all commands, and `quit` ends this node.";
+const ERASE_LINE: &str = "\r\x1b[K";
+
+#[derive(Clone)]
+pub(crate) enum Output {
+    Json,
+    /// Only what the script of the first release reads.
+    ReleasedJson,
+    Text,
+    Terminal {
+        prompt: String,
+    },
+}
+
+impl Output {
+    pub(crate) fn new(node: &str, is_json: bool) -> Self {
+        if is_json {
+            if output_compat::wants_all_lines() { Self::Json } else { Self::ReleasedJson }
+        } else if std::io::stdin().is_terminal() && std::io::stdout().is_terminal() {
+            Self::Terminal { prompt: escape_controls(&format!("{node}> ")) }
+        } else {
+            Self::Text
+        }
+    }
+
+    pub(crate) fn say(&self, line: Line) {
+        match self {
+            Self::Json => println!("{}", line.json()),
+            Self::ReleasedJson => {
+                if let Some(line) = output_compat::for_released_script(line) {
+                    println!("{}", line.json());
+                }
+            }
+            _ if is_housekeeping(&line) => {}
+            Self::Text => println!("{}", escape_controls(&line.to_string())),
+            Self::Terminal { .. } => {
+                println!("{ERASE_LINE}{}", escape_controls(&line.to_string()));
+                if matches!(line, Line::Ready { .. }) {
+                    println!("{HINT}");
+                }
+                if !matches!(line, Line::Gone { .. }) {
+                    self.prompt();
+                }
+            }
+        }
+    }
+
+    pub(crate) fn prompt(&self) {
+        if let Self::Terminal { prompt } = self {
+            print!("{ERASE_LINE}{prompt}");
+            let _ = std::io::stdout().flush();
+        }
+    }
+}
+
+/// The command `story` shows these events too.
+fn is_housekeeping(line: &Line) -> bool {
+    let Line::Event { event } = line else { return false };
+    matches!(
+        event,
+        Event::BucketsRepaired { .. }
+            | Event::Evicted { .. }
+            | Event::IslandsMerged { resurrected: 0 }
+            | Event::LookedUp { error: None, .. }
+            | Event::Rekeyed { .. }
+            | Event::ReplicaChanged { .. }
+            | Event::RoleTokenRaised { .. }
+    )
+}
+
+/// A plate may have been typed at another node.
+fn escape_controls(text: &str) -> String {
+    let mut escaped = String::new();
+    for character in text.chars() {
+        if character.is_control() && character != '\n' {
+            escaped.extend(character.escape_default());
+        } else {
+            escaped.push(character);
+        }
+    }
+    escaped
+}
