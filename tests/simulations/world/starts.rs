@@ -316,7 +316,7 @@ impl World {
             self.wait().await;
             self.change_web_nodes().await;
             self.write_some().await;
-            self.check_majority_role();
+            self.check_majority_role().await;
         }
         if !self.checks_entities {
             return;
@@ -325,7 +325,7 @@ impl World {
             self.pass(4 * SECOND).await;
         }
         self.wait().await;
-        self.check_majority_role();
+        self.check_majority_role().await;
         self.heal_split();
         if no_discovery.is_some() && began.elapsed() < LONG - 10 * SECOND {
             self.check_that_members_meet(known_callers).await;
@@ -369,13 +369,17 @@ impl World {
         }
     }
 
-    fn check_majority_role(&self) {
+    async fn check_majority_role(&mut self) {
         let is_promised = self.checks_entities && !self.setup.has_released_node;
         if !is_promised || self.cold_start.is_none() {
             return;
         }
         let has_added_nodes = self.faults.has_new_member_in_split();
         self.faults.note_check("a majority role runs once", !has_added_nodes);
+        if self.cluster.running("gate").len() > 1 && !has_added_nodes {
+            // The minority stops when it has noticed the split, and may do that after the others.
+            self.pass(2 * SECOND).await;
+        }
         let gates = self.cluster.running("gate");
         if gates.len() > 1 {
             let excuse = has_added_nodes.then_some(excuses::TWO_MAJORITIES);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use unisono::entity::EntitySpec;
 use unisono::job::{CancelOutcome, QueueSpec};
-use unisono::testkit::{NetworkRule, TestCluster};
+use unisono::testkit::{Delay, NetworkRule, TestCluster};
 use unisono::{Builder, Cluster};
 
 use super::{
@@ -80,6 +80,24 @@ pub(crate) fn job_is_cancelled_while_its_host_is_evicted(seed: u64) -> Result<()
         cluster.resume("host");
         cluster.advance(15 * SECOND).await;
         assert!(runs(1).is_empty(), "it runs after its cancellation");
+    })
+}
+
+/// The keeper has asked its witnesses before it counts the attempt, and finds their answers when it wakes.
+pub(crate) fn keeper_is_frozen_before_its_grant_arrives(seed: u64) -> Result<(), String> {
+    in_office(seed, async |cluster, third| {
+        queue(&third).enqueue_with(&Work::new(1), keyed(1).delay(25 * SECOND)).await.unwrap();
+        cluster.advance(24 * SECOND).await;
+        let slow = cluster.network().add(NetworkRule::delay(Delay::Fixed(SECOND / 20)).to(&[cluster.index("host")]));
+        cluster.advance(SECOND + SECOND / 50).await;
+        cluster.freeze("host");
+        slow.heal();
+        assert!(holds_within(15 * SECOND, || successes(1) == 1).await, "it is lost");
+        third.forget(cluster.node("host").node()).await.unwrap();
+        cluster.advance(LONG).await;
+        cluster.resume("host");
+        cluster.advance(15 * SECOND).await;
+        assert!(runs(1).len() == 1, "it runs twice: {:?}", runs(1));
     })
 }
 

@@ -188,7 +188,8 @@ impl Saver {
                 }
                 return Ok(());
             }
-            may_write = is_granted;
+            // This process may have paused while the answers were on their way.
+            may_write = is_granted && self.shard.was_granted_by(writer.members, MAX_GRANT_AGE);
         }
     }
 

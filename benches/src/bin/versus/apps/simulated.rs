@@ -26,6 +26,7 @@ pub async fn serve(mut commands: Commands) -> Result<()> {
 /// Returns the processor time of one node for each simulated second.
 async fn write_beside(cluster: TestCluster, resting_rows: u64) -> Result<u64> {
     let nodes = cluster.start_all(["larry", "gary", "harry"], |builder| builder).await?;
+    cluster.settle().await?;
     let resting: Rows = nodes[0].table("resting")?;
     for number in 0..resting_rows {
         resting.insert(&key(number), &value(0))?;
