@@ -123,18 +123,14 @@ mod facade;
 pub mod testkit;
 
 mod backup;
-mod blocking;
 mod cluster;
 mod configuration;
 mod convergence;
 mod crdt;
-mod directory_sync;
 mod driver;
 mod engine;
 mod id;
-mod log_scope;
 mod membership;
-mod no_sigpipe;
 mod operator;
 mod patterns;
 mod persistence;
@@ -143,18 +139,12 @@ mod replication;
 mod roles;
 mod sabotage;
 mod seal;
-#[cfg(feature = "shutdown")]
-mod shutdown;
 mod signals;
-mod sorted_map;
 mod start;
 mod store;
-mod suggest;
-mod sync;
-mod text;
 mod time;
-mod trace_context;
 mod typed;
+mod util;
 mod wire;
 
 pub use facade::{
@@ -176,10 +166,10 @@ pub use engine::{Event, Member, Status};
 pub use id::{NodeId, ReplicaId};
 pub use patterns::DistrServer;
 pub use roles::RoleSpec;
-#[cfg(feature = "shutdown")]
-pub use shutdown::shutdown_signal;
 pub use start::Builder;
 pub use typed::{Counter, Lww, Set};
+#[cfg(feature = "shutdown")]
+pub use util::shutdown::shutdown_signal;
 
 /// The parts that the library is made of. They are public for its own tests, simulations, fuzz targets and macros only,
 /// and change without notice.

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::sorted_map::SortedMap;
 use crate::store::{Row, Store, StoredTable, TableName};
 use crate::typed::backup_shares::{application_name, has_elements, has_lineage};
+use crate::util::sorted_map::SortedMap;
 
 /// What a new row takes beside its key and its value: its header, and its place in a map that grows.
 const ROW_OVERHEAD_BYTES: u64 = 128;

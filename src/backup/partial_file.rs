@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use super::error::BackupError;
 use super::format::{BackupSummary, check_backup};
-use crate::directory_sync::{sync_directory, sync_file};
+use crate::util::directory_sync::{sync_directory, sync_file};
 
 /// The name of a file that is being written. The file is removed when this is dropped.
 struct PartialFile(Option<PathBuf>);

@@ -12,8 +12,8 @@ use serde::de::DeserializeOwned;
 use tokio::net::TcpStream;
 
 use super::backoff::jittered_pause;
-use crate::blocking::resolve_host;
-use crate::no_sigpipe::NoSigpipe;
+use crate::util::blocking::resolve_host;
+use crate::util::no_sigpipe::NoSigpipe;
 
 pub(super) const HTTP_NOT_FOUND: u16 = 404;
 const HTTP_TOO_MANY_REQUESTS: u16 = 429;

@@ -8,7 +8,7 @@ use super::http::{CloudMetadataClient, MetadataError};
 use super::notice::Notice;
 use super::scheduled_events::ScheduledEventTracker;
 use super::{aws, gcp};
-use crate::text::Escaped;
+use crate::util::text::Escaped;
 
 /// The interval between two requests to AWS, which gives two minutes of notice.
 const AWS_POLL_INTERVAL: Duration = Duration::from_secs(5);

@@ -11,7 +11,7 @@ use crate::id::NodeIdError;
 use crate::membership::TimingError;
 use crate::roles::{RoleSpec, RoleSpecError};
 use crate::seal::KeyError;
-use crate::text::excerpt;
+use crate::util::text::excerpt;
 
 /// Maximum length of a cluster name, in bytes.
 pub(super) const MAX_CLUSTER_NAME_BYTES: usize = 64;

@@ -1,7 +1,7 @@
 //! Suggestions for a wrong line of a configuration.
 
-use crate::suggest::closest_name;
-use crate::text::BOM;
+use crate::util::suggest::closest_name;
+use crate::util::text::BOM;
 
 /// What to write instead, given the key on the line and the message of the parser. Empty if there is nothing to add.
 pub(super) fn toml_error_hint(key: &str, message: &str) -> String {

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::error::ConfigError;
 use crate::seal::{Key, KeyError, KeySet, Mode};
-use crate::text::{InvalidText, read_text_file};
+use crate::util::text::{InvalidText, read_text_file};
 
 /// Maximum length of a key file, in bytes.
 const MAX_KEY_FILE_BYTES: usize = 16 << 10;

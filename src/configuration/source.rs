@@ -17,7 +17,7 @@ use toml::de::ValueDeserializer;
 use super::error::{ConfigError, MAX_TOML_BYTES};
 use super::node_config::Config;
 use super::settings::Settings;
-use crate::text::{InvalidText, read_text_file};
+use crate::util::text::{InvalidText, read_text_file};
 use document::{deserialize_toml_table, parse_toml_table, toml_error, warn_of_missing_units};
 use substitution::substitute_variables;
 use variables::{apply_to_config, apply_to_settings, read_env_variables};

@@ -6,8 +6,8 @@ use std::time::Duration;
 use super::Fingerprint;
 use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};
-use crate::sorted_map::SortedMap;
 use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
 
 /// How long to wait for agreement before missing instances are started without it.
 pub const PLACEMENT_AGREEMENT_TIMEOUT: Duration = Duration::from_secs(10);

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Fingerprint;
 use crate::id::ReplicaId;
-use crate::sorted_map::SortedMap;
+use crate::util::sorted_map::SortedMap;
 
 /// The steps that a member wants to take. Its next proposal replaces this one.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]

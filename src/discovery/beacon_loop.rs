@@ -24,7 +24,7 @@ use super::beacon_sender::{BeaconIdentity, BeaconOrigin};
 use super::beacon_timer::BeaconTimer;
 use crate::id::ReplicaId;
 use crate::seal::{BeaconCipher, OpenedBeacon};
-use crate::sorted_map::SortedMap;
+use crate::util::sorted_map::SortedMap;
 use crate::{time, wire};
 
 /// The transport of beacons.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::static_list::resolve_all_targets;
 use super::{Lookup, LookupResult, StrategyContext, Target, TargetError};
-use crate::text::{InvalidText, TextFileError, excerpt, read_text_file, split_list};
+use crate::util::text::{InvalidText, TextFileError, excerpt, read_text_file, split_list};
 
 /// Maximum length of a hosts file, in bytes. A longer one fails the lookup, and the last good list stays.
 const MAX_HOSTS_FILE_BYTES: usize = 1 << 20;
@@ -92,7 +92,7 @@ impl Lookup for File {
         let path = self.path.clone();
         Box::pin(async move {
             // Reading may block if the file system hangs.
-            let targets = crate::blocking::run_detached(move || read_hosts_file(&path)).await??;
+            let targets = crate::util::blocking::run_detached(move || read_hosts_file(&path)).await??;
             resolve_all_targets(&targets, context).await
         })
     }

@@ -9,7 +9,7 @@ use std::str::FromStr;
 use if_addrs::IfAddr;
 use ipnet::{IpNet, Ipv4Net};
 
-use crate::text::Escaped;
+use crate::util::text::Escaped;
 
 pub(crate) use routes::InterfaceRoutes;
 

@@ -30,7 +30,7 @@ pub use error::KubernetesError;
 use query::{KubeQuery, has_selector};
 use session::{KubeCredentials, KubeSession};
 
-use crate::sync::IgnorePoison as _;
+use crate::util::sync::IgnorePoison as _;
 
 /// The interval between two lookups while a watch reports no change. They read the token and the cache.
 const KUBERNETES_RESYNC_INTERVAL: Duration = Duration::from_secs(120);

@@ -3,7 +3,7 @@
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::{Arc, RwLock};
 
-use crate::sync::IgnorePoison as _;
+use crate::util::sync::IgnorePoison as _;
 
 /// The node's own UDP socket. It is replaced when the node moves to another address. Cheap to clone.
 #[derive(Clone, Debug)]

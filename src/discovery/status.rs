@@ -14,8 +14,8 @@ use tokio::time::{Instant, sleep_until};
 #[cfg(doc)]
 use super::MemberEvent;
 use super::member_events::{FollowedAddresses, MemberEvents};
-use crate::sorted_map::SortedMap;
-use crate::sync::IgnorePoison as _;
+use crate::util::sorted_map::SortedMap;
+use crate::util::sync::IgnorePoison as _;
 
 /// A strategy by which a node looks for others, and its last result.
 #[derive(Clone, PartialEq, Eq, Debug)]

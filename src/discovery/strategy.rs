@@ -11,8 +11,8 @@ use tokio::time::Instant;
 use super::{BeaconIdentity, BeaconOrigin, DiscoveryStatus, LookupAnswerState, MemberEvents};
 use crate::id::ReplicaId;
 use crate::seal::KeySet;
-use crate::sorted_map::SortedMap;
-use crate::sync::IgnorePoison as _;
+use crate::util::sorted_map::SortedMap;
+use crate::util::sync::IgnorePoison as _;
 use crate::wire;
 
 /// The future of a running strategy. It should never end.

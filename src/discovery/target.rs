@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
 
 use super::{LookupAnswerState, LookupError};
-use crate::blocking::resolve_host;
+use crate::util::blocking::resolve_host;
 
 /// An address or a host name, with or without a port.
 ///

@@ -36,9 +36,9 @@ use super::tasks::discovery_tasks::DiscoveryTasks;
 use super::tasks::spawner::NodeTaskHome;
 use crate::discovery::{BeaconCounts, DiscoveryStatus, FinishedDiscoveryLookup};
 use crate::engine::{Command, Event, Input, MessageEvent, Phase, Reply, RequestId, Status, describe_spec_differences};
-use crate::log_scope::LogScope;
 use crate::recording::EventLogBuffer;
-use crate::text::Escaped;
+use crate::util::log_scope::LogScope;
+use crate::util::text::Escaped;
 
 /// Minimum time between two reports of dropped casts.
 const DROPPED_CASTS_REPORT_INTERVAL: Duration = Duration::from_secs(1);

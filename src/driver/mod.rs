@@ -72,9 +72,9 @@ pub(crate) use tasks::spawner::NodeSpawner;
 use crate::discovery::{BeaconCounts, Strategy};
 use crate::engine::{Event, Status};
 use crate::id::ReplicaId;
-use crate::log_scope::LogScope;
 use crate::recording::EventLogBuffer;
 use crate::seal::KeySet;
+use crate::util::log_scope::LogScope;
 
 /// The engine, its surroundings and the settings with which a node runs.
 pub struct DriverConfig<M> {

@@ -9,8 +9,8 @@ use super::local_health::LocalHealth;
 use super::observing_codec::{ObservingSwimCodec, SwimMessageKind};
 use super::round_trips::RttEstimator;
 use super::{Identity, SwimTiming};
-use crate::sorted_map::SortedMap;
 use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
 
 /// A datagram that `foca` wants sent.
 pub(super) struct QueuedSwimDatagram {

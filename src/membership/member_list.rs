@@ -10,7 +10,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::Identity;
 use crate::id::ReplicaId;
-use crate::sorted_map::SortedMap;
+use crate::util::sorted_map::SortedMap;
 
 /// The state of a member in SWIM.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]

@@ -13,7 +13,7 @@ use bytes::{Buf, BufMut};
 use foca::{Codec, Header, Member, Message, PostcardCodec};
 
 use super::Identity;
-use crate::sync::IgnorePoison as _;
+use crate::util::sync::IgnorePoison as _;
 use crate::wire;
 
 /// What passed through the codec.

@@ -17,8 +17,8 @@ use super::member_list::MemberList;
 use super::observing_codec::ObservingSwimCodec;
 use super::{Identity, MemberRecord, SwimDatagram, SwimState, SwimTiming};
 use crate::id::ReplicaId;
-use crate::sorted_map::SortedMap;
 use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
 use crate::wire;
 
 mod address_conflict;

@@ -28,8 +28,8 @@ use std::time::Duration;
 use super::watch_ring::LivenessWatchRing;
 use super::{DownCause, Identity};
 use crate::id::ReplicaId;
-use crate::sorted_map::SortedMap;
 use crate::time::{ExponentialBackoff, Instant};
+use crate::util::sorted_map::SortedMap;
 
 /// How long the refusal of another watcher counts.
 const MAX_CONNECT_REFUSAL_AGE: Duration = Duration::from_secs(3);

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::sync::IgnorePoison as _;
 use crate::time::Throttle;
+use crate::util::sync::IgnorePoison as _;
 
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 

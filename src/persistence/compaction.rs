@@ -10,8 +10,8 @@ use super::data_file::{DataFile, DataFileError, FileCopy};
 use super::volume::Volume;
 use crate::crdt::Record;
 use crate::store::DiskChanges;
-use crate::text::Escaped;
 use crate::time::ExponentialBackoff;
+use crate::util::text::Escaped;
 
 /// A file with less free room than this is left alone.
 const SLACK_BYTES: u64 = 1 << 20;

@@ -14,7 +14,7 @@ use super::error::StorageError;
 use super::redb_version::{REDB_FORMAT, newer_redb_format};
 use super::reserve::Reserve;
 use super::volume::Volume;
-use crate::directory_sync::sync_directory;
+use crate::util::directory_sync::sync_directory;
 
 const LOCK_FILE: &str = "lock";
 const LABEL_FILE: &str = "unisono.json";

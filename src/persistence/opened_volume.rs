@@ -13,8 +13,8 @@ use super::writer::DiskWriter;
 use crate::engine::{DiskInput, DiskSummary, SetAsideReason};
 use crate::id::ReplicaId;
 use crate::store::{Checkpoint, LoadedRows, Row, Store};
-use crate::text::Escaped;
 use crate::time::Now;
+use crate::util::text::Escaped;
 
 /// About how many bytes of rows one input of the engine has. A recording holds each input as one step.
 const INPUT_BYTES: usize = 256 << 10;

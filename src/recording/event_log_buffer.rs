@@ -13,9 +13,9 @@ use super::file::{create_private_file, expand_node_placeholder};
 use super::story::{Story, StoryEntry};
 use crate::engine::{Command, Event, EventLines};
 use crate::id::{NodeId, ReplicaId};
-use crate::sync::IgnorePoison as _;
-use crate::text::Escaped;
 use crate::time::WallTime;
+use crate::util::sync::IgnorePoison as _;
+use crate::util::text::Escaped;
 
 /// Maximum number of entries.
 const MAX_EVENT_LOG_ENTRIES: usize = 2_048;

@@ -18,9 +18,9 @@ use super::step::{
 use crate::engine::Engine;
 use crate::id::NodeId;
 use crate::store::{Store, StoreConfig};
-use crate::text::Escaped;
 use crate::time::Now;
 use crate::time::WallTime;
+use crate::util::text::Escaped;
 
 /// The outputs of a step differ from the recorded ones. Either the engine has changed
 /// since, or it depends on more than its inputs.

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::describe::format_wall_time;
 use crate::id::NodeId;
-use crate::text::Escaped;
 use crate::time::WallTime;
+use crate::util::text::Escaped;
 
 /// The last 2,048 events and commands of a node, from [`Cluster::story`](crate::Cluster::story). It holds no
 /// values of rows, and only the keys that an operator has changed through an inspector that shows rows.

@@ -16,10 +16,10 @@ use super::config::RecorderConfig;
 use super::file::{MAX_RECORDING_BACKLOG_BYTES, append_recording_entry};
 use super::header::RECORDING_HEADER_LINE;
 use super::step::{RecordedEntry, RecordedStep, RecordingEnd, extend_trace_hash};
-use crate::log_scope::LogScope;
-use crate::sync::IgnorePoison as _;
-use crate::text::Escaped;
 use crate::time::Now;
+use crate::util::log_scope::LogScope;
+use crate::util::sync::IgnorePoison as _;
+use crate::util::text::Escaped;
 
 /// Steps are written this often. A process that is killed loses those since then.
 const RECORDING_FLUSH_INTERVAL: Duration = Duration::from_millis(100);

@@ -9,9 +9,9 @@
 use std::time::Duration;
 
 use crate::id::ReplicaId;
-use crate::sorted_map::SortedMap;
 use crate::store::Digest;
 use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
 
 /// How many sessions a node pulls at once, with at most one per peer.
 const MAX_CONCURRENT_REPAIR_PULLS: usize = 4;

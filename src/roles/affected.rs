@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::sorted_map::SortedMap;
+use crate::util::sorted_map::SortedMap;
 
 /// The roles that a change affects: some of them, by name, or all.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -19,8 +19,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{AffectedRoles, Assignment, ClaimWithHolder, FencingToken, InstanceId, PlacementInput};
 use crate::id::ReplicaId;
-use crate::sorted_map::SortedMap;
 use crate::time::{Now, Stamp};
+use crate::util::sorted_map::SortedMap;
 
 /// The highest valid stamp of a token (the year 6429). No clock reaches it. Higher stamps are invalid, because no token
 /// could be above the highest of them.

@@ -8,7 +8,7 @@ use super::key::KeyId;
 use super::key_set::KeySet;
 use super::packet::{SealEndpointId, SealHeader, SealedPacket, kind};
 use crate::id::ReplicaId;
-use crate::sorted_map::SortedMap;
+use crate::util::sorted_map::SortedMap;
 use crate::wire::{self, MAX_MEMBERS};
 
 /// Opens beacons, each one once.

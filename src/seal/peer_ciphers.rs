@@ -19,8 +19,8 @@ use super::packet::{SEAL_OVERHEAD_BYTES, SealEndpointId, SealHeader, SealedPacke
 use super::replay_window::ReplayWindow;
 use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};
-use crate::sorted_map::SortedMap;
 use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
 use crate::wire::MIN_MTU_SAFE_DATAGRAM_BYTES;
 
 /// Maximum number of forgotten senders whose last counter is kept.

@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::packet::SealEndpointId;
-use crate::sorted_map::SortedMap;
 use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
 use crate::wire::MAX_MEMBERS;
 
 /// Maximum number of addresses. Beyond it, those without a live member are forgotten.

@@ -20,7 +20,7 @@ use super::crypto::{NoiseHandshake, RecordCipher};
 use super::key::{Key, KeyId, MAX_CLUSTER_KEYS, constant_time_eq};
 use super::key_set::KeySet;
 use super::packet::AUTH_TAG_BYTES;
-use crate::sync::IgnorePoison as _;
+use crate::util::sync::IgnorePoison as _;
 
 /// The longest record, in bytes without its length.
 pub const MAX_SEALED_RECORD_BYTES: usize = 16 << 10;

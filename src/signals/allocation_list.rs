@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::publish;
 use super::score::{Part, total_load_score};
 use crate::id::{NodeId, ReplicaId};
-use crate::text::Escaped;
+use crate::util::text::Escaped;
 
 /// How busy a member is, as far as it has published this.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]

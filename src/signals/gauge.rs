@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::spec::{SignalKind, SignalSpec};
-use crate::text::Escaped;
+use crate::util::text::Escaped;
 
 /// Why a sample was refused. The previous sample still counts.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]

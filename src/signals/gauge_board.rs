@@ -6,9 +6,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use super::gauge::Gauge;
 use super::score::Part;
 use super::spec::SignalSpec;
-use crate::sorted_map::SortedMap;
-use crate::sync::IgnorePoison as _;
-use crate::text::Escaped;
+use crate::util::sorted_map::SortedMap;
+use crate::util::sync::IgnorePoison as _;
+use crate::util::text::Escaped;
 
 /// Why signals could not be registered. None of them was added.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::gauge_board::GaugeBoard;
 use super::score::{Part, fractional_load_bucket, load_bucket, total_load_score};
-use crate::sorted_map::SortedMap;
 use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
 use crate::wire;
 
 /// The system table: one row for each node that has published its load.

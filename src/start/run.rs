@@ -22,7 +22,7 @@ use crate::membership::Identity;
 use crate::recording::{EngineWithRecorder, Recorder};
 use crate::signals::GaugeBoard;
 use crate::store::{Store, StoreConfig};
-use crate::text::Escaped;
+use crate::util::text::Escaped;
 
 /// How a node finds others.
 pub(super) struct DiscoverySetup {

@@ -7,10 +7,10 @@ use crate::cluster::Cluster;
 use crate::driver::Clock;
 use crate::engine::Input;
 use crate::id::NodeId;
-use crate::log_scope::LogScope;
 use crate::persistence::{Directory, Disk, DiskWriter, OpenedVolume, Owner, StorageConfig, StorageError};
 use crate::store::Store;
-use crate::sync::IgnorePoison as _;
+use crate::util::log_scope::LogScope;
+use crate::util::sync::IgnorePoison as _;
 
 /// The disks of the nodes of this process that have a data directory.
 static DISKS: Mutex<Vec<Weak<Disk>>> = Mutex::new(Vec::new());
@@ -33,7 +33,7 @@ pub(super) async fn open_data_dir(config: &StorageConfig, cluster: &str) -> Resu
     let cluster = cluster.to_owned();
     let open = move || OpenedVolume::open(Box::new(Directory::lock(&directory, &cluster)?), &cluster, &config);
     let log = LogScope::current();
-    crate::blocking::run_detached(move || log.in_scope(open))
+    crate::util::blocking::run_detached(move || log.in_scope(open))
         .await
         .map_err(|why| StorageError::Io { path, why })?
         .map(Some)

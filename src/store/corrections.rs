@@ -7,9 +7,9 @@ use super::state::core::{HashedTableKey, StoreState};
 use super::state::gap_rows::TIME_GAPS;
 use super::{Store, TableName};
 use crate::sabotage::{Rule, is_broken};
-use crate::sync::IgnorePoison as _;
 use crate::time::span::saturating_millis;
 use crate::time::{MAX_CLOCK_DRIFT, Now, Stamp, TimeGap, Timeline, WallTime};
+use crate::util::sync::IgnorePoison as _;
 
 /// A smaller difference passes, or is slewed away, before it does harm.
 pub const MIN_SKIP_MS: u64 = 2_000;

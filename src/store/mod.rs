@@ -66,11 +66,11 @@ pub use writes::write_error::StoreWriteError;
 use crate::crdt::{CausalContext, Dot, Value};
 pub use crate::crdt::{Record, RowKey};
 use crate::id::ReplicaId;
-use crate::sorted_map::SortedMap;
 use crate::time::Now;
+use crate::util::sorted_map::SortedMap;
 use state::core::StoreState;
 
-use crate::sync::IgnorePoison as _;
+use crate::util::sync::IgnorePoison as _;
 
 /// The configuration of a store.
 #[derive(Clone, Debug)]

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 
 use super::Store;
-use crate::sync::IgnorePoison as _;
+use crate::util::sync::IgnorePoison as _;
 
 /// The longest schema that is sent in full, in bytes. A longer one is truncated, and ends with a hash.
 const MAX_SCHEMA_BYTES: usize = 256;

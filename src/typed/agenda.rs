@@ -5,8 +5,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::text::elide_middle;
 use crate::time::{MAX_ACCEPTED_PEER_TIME_MS, Stamp, Timeline, WallTime, exponential_backoff};
+use crate::util::text::elide_middle;
 
 /// It has the value `true` for each queue that is paused. No entity type has this table: their names have no `/`.
 pub(crate) const PAUSED_QUEUES_TABLE: &str = "entity:jobs/paused";

@@ -16,7 +16,7 @@ use super::value::TableValue;
 use crate::store::{
     ChangeSink, ChangeSinks, Compactor, RowChange, RowKey, Store, StoreTransaction, StoreWriteError, StoredTable,
 };
-use crate::sync::IgnorePoison as _;
+use crate::util::sync::IgnorePoison as _;
 
 /// What a change of a key is about. A batch reports each added and each removed element of a key, and then the key as
 /// a whole.

@@ -16,7 +16,7 @@ use super::share::{DecodedReplicaShare, ReplicaShareLayout, ReplicaShareRows, de
 use super::value::TableValue;
 use crate::crdt::Value;
 use crate::store::{CpuPrefetch, RowKey};
-use crate::sync::IgnorePoison as _;
+use crate::util::sync::IgnorePoison as _;
 
 /// How many entries a reader copies under one lock. A writer waits for no more than that.
 const MAX_ENTRIES_PER_LOCK: usize = 1_024;

@@ -4,7 +4,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::json_losses::check_nothing_is_lost;
-use crate::text::{has_escaped_control, with_json_escapes};
+use crate::util::text::{has_escaped_control, with_json_escapes};
 
 /// Reads a key. Any text that is not the JSON of a key counts as a string.
 pub(super) fn parse_key<K: Serialize + DeserializeOwned>(text: &str) -> Result<K, String> {
@@ -44,7 +44,7 @@ fn parse_json<T: Serialize + DeserializeOwned>(text: &str) -> Result<T, String> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::text::Escaped;
+    use crate::util::text::Escaped;
 
     #[test]
     fn a_key_can_be_given_as_a_list_prints_it() {

@@ -11,8 +11,8 @@ use serde_json::{Map, Value, json};
 
 use super::field_names::{Step, field_names_at};
 use super::to_json::{LEFT_OUT, MAX_JSON_DEPTH, to_json};
-use crate::suggest::closest_name;
-use crate::text::excerpt;
+use crate::util::suggest::closest_name;
+use crate::util::text::excerpt;
 
 /// Each probe reads the whole text again. A value that needs more is refused.
 const MAX_PROBES: usize = 256;

@@ -12,7 +12,7 @@ use super::format::{Format, Postcard};
 use super::round_trip::encode_unchecked;
 use super::value_error::{ValueCause, ValueError};
 use crate::store::{MAX_KEY, MAX_VALUE};
-use crate::text::Escaped;
+use crate::util::text::Escaped;
 
 /// Why a key or a value does not fit into a row, or a row does not fit the types of this table.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -19,8 +19,8 @@ use crate::sabotage::{Rule, is_broken};
 use crate::store::{
     ChangeSink, ChangeSinks, Compactor, RowChange, RowKey, StoreTransaction, StoreWriteError, StoredTable,
 };
-use crate::sync::IgnorePoison as _;
 use crate::time::Stamp;
+use crate::util::sync::IgnorePoison as _;
 
 /// How many keys are compacted at a time.
 const KEYS_PER_COMPACTION_BATCH: usize = 10_000;

@@ -16,7 +16,7 @@ use std::sync::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use super::cow_sorted_map::CowSortedMap;
 use crate::crdt::Value;
 use crate::store::{ChangeBatchLock, ChangeSink, RowChange, RowIter, RowKey};
-use crate::sync::IgnorePoison as _;
+use crate::util::sync::IgnorePoison as _;
 
 type SortKeyFn<I> = Box<dyn Fn(&RowKey, &Value) -> Option<I> + Send + Sync>;
 

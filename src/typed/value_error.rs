@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 
-use crate::sync::IgnorePoison as _;
-use crate::text::{Escaped, excerpt};
+use crate::util::sync::IgnorePoison as _;
+use crate::util::text::{Escaped, excerpt};
 
 /// The deepest nesting. Each struct, enum, list, map and option is one level.
 pub(super) const MAX_DECODE_NESTING_DEPTH: usize = 256;

@@ -1,6 +1,6 @@
 //! [`ValuePath`]: the place of a part in a value, such as `orders[].host`.
 
-use crate::text::excerpt;
+use crate::util::text::excerpt;
 
 /// A list on the stack, from the part to the whole. It costs no allocation until it is described.
 #[derive(Clone, Copy, Default)]

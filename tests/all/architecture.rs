@@ -273,6 +273,7 @@ fn the_checker_finds_planted_edges() {
     assert_eq!(found("wire/frame/tests.rs", "use super::super::super::store::Store;"), ["store"]);
     assert_eq!(found("wire/frame.rs", "#[cfg(test)]\nmod tests {\n    use crate::testkit::Net;\n}"), ["testkit"]);
     assert_eq!(found("engine/mod.rs", "pub(in crate::driver) fn f() {}"), ["driver"]);
+    assert_eq!(found("store/row.rs", "use crate::util::blocking::run;"), ["blocking"]);
     assert_eq!(found("id.rs", "use crate::time::Stamp;"), ["time"]);
     assert_eq!(found("crdt/map.rs", "use crate::Cluster;"), ["Cluster"]);
     assert!(found("crdt/map.rs", "//! [`Engine`](crate::engine::Engine)\nuse crate::id::ReplicaId;").is_empty());
@@ -311,7 +312,7 @@ fn is_allowed(edge: &Edge) -> bool {
 
 /// The names that `lib.rs` exports, with the layer of each: `pub use id::{NodeId, ReplicaId};`.
 fn re_exports(lib: &str) -> BTreeMap<String, String> {
-    let code = code_only(lib);
+    let code = code_only(lib).replace("util::", "");
     let statements = code.split("pub use ").skip(1).filter_map(|rest| rest.split(';').next());
     let split = |statement: &'_ str| statement.split_once("::").map(|(layer, names)| (layer.to_owned(), heads(names)));
     statements
@@ -366,9 +367,10 @@ fn is_unit_test(file: &str) -> bool {
 }
 
 /// The layer of a file. It is empty for `lib.rs` and the public modules in `facade`, which may import everything.
+/// Each helper in `util` counts as a layer, since the core may use only some of them.
 fn layer_of(file: &str) -> String {
-    let layer = file.split('/').next().unwrap_or_default().trim_end_matches(".rs");
-    if matches!(layer, "lib" | "facade" | "bin") { String::new() } else { layer.to_owned() }
+    let layer = file.trim_start_matches("util/").split('/').next().unwrap_or_default().trim_end_matches(".rs");
+    if matches!(layer, "lib" | "mod" | "facade" | "bin") { String::new() } else { layer.to_owned() }
 }
 
 /// The number of modules that enclose the code of a file: `wire/frame.rs` is `wire::frame`, so it has two.
@@ -379,7 +381,7 @@ fn depth_of(file: &str) -> usize {
 
 /// All imports of other layers in one file.
 fn edges(file: &str, text: &str) -> BTreeSet<Edge> {
-    let code = code_only(text);
+    let code = code_only(text).replace("crate::util::", "crate::");
     let mut targets = BTreeSet::new();
     for (at, _) in code.match_indices("crate::") {
         let is_word = code[..at].chars().next_back().is_some_and(|c| c.is_alphanumeric() || c == '_' || c == '$');

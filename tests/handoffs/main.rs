@@ -5,7 +5,7 @@
 //! cargo run --locked --manifest-path tests/handoffs/Cargo.toml
 //! ```
 //!
-//! The files of the library are compiled here with another `crate::sync`. A lost wake-up fails as a deadlock.
+//! The files of the library are compiled here with another `crate::util::sync`. A lost wake-up fails as a deadlock.
 
 #![allow(dead_code, reason = "the models use a part of each file")]
 
@@ -13,10 +13,14 @@ mod cluster;
 mod driver;
 mod engine;
 
-#[path = "../../src/sync/poison.rs"]
+#[path = "../../src/util/sync/poison.rs"]
 mod poison;
-#[path = "../../src/sorted_map.rs"]
+#[path = "../../src/util/sorted_map.rs"]
 mod sorted_map;
+
+mod util {
+    pub(crate) use crate::{sorted_map, sync};
+}
 
 mod sync {
     pub(crate) use crate::poison::IgnorePoison;

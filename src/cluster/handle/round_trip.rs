@@ -7,7 +7,7 @@ use super::engine_request::EngineRequestError;
 use crate::driver::Ended;
 use crate::engine::{Command, Liveness, Reply};
 use crate::id::NodeId;
-use crate::text::Escaped;
+use crate::util::text::Escaped;
 
 /// How long to wait for the engine, which probes for 4 s.
 pub(crate) const PROBE_REPLY_TIMEOUT: Duration = Duration::from_secs(5);

@@ -11,7 +11,7 @@ use crate::engine::{RoleHost, RoleStatus, Status};
 use crate::persistence::StorageStatus;
 use crate::roles::ClaimState;
 use crate::store::{Store, StoreStats, TableName};
-use crate::text::Escaped;
+use crate::util::text::Escaped;
 
 /// The data and the view of a node at one moment.
 ///

@@ -10,9 +10,9 @@ use crate::engine::Status;
 use crate::id::ReplicaId;
 use crate::roles::ClaimState;
 use crate::signals::{self, AllocationList, GaugeBoard, NodeLoad};
-use crate::sorted_map::SortedMap;
 use crate::store::{ChangeSink, RowChange, Store, TableName};
-use crate::sync::IgnorePoison as _;
+use crate::util::sorted_map::SortedMap;
+use crate::util::sync::IgnorePoison as _;
 
 /// The gauges and the monitor of a node, and its last allocation list.
 pub(crate) struct LoadTracker {

@@ -7,9 +7,9 @@ use tokio::time::Instant;
 
 use super::endpoint::{Endpoint, EndpointKind};
 use super::error::MessageError;
-use crate::sorted_map::SortedMap;
-use crate::sync::IgnorePoison as _;
 use crate::time::Histogram;
+use crate::util::sorted_map::SortedMap;
+use crate::util::sync::IgnorePoison as _;
 
 /// Maximum number of endpoints with a histogram of their own. They keep it, so that no counter falls.
 const MAX_TIMED_ENDPOINTS: usize = 32;

@@ -20,7 +20,7 @@ use super::router::{MessageRouter, check_body_size};
 use crate::engine::{CastDropReason, RoleStatus, Status};
 use crate::id::ReplicaId;
 use crate::roles::ClaimState;
-use crate::sync::IgnorePoison as _;
+use crate::util::sync::IgnorePoison as _;
 
 /// How long casts wait while no instance takes any of them.
 const CAST_HANDOVER_TIMEOUT: Duration = Duration::from_secs(30);

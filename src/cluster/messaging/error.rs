@@ -8,7 +8,7 @@ use crate::driver::Ended;
 use crate::engine::{AWAITED_DISKS_REMEDY, AwaitedDisks, format_node_name_list};
 use crate::id::NodeId;
 use crate::roles::queue_of_shard;
-use crate::text::Escaped;
+use crate::util::text::Escaped;
 
 /// Why a message was not answered, or not sent.
 ///

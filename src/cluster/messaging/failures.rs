@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::sync::IgnorePoison as _;
+use crate::util::sync::IgnorePoison as _;
 
 const MAX_FAILED_TASKS: usize = 1_024;
 

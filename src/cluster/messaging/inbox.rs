@@ -23,8 +23,8 @@ use super::shedding::{CallTime, OverloadLog, Shedder};
 use super::span::{MessageSpan, WaitingTrace};
 use crate::driver::panic_guard::catch_panic;
 use crate::id::ReplicaId;
-use crate::sync::IgnorePoison as _;
 use crate::typed::EncodedBytes;
+use crate::util::sync::IgnorePoison as _;
 
 /// Maximum number of messages in an inbox, unless its role sets another one.
 pub(super) const DEFAULT_INBOX_CAPACITY: usize = 1_024;

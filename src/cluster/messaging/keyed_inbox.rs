@@ -36,7 +36,7 @@ use super::message_key::MessageKey;
 use super::packet::UndeliveredReason;
 use super::router::MessageRouter;
 use crate::engine::CastDropReason;
-use crate::sync::IgnorePoison as _;
+use crate::util::sync::IgnorePoison as _;
 
 /// The queues of a shard.
 pub(crate) struct KeyedInbox {

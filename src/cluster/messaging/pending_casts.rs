@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-use crate::sorted_map::SortedMap;
+use crate::util::sorted_map::SortedMap;
 
 /// Maximum size of the casts of all roles together, in bytes.
 const MAX_PENDING_CAST_BYTES: usize = 64 << 20;

@@ -26,8 +26,8 @@ use crate::driver::channels::end_state::NodeShutdownState;
 use crate::driver::{AppMessages, Clock, Ended, EnqueueError, RoleTaskControl, WatchReceiver};
 use crate::engine::{AppMessage, CastDropReason, REPLY_SEND_TIMEOUT, Status};
 use crate::id::{NodeId, ReplicaId};
-use crate::sync::IgnorePoison as _;
 use crate::typed::message::DecodeError;
+use crate::util::sync::IgnorePoison as _;
 
 /// Maximum timeout of a call. `Instant` cannot count much further.
 pub(super) const MAX_CALL_TIMEOUT: Duration = Duration::from_secs(30 * 365 * 24 * 3_600);

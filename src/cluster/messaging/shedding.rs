@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::packet::UndeliveredReason;
-use crate::sync::IgnorePoison as _;
+use crate::util::sync::IgnorePoison as _;
 
 /// After a call has expired, its mailbox sheds for this many times the timeout of that call.
 const TIMEOUTS_OF_SHEDDING: u32 = 6;

@@ -23,9 +23,9 @@ use tracing::{Instrument as _, Span};
 use super::endpoint::{Endpoint, EndpointKind};
 use crate::engine::Status;
 use crate::id::ReplicaId;
-use crate::sync::IgnorePoison as _;
-use crate::trace_context::{self, Relation};
 use crate::typed::message::MessageParts;
+use crate::util::sync::IgnorePoison as _;
+use crate::util::trace_context::{self, Relation};
 
 /// The span ends when the last clone is dropped. The default is no span.
 #[derive(Clone, Default)]

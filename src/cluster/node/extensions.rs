@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::aborted::Aborted;
-use crate::sync::IgnorePoison as _;
+use crate::util::sync::IgnorePoison as _;
 
 /// The end of an extension's part in a leave: the tasks that it had to abort.
 pub(crate) type LeaveFuture = Pin<Box<dyn Future<Output = Vec<Aborted>> + Send>>;

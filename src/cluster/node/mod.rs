@@ -31,9 +31,9 @@ use crate::id::{NodeId, ReplicaId};
 use crate::persistence::Disk;
 use crate::recording::{EventLogBuffer, RecordingWriter};
 use crate::seal::KeySet;
-use crate::sync::IgnorePoison as _;
 use crate::time::span::saturating_millis;
 use crate::time::{Stamp, WallTime};
+use crate::util::sync::IgnorePoison as _;
 
 /// How long the calls of a handle wait.
 #[derive(Clone, Copy, Debug)]

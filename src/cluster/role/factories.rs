@@ -18,7 +18,7 @@ use crate::driver::panic_guard::catch_future_panic;
 use crate::driver::panic_guard::drop_catching_panics;
 use crate::driver::{self, RoleRunner, RoleTaskControl, WatchReceiver};
 use crate::roles::{RoleSpec, RoleStart};
-use crate::sorted_map::SortedMap;
+use crate::util::sorted_map::SortedMap;
 
 type BoxedRoleFuture = Pin<Box<dyn Future<Output = RoleResult> + Send>>;
 type RoleFactory = Arc<dyn Fn(RoleContext) -> BoxedRoleFuture + Send + Sync>;

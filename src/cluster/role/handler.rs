@@ -10,7 +10,7 @@ use crate::cluster::Cluster;
 use crate::cluster::messaging::{ErasedHandler, HandlerError, erase_handler_types, spawn_handler};
 use crate::configuration::ConfigError;
 use crate::id::ReplicaId;
-use crate::sorted_map::SortedMap;
+use crate::util::sorted_map::SortedMap;
 
 /// What a handler gets besides the request.
 #[derive(Clone, Debug)]

@@ -3,9 +3,9 @@
 use super::config::TableConfig;
 use super::error::MAX_TABLES;
 use super::row_checks::RowChecker;
-use crate::sorted_map::SortedMap;
 use crate::store::TableName;
 use crate::typed::{KeyCodec, ReplicaShareLayout, ValueCodec};
+use crate::util::sorted_map::SortedMap;
 
 /// What the call that opens a table decides.
 #[derive(Clone)]

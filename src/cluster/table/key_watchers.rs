@@ -10,7 +10,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::watch::WatchSink;
 use crate::store::{ChangeSink, RowChange};
-use crate::sync::IgnorePoison as _;
+use crate::util::sync::IgnorePoison as _;
 
 /// The watchers of single keys, as one sink of the table.
 #[derive(Default)]

@@ -13,7 +13,7 @@ use std::task::{Context, Poll, Waker};
 
 use super::lagged::Lagged;
 use crate::driver::WatchReceiver;
-use crate::sync::{IgnorePoison as _, Mutex, MutexGuard};
+use crate::util::sync::{IgnorePoison as _, Mutex, MutexGuard};
 
 /// Once it is empty, a queue with a capacity above this number of items frees its memory.
 const MAX_EMPTY_QUEUE_CAPACITY: usize = 32;

@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::driver::NodeSpawner;
 use crate::driver::panic_guard::catch_panic;
-use crate::text::Escaped;
 use crate::typed::RowError;
+use crate::util::text::Escaped;
 
 /// Counters that all handles and watches of a table share.
 #[derive(Clone, Debug)]

@@ -12,7 +12,7 @@ use toml::de::{DeTable, DeValue};
 use crate::configuration::error::{ConfigError, MAX_TOML_BYTES};
 use crate::configuration::hint::{lookalike_hint, toml_error_hint};
 use crate::configuration::security::redact_secret_keys;
-use crate::text::{BOM, elide_middle, excerpt};
+use crate::util::text::{BOM, elide_middle, excerpt};
 
 /// The prefix of all environment variables.
 pub(super) const ENV_PREFIX: &str = "UNISONO_";

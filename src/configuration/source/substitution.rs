@@ -10,7 +10,7 @@ use toml::de::DeValue;
 
 use super::document::check_toml_size;
 use crate::configuration::error::ConfigError;
-use crate::text::excerpt;
+use crate::util::text::excerpt;
 
 /// How deep defaults may be nested, as in `${A:-${B:-c}}`.
 const MAX_DEFAULT_DEPTH: usize = 8;

@@ -16,8 +16,8 @@ use crate::configuration::node_config::{Config, Preset, fill_default_role_kinds}
 use crate::configuration::security::redact_secret_keys;
 use crate::configuration::settings::Settings;
 use crate::seal::{KeySet, Mode};
-use crate::text::{BOM, Escaped, excerpt, split_list, strip_quotes};
 use crate::time::span;
+use crate::util::text::{BOM, Escaped, excerpt, split_list, strip_quotes};
 
 /// A variable that has the prefix.
 pub(super) struct EnvVariable<'a> {

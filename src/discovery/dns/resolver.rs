@@ -17,8 +17,8 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::sockets::ResolverSockets;
-use crate::blocking::run_detached;
 use crate::discovery::AddressRecords;
+use crate::util::blocking::run_detached;
 
 /// How often each server is asked for a name while no server answers.
 const MAX_ATTEMPTS_PER_SERVER: usize = 2;

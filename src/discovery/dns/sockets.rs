@@ -9,7 +9,7 @@ use hickory_resolver::net::runtime::iocompat::AsyncIoTokioAsStd;
 use hickory_resolver::net::runtime::{RuntimeProvider, TokioHandle, TokioRuntimeProvider, TokioTime};
 use tokio::net::{TcpStream, UdpSocket};
 
-use crate::no_sigpipe::NoSigpipe;
+use crate::util::no_sigpipe::NoSigpipe;
 
 type SocketFuture<S> = Pin<Box<dyn Future<Output = io::Result<S>> + Send>>;
 

@@ -1,6 +1,6 @@
 //! Which interfaces have routes. Only Linux is asked; elsewhere all interfaces count as equal.
 
-use crate::sorted_map::SortedMap;
+use crate::util::sorted_map::SortedMap;
 
 /// The flags `RTF_UP`, `RTF_REJECT` and `RTF_LOCAL` of a route.
 const ROUTE_IS_UP: u32 = 0x1;

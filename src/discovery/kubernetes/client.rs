@@ -11,8 +11,8 @@ use kube::{Client, Config};
 use tokio::net::TcpStream;
 use tower::{BoxError, ServiceBuilder, ServiceExt as _, service_fn};
 
-use crate::blocking::resolve_host;
-use crate::no_sigpipe::NoSigpipe;
+use crate::util::blocking::resolve_host;
+use crate::util::no_sigpipe::NoSigpipe;
 
 impl Connection for NoSigpipe<TcpStream> {
     fn connected(&self) -> Connected {

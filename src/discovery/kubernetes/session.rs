@@ -11,9 +11,9 @@ use rustls::crypto::{CryptoProvider, ring};
 
 use super::client::build_kube_client;
 use super::error::KubernetesError;
-use crate::blocking::run_detached;
 use crate::discovery::LookupError;
 use crate::discovery::options::KubernetesConfig;
+use crate::util::blocking::run_detached;
 
 /// What a client is made from. Kubernetes replaces the token and the certificate while the pod runs.
 #[derive(Clone, PartialEq, Eq)]

@@ -14,7 +14,7 @@ use std::task::{Context, Poll, Waker};
 
 use super::dropped_casts::DroppedCasts;
 use crate::engine::{AppMessage, CastDropReason, MessageEvent};
-use crate::sync::{IgnorePoison as _, Mutex, MutexGuard};
+use crate::util::sync::{IgnorePoison as _, Mutex, MutexGuard};
 
 /// Limits of the queue to the engine, in messages and in bytes.
 const MAX_QUEUED_APP_MESSAGES: usize = 16_384;

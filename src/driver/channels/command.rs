@@ -24,7 +24,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use super::ordered_watch::{WatchReceiver, WatchSender};
 use crate::engine::{Command, Reply, RequestId};
-use crate::sorted_map::SortedMap;
+use crate::util::sorted_map::SortedMap;
 
 /// Maximum number of requests that the event loop has not taken yet. Further callers wait.
 pub(in crate::driver) const MAX_QUEUED_ENGINE_REQUESTS: usize = 256;

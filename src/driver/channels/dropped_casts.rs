@@ -3,8 +3,8 @@
 use std::sync::atomic::Ordering;
 
 use crate::engine::{CastDropReason, CastDrops, Event};
-use crate::sorted_map::SortedMap;
-use crate::sync::{AtomicBool, IgnorePoison as _, Mutex, MutexGuard};
+use crate::util::sorted_map::SortedMap;
+use crate::util::sync::{AtomicBool, IgnorePoison as _, Mutex, MutexGuard};
 
 /// Counts dropped casts, from any thread.
 #[derive(Debug, Default)]

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use tokio::sync::Notify;
 
-use crate::sync::{IgnorePoison as _, RwLock, RwLockReadGuard};
+use crate::util::sync::{IgnorePoison as _, RwLock, RwLockReadGuard};
 
 /// Sets the value. Dropping it closes the channel; the last value stays readable.
 #[derive(Debug)]

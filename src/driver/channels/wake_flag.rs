@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock, Weak};
 use std::task::{Context, Wake, Waker};
 
-use crate::sync::AtomicBool;
+use crate::util::sync::AtomicBool;
 
 /// The waker of one source. It begins as woken.
 pub(in crate::driver) struct WakeFlag {

@@ -5,10 +5,10 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use super::bind_error::BindError;
-use crate::blocking::resolve_host;
 use crate::discovery::{
     AmbiguousAddress, LocalAddress, Nets, choose_own_address, is_interface_of_this_host, list_interface_addresses,
 };
+use crate::util::blocking::resolve_host;
 
 /// The addresses of a node, without their ports.
 #[derive(Debug)]

@@ -11,8 +11,8 @@ use tokio::net::UdpSocket;
 
 use super::counters::DriverCounters;
 use crate::engine::Input;
-use crate::sorted_map::SortedMap;
 use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
 use crate::wire::MAX_DATAGRAM_BYTES;
 
 /// Two handles of one socket.

@@ -14,8 +14,8 @@ use tokio::time::Instant;
 use super::frames::{FrameError, FrameLimits, FrameReader};
 use super::stream_slots::host_ip_prefix;
 use crate::seal::{self, HandshakeAcceptOutcome, HandshakeInitiator, KeySet, SealedStream, SealedStreamError};
-use crate::sorted_map::SortedMap;
-use crate::sync::IgnorePoison as _;
+use crate::util::sorted_map::SortedMap;
+use crate::util::sync::IgnorePoison as _;
 
 /// Maximum number of handshakes that a node answers in a second. Each takes about 0.15 ms. An offer needs no key, so
 /// the second half is kept for hosts that have had fewer than [`RESERVED_HANDSHAKES_PER_HOST`]: an attacker needs over

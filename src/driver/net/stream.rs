@@ -30,8 +30,8 @@ use super::handshake::{HandshakeOutcome, StreamHandshake, StreamKeyWatcher, wait
 use super::progress::FrameProgress;
 use super::tcp::{connect_from_local_address, set_stream_options};
 use crate::engine::{Input, StreamId};
-use crate::no_sigpipe::NoSigpipe;
 use crate::seal::{SealedStreamError, StreamRecordEncryptor};
+use crate::util::no_sigpipe::NoSigpipe;
 
 /// How long a write may stay blocked because the peer does not read.
 pub(in crate::driver) const WRITE_STALL_TIMEOUT: Duration = Duration::from_secs(30);

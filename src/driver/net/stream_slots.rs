@@ -21,7 +21,7 @@ use std::net::{IpAddr, Ipv6Addr};
 
 use crate::engine::StreamId;
 use crate::id::ReplicaId;
-use crate::sorted_map::SortedMap;
+use crate::util::sorted_map::SortedMap;
 
 /// Maximum number of incoming streams of members. Further ones take the slots of other streams.
 const MAX_MEMBER_STREAMS: usize = 1_024;

@@ -24,10 +24,10 @@ use crate::driver::channels::wake_flag::WakeFlag;
 use crate::driver::panic_guard::catch_future_panic;
 use crate::engine::{Input, StreamId};
 use crate::id::ReplicaId;
-use crate::log_scope::LogScope;
 use crate::seal::KeySet;
-use crate::sorted_map::SortedMap;
 use crate::time::{ExponentialBackoff, Throttle};
+use crate::util::log_scope::LogScope;
+use crate::util::sorted_map::SortedMap;
 use crate::wire::MAX_FRAME_BYTES;
 
 /// Maximum number of frames that wait to be written. The engine sends the next one after `Flushed`, so few ever wait.

@@ -16,7 +16,7 @@ use crate::discovery::{
 };
 use crate::driver::state_machine::StateMachine;
 use crate::driver::{BoundSockets, DriverConfig};
-use crate::log_scope::LogScope;
+use crate::util::log_scope::LogScope;
 use crate::wire;
 
 /// Maximum number of addresses, beacon senders and datagrams that the event loop has not taken yet.

@@ -11,9 +11,9 @@ use tokio::time::Instant;
 use crate::discovery::{DiscoveryStatus, LookupAnswerState, Strategy, StrategyContext, StrategyStatus};
 use crate::driver::panic_guard::{catch_future_panic, drop_catching_panics};
 use crate::engine::{LookupProgress, Status};
-use crate::log_scope::LogScope;
-use crate::sync::IgnorePoison as _;
 use crate::time::ExponentialBackoff;
+use crate::util::log_scope::LogScope;
+use crate::util::sync::IgnorePoison as _;
 
 const MIN_DISCOVERY_RESTART_DELAY: Duration = Duration::from_millis(100);
 const MAX_DISCOVERY_RESTART_DELAY: Duration = Duration::from_secs(30);

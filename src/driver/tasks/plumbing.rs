@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use crate::discovery::{LookupError, Strategy, StrategyContext};
 use crate::driver::{DiscoveryTasks, run_discovery_strategies};
-use crate::text::Escaped;
+use crate::util::text::Escaped;
 
 /// Maximum number of concurrent connection attempts. An attempt that hangs does not delay the others.
 const MAX_CONCURRENT_CONNECTS: usize = 32;

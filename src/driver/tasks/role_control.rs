@@ -18,7 +18,7 @@ use tokio::sync::{OwnedRwLockReadGuard, RwLock};
 
 use crate::driver::channels::ordered_watch::{WatchReceiver, WatchSender};
 use crate::roles::FencingToken;
-use crate::sync::IgnorePoison as _;
+use crate::util::sync::IgnorePoison as _;
 
 /// The task's end of the channel to its owner. Cheap to clone.
 #[derive(Clone, Debug)]

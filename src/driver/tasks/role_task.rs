@@ -28,9 +28,9 @@ use super::role_control::RoleTaskControl;
 use crate::driver::channels::ordered_watch::{WatchReceiver, WatchSender};
 use crate::driver::panic_guard::{catch_future_panic, catch_panic};
 use crate::engine::{Pulse, RoleReport};
-use crate::log_scope::LogScope;
 use crate::roles::{FencingToken, InstanceId, RoleStart};
-use crate::sorted_map::SortedMap;
+use crate::util::log_scope::LogScope;
+use crate::util::sorted_map::SortedMap;
 
 /// The future that runs a role.
 pub type RoleFuture = Pin<Box<dyn Future<Output = Result<(), String>> + Send>>;

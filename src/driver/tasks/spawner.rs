@@ -5,7 +5,7 @@ use std::sync::Weak;
 
 use tokio::runtime::Handle;
 
-use crate::log_scope::LogScope;
+use crate::util::log_scope::LogScope;
 
 /// Keeps neither the node nor its runtime. After the end of the node, and by default, it drops its tasks.
 #[derive(Clone, Debug, Default)]

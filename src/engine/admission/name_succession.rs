@@ -26,8 +26,8 @@ use crate::engine::protocol::message::{DatagramMessage, Hello, HelloRefusal, Str
 use crate::engine::timers::EngineTimer;
 use crate::id::ReplicaId;
 use crate::membership::{Identity, MemberRecord, SwimState};
-use crate::sorted_map::SortedMap;
 use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
 
 /// A replica that does not answer for this long has lost its name to the replica that wants it.
 const NAME_HOLDER_SILENCE_TIMEOUT: Duration = Duration::from_millis(500);

@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use super::blocker::{Blocker, MemberLag, NotReady, RoleLag};
 use super::event_text::describe_key_refusal;
 use crate::id::NodeId;
-use crate::text::fmt_escaped;
+use crate::util::text::fmt_escaped;
 use crate::wire::MAX_MEMBERS;
 
 impl fmt::Display for Blocker {

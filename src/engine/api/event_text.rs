@@ -17,7 +17,7 @@ use super::status::Unplaced;
 use crate::id::{NodeId, ReplicaId};
 use crate::roles::RoleOrigin;
 use crate::seal::{KeyId, Mode, NotAuthentic, RekeyReason};
-use crate::text::Escaped;
+use crate::util::text::Escaped;
 
 const WARN: Level = Level::WARN;
 const INFO: Level = Level::INFO;

@@ -11,7 +11,7 @@ use crate::engine::{Blocker, Event, MessageEvent, RequestId, Status, StreamId};
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::TimingError;
 use crate::roles::{FencingToken, InstanceId, RoleChange, RoleSpecError, RoleStart};
-use crate::text::Escaped;
+use crate::util::text::Escaped;
 
 /// An output of the engine, for the driver to carry out.
 ///

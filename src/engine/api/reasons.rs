@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::text::Escaped;
+use crate::util::text::Escaped;
 
 /// Why a role stopped on a node.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

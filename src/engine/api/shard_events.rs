@@ -7,7 +7,7 @@ use tracing::Level;
 
 use super::event::Event;
 use crate::roles::ShardName;
-use crate::text::Escaped;
+use crate::util::text::Escaped;
 
 /// How long a line also stands for like events of other shards, in milliseconds.
 const SHARD_LINE_WINDOW_MS: u64 = 10_000;

@@ -9,7 +9,7 @@ use crate::id::ReplicaId;
 use crate::roles::Assignment;
 #[cfg(feature = "testkit")]
 use crate::roles::PlacementInput;
-use crate::sorted_map::SortedMap;
+use crate::util::sorted_map::SortedMap;
 
 impl Engine {
     /// The number of replicas in the roster, evicted ones included.

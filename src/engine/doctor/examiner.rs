@@ -12,8 +12,8 @@ use crate::engine::StreamId;
 use crate::engine::api::examination::{Examination, ExaminedAddressOrigin, NetworkPathProbeResults};
 use crate::engine::protocol::probe::{DoctorMessage, DoctorProbeRequest, DoctorProbeResponse, StreamConnectResult};
 use crate::membership::SwimState;
-use crate::sorted_map::SortedMap;
 use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
 
 /// Maximum number of examined members, and of all examined addresses. Of more members, the doctor takes a random
 /// sample, and says so in a finding.

@@ -20,8 +20,8 @@ use crate::engine::protocol::probe::{DoctorMessage, DoctorProbeRequest, DoctorPr
 use crate::engine::transport::foreign_clusters::FOREIGN_CLUSTER_EVENT_INTERVAL;
 use crate::engine::{Event, JoinObstacle};
 use crate::id::ReplicaId;
-use crate::sorted_map::SortedMap;
 use crate::time::{Instant, Throttle};
+use crate::util::sorted_map::SortedMap;
 use crate::wire::MAX_PLAINTEXT_BYTES;
 
 /// Maximum number of addresses that are watched.

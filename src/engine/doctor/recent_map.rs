@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::sorted_map::SortedMap;
 use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
 
 /// Maximum number of entries. Beyond it, the oldest is forgotten.
 const MAX_EXPIRING_MAP_ENTRIES: usize = 64;

@@ -8,8 +8,8 @@ use super::recent_map::BoundedExpiringMap;
 use crate::engine::StreamId;
 use crate::engine::api::examination::NetworkPathProbeResults;
 use crate::engine::protocol::probe::{DoctorMessage, DoctorProbeRequest, DoctorProbeResponse, StreamConnectResult};
-use crate::sorted_map::SortedMap;
 use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
 
 /// Maximum number of streams from other doctors, and of questions on each stream.
 const MAX_INBOUND_DOCTOR_STREAMS: usize = 64;

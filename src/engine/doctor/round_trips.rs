@@ -12,8 +12,8 @@ use super::probe_io::{DOCTOR_PROBE_TIMEOUT, DoctorIo};
 use crate::engine::protocol::probe::{DoctorMessage, RttMeasurementEndpoints, RttMeasurementStep};
 use crate::engine::{Reply, RequestId};
 use crate::id::ReplicaId;
-use crate::sorted_map::SortedMap;
 use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
 
 /// The result is the shortest of this many round trips. The first one may include a handshake.
 const DOCTOR_RTT_SAMPLE_COUNT: usize = 3;

@@ -34,8 +34,8 @@ use crate::engine::transport::stream_table::{Stream, StreamPhase};
 use crate::id::ReplicaId;
 use crate::membership::SwimState;
 use crate::sabotage::{Rule, is_broken};
-use crate::sorted_map::SortedMap;
 use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
 
 /// The pause after a refusal whose reason will hardly have changed: the name, the protocol version, or a full cluster.
 const REFUSED_JOIN_RETRY_INTERVAL: Duration = Duration::from_secs(1);

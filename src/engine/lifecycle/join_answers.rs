@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::id::ReplicaId;
-use crate::sorted_map::SortedMap;
 use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
 
 /// The pause before a member that could not admit this node is asked again. Also the time that a member has
 /// to answer before the next one is asked as well.

@@ -10,8 +10,8 @@ use crate::engine::protocol::message::DIRECTORY_ROW_KEY;
 use crate::engine::{Features, SetAsideReason};
 use crate::id::{NodeId, ReplicaId};
 use crate::sabotage::{Rule, is_broken};
-use crate::sorted_map::SortedMap;
 use crate::store::{DISK_LIST_TABLE, Restore, Row};
+use crate::util::sorted_map::SortedMap;
 use crate::wire;
 
 /// What a node has loaded from its data directory.

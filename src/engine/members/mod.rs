@@ -21,8 +21,8 @@ use crate::engine::{Features, HOUSEKEEPING_INTERVAL};
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::{Identity, MemberRecord, Swim, SwimState, TcpLivenessWatcher};
 use crate::replication;
-use crate::sorted_map::SortedMap;
 use crate::time::{Instant, Stopwatch};
+use crate::util::sorted_map::SortedMap;
 
 /// How many members pass on the reports of a group. There are two, in case one is lost.
 const HUBS_PER_GROUP: usize = 2;

@@ -12,8 +12,8 @@ use crate::engine::context::Context;
 use crate::engine::members::{Members, OwnRosterStatus, RosterChange};
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::Identity;
-use crate::sorted_map::SortedMap;
 use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
 
 /// Number of roster entries that fit a datagram on every path. Each takes 10 bytes for its id, 5 for its
 /// length, 66 for the longest name and 47 for its name right.

@@ -23,8 +23,8 @@ use crate::engine::net_context::NetContext;
 use crate::engine::timers::EngineTimer;
 use crate::engine::{Event, MemberLag, Output};
 use crate::id::ReplicaId;
-use crate::sorted_map::SortedMap;
 use crate::time::{ExponentialBackoff, Instant};
+use crate::util::sorted_map::SortedMap;
 
 /// How long a search for a relay takes before the waiting messages are returned. Also the pause before the next search.
 pub(super) const RELAY_SEARCH_TIMEOUT: Duration = Duration::from_secs(1);

@@ -20,8 +20,8 @@ use bytes::Bytes;
 use crate::engine::StreamId;
 use crate::engine::api::app_message::{AppMessage, CastMessageCounter};
 use crate::id::ReplicaId;
-use crate::sorted_map::SortedMap;
 use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
 pub(in crate::engine) use frame::{MessageHeader, QueueSize, QueuedMessage, ReceivedMessage, split_off_next_message};
 pub(in crate::engine) use link::{MessagingStream, PeerMessageLink};
 

@@ -9,8 +9,8 @@ use crate::engine::scheduling::RoleManager;
 use crate::engine::{Event, Features};
 use crate::id::ReplicaId;
 use crate::roles::AffectedRoles;
-use crate::sorted_map::SortedMap;
 use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
 
 /// The starts that wait for the writes of absent hosts.
 #[derive(Debug, Default)]

@@ -20,8 +20,8 @@ use crate::roles::{
     self, AffectedRoles, Assignment, AssignmentComputationInfo, Balance, Candidate, Claim, ClaimWithHolder,
     PlacementInput, RoleAssignmentCache, RoleSpec, is_worker_kind, queue_of_shard,
 };
-use crate::sorted_map::SortedMap;
 use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
 
 /// The assignment input of this node, updated role by role.
 #[derive(Default)]

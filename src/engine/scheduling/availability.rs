@@ -19,8 +19,8 @@ use crate::engine::scheduling::RoleManager;
 use crate::engine::scheduling::assignment_input::RoleAssignmentInput;
 use crate::id::ReplicaId;
 use crate::roles::{AffectedRoles, Claim, ClaimState, ClaimWithHolder, InstanceId, RoleSpec};
-use crate::sorted_map::SortedMap;
 use crate::time::{Instant, Stamp};
+use crate::util::sorted_map::SortedMap;
 
 /// A gap or overlap that lasts this long is reported before it ends.
 const ROLE_GAP_OR_OVERLAP_REPORT_DELAY: Duration = Duration::from_secs(10);

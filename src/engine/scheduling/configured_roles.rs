@@ -16,8 +16,8 @@ use crate::engine::context::Context;
 use crate::engine::scheduling::RoleManager;
 use crate::engine::{Denial, EngineConfig, Event, Features};
 use crate::roles::{AffectedRoles, RoleChange, RoleOrigin, RoleSpec, ShardName};
-use crate::sorted_map::SortedMap;
 use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
 use crate::wire;
 
 /// The name of the owner row, in the table of members. It holds the hashes, one after the other.

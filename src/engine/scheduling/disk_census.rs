@@ -10,7 +10,7 @@ use crate::engine::protocol::listed_disk::{DiskStanding, ListedDisk};
 use crate::engine::scheduling::system_table_cache::SystemTableCache;
 use crate::id::{NodeId, ReplicaId};
 use crate::sabotage::{Rule, is_broken};
-use crate::sorted_map::SortedMap;
+use crate::util::sorted_map::SortedMap;
 use crate::wire::MAX_MEMBERS;
 
 /// Where a listed disk is.

@@ -22,8 +22,8 @@ use crate::engine::{AwaitedDisks, Event, Features, HOUSEKEEPING_INTERVAL};
 use crate::id::{NodeId, ReplicaId};
 use crate::roles::PartitionPolicy;
 use crate::sabotage::{Rule, is_broken};
-use crate::sorted_map::SortedMap;
 use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
 
 /// Which terms the witnesses may grant.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]

@@ -5,7 +5,7 @@ use xxhash_rust::xxh3::Xxh3Default;
 use crate::convergence::{Fingerprint, FingerprintBuilder};
 use crate::id::ReplicaId;
 use crate::roles::{AffectedRoles, Assignment, PartitionPolicy, PlacementInput};
-use crate::sorted_map::SortedMap;
+use crate::util::sorted_map::SortedMap;
 
 /// Hashes of the parts of the assignment input.
 #[derive(Debug, Default)]

@@ -21,8 +21,8 @@ use crate::id::ReplicaId;
 use crate::membership::SwimState;
 use crate::roles::{AffectedRoles, AllowedRoleActions, PartitionPolicy, SupervisorInput};
 use crate::sabotage::{Rule, is_broken};
-use crate::sorted_map::SortedMap;
 use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
 
 /// Whether Down members cost this node's side the majority.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

@@ -11,8 +11,8 @@ use crate::id::{NodeId, ReplicaId};
 use crate::roles::{
     self, AffectedRoles, Balance, Candidate, ClaimState, ClaimWithHolder, InstanceId, PartitionPolicy, RoleSpec,
 };
-use crate::sorted_map::SortedMap;
-use crate::suggest::closest_name;
+use crate::util::sorted_map::SortedMap;
+use crate::util::suggest::closest_name;
 
 /// What was reported already.
 #[derive(Debug, Default)]

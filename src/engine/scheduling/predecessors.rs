@@ -16,9 +16,9 @@ use crate::engine::members::Members;
 use crate::engine::scheduling::RoleManager;
 use crate::id::ReplicaId;
 use crate::roles::{AffectedRoles, Claim, ClaimState};
-use crate::sorted_map::SortedMap;
 use crate::store::{Row, split_owner_key};
 use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
 use crate::wire;
 
 /// The timeout, in multiples of [`Timing::gap_timeout`](crate::engine::Timing::gap_timeout): 3 s in the preset `lan`.

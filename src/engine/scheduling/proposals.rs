@@ -31,8 +31,8 @@ use crate::engine::scheduling::report_throttle::{FINGERPRINT_INTERVAL_PER_MEMBER
 use crate::engine::scheduling::system_table_cache::{ROLE_PROPOSAL_ROW_KEY, ROLE_VOTES_ROW_KEY};
 use crate::id::ReplicaId;
 use crate::roles::AllowedRoleActions;
-use crate::sorted_map::SortedMap;
 use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
 use crate::wire;
 
 /// Maximum number of steps in a proposal.

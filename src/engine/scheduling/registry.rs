@@ -16,9 +16,9 @@ use crate::roles::{
     AffectedRoles, Outranked, RoleChange, RoleOrigin, RoleSpec, RoleSpecError, ShardName, entity_role_kind,
     first_shard_role_name, shard_count_of,
 };
-use crate::sorted_map::SortedMap;
 use crate::store::RowKey;
 use crate::time::Stamp;
+use crate::util::sorted_map::SortedMap;
 use crate::wire;
 
 /// The roles that this node declares.

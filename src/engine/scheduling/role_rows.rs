@@ -20,9 +20,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::roles::{RoleOrigin, RoleSpec, ShardName};
 use crate::sabotage::{Rule, is_broken};
-use crate::sorted_map::SortedMap;
 use crate::store::RowKey;
 use crate::time::Stamp;
+use crate::util::sorted_map::SortedMap;
 use crate::wire;
 
 /// Maximum number of removals that are kept.

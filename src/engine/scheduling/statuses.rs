@@ -11,7 +11,7 @@ use crate::engine::scheduling::system_table_cache::SystemTableCache;
 use crate::engine::{RoleHost, RoleStatus, Unplaced};
 use crate::id::NodeId;
 use crate::roles::{self, AffectedRoles, Balance, ClaimWithHolder, RoleAssignmentCache, RoleSpec};
-use crate::sorted_map::SortedMap;
+use crate::util::sorted_map::SortedMap;
 
 impl RoleManager {
     /// Updates the published status of the affected roles: their specs, and where they run.

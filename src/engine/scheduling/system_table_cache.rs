@@ -19,9 +19,9 @@ use crate::roles::{
     parse_fencing_token_row_key,
 };
 use crate::signals;
-use crate::sorted_map::SortedMap;
 use crate::store::{DISK_LIST_TABLE, RowKey, Store, TableName, split_owner_key};
 use crate::time::Now;
+use crate::util::sorted_map::SortedMap;
 use crate::wire;
 
 /// The names of the owner rows with a member's proposal and with its votes, in the table [`PLACEMENT_AGREEMENT_TABLE`].

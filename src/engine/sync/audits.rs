@@ -23,9 +23,9 @@ use crate::engine::{Event, Features};
 use crate::id::ReplicaId;
 use crate::replication::RepairKind;
 use crate::sabotage::{Rule, is_broken};
-use crate::sorted_map::SortedMap;
 use crate::store::{Bucket, BucketHashes, RepairSnapshot};
 use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
 
 /// For how long digests must differ before an audit. A node also begins at most one audit in this time.
 const AUDIT_INTERVAL: Duration = Duration::from_secs(5);

@@ -17,9 +17,9 @@ use crate::membership::SwimState;
 use crate::replication::{RepairKind, StateDigests};
 use crate::sabotage::{Rule, is_broken};
 use crate::signals;
-use crate::sorted_map::SortedMap;
 use crate::store::{Row, RowGroups, StabilityReport};
 use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
 use crate::wire::Versions;
 
 /// How many random members are asked at a time; in a large cluster or at rest, only one. Answers are compared as well

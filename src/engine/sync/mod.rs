@@ -24,8 +24,8 @@ use crate::engine::context::Context;
 use crate::engine::members::{Members, RosterChange};
 use crate::id::ReplicaId;
 use crate::replication::RepairScheduler;
-use crate::sorted_map::SortedMap;
 use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
 
 /// The known state of the other nodes, and the rows on the way to and from them.
 pub(in crate::engine) struct Replication {

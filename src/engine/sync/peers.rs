@@ -6,9 +6,9 @@ use std::time::Duration;
 use crate::engine::protocol::message::DigestMessage;
 use crate::id::ReplicaId;
 use crate::replication::{ClusterTime, PeerClockEstimator};
-use crate::sorted_map::SortedMap;
 use crate::store::MIN_SKIP_MS;
 use crate::time::{Instant, Now, Stamp};
+use crate::util::sorted_map::SortedMap;
 
 /// No datagram is on its way for longer than this.
 const MAX_DATAGRAM_LIFETIME: Duration = Duration::from_secs(60);

@@ -26,8 +26,8 @@ use crate::engine::sync::Replication;
 use crate::id::ReplicaId;
 use crate::membership::SwimState;
 use crate::replication::RepairKind;
-use crate::sorted_map::SortedMap;
 use crate::store::Row;
+use crate::util::sorted_map::SortedMap;
 
 /// The time after the admission of a member in which its first rows usually arrive.
 pub(in crate::engine) const FIRST_ROWS_TIMEOUT: Duration = Duration::from_secs(1);

@@ -25,9 +25,9 @@ use crate::engine::transport::stream_table::StreamPhase;
 use crate::engine::transport::stream_table::StreamTable;
 use crate::id::ReplicaId;
 use crate::replication::{self, EAGER_DATAGRAM_RATE, MAX_PUSHERS_IN_REPAIR_REQUEST, PushBacklog, PushCursor};
-use crate::sorted_map::SortedMap;
 use crate::store::{Row, RowGroups};
 use crate::time::{Instant, TokenBucket, TokenBucketRate};
+use crate::util::sorted_map::SortedMap;
 use crate::wire::Malformed;
 
 /// How long rows are collected for one frame. Longer saves system calls, and each row waits for half of it on average.

@@ -14,8 +14,8 @@ use crate::engine::sync::Replication;
 use crate::engine::transport::stream_table::StreamTable;
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::SwimState;
-use crate::sorted_map::SortedMap;
 use crate::time::{Instant, Stopwatch};
+use crate::util::sorted_map::SortedMap;
 
 /// Maximum number of evicted replicas in the roster, however recent their eviction is.
 const MAX_REMEMBERED_EVICTIONS: usize = 1_024;

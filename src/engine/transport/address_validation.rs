@@ -37,8 +37,8 @@ use crate::engine::protocol::message::{DatagramMessage, kind};
 use crate::engine::transport::Transport;
 use crate::id::ReplicaId;
 use crate::membership::{Identity, MemberRecord, Swim, SwimState};
-use crate::sorted_map::SortedMap;
 use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
 use crate::wire;
 
 /// An address that was not pinged for this long is forgotten. An address also stays validated for this long

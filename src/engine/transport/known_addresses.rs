@@ -2,8 +2,8 @@
 
 use std::net::SocketAddr;
 
-use crate::sorted_map::SortedMap;
 use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
 
 /// Maximum number of addresses. The one that was noted longest ago is forgotten first.
 const MAX_KNOWN_PEER_ADDRESSES: usize = 64;

@@ -17,8 +17,8 @@ use crate::engine::protocol::message::{FrameBody, HelloRefusal, StreamMessage, k
 use crate::engine::transport::Transport;
 use crate::engine::{Event, NotReady, Output, StreamId};
 use crate::id::ReplicaId;
-use crate::sorted_map::SortedMap;
 use crate::time::{Instant, Throttle};
+use crate::util::sorted_map::SortedMap;
 use crate::wire::{self, MAX_MEMBERS, Malformed, Versions, WirePreamble};
 
 /// Minimum time before an address is sent the versions of this node again.

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use crate::engine::protocol::message::kind;
 use crate::id::ReplicaId;
-use crate::sorted_map::SortedMap;
 use crate::time::{Instant, TokenBucket, TokenBucketRate};
+use crate::util::sorted_map::SortedMap;
 use crate::wire::MAX_MEMBERS;
 
 /// How many datagrams of rows a member may send per second, and in a burst. It sends at most 4,000 per second

@@ -20,8 +20,8 @@ use crate::engine::{Output, StreamId};
 use crate::id::ReplicaId;
 use crate::membership::Identity;
 use crate::replication::{RepairRequester, RepairResponder};
-use crate::sorted_map::SortedMap;
 use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
 
 /// How many sessions a node serves at once. Each keeps a snapshot in memory, and no tombstones are collected meanwhile.
 /// Further requests are refused as busy.

@@ -10,8 +10,8 @@ use crate::engine::members::Members;
 use crate::engine::transport::foreign_clusters::FOREIGN_CLUSTER_EVENT_INTERVAL;
 use crate::engine::{Event, JoinObstacle};
 use crate::id::ReplicaId;
-use crate::sorted_map::SortedMap;
 use crate::time::{Instant, Throttle};
+use crate::util::sorted_map::SortedMap;
 
 /// Maximum number of nodes whose streams are counted.
 const MAX_PEERS_WITH_UNANSWERED_STREAMS: usize = 64;

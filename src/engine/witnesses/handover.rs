@@ -12,8 +12,8 @@ use crate::engine::protocol::message::DatagramMessage;
 use crate::engine::protocol::witness::{QueryId, WitnessQuery};
 use crate::engine::scheduling::RoleManager;
 use crate::id::ReplicaId;
-use crate::sorted_map::SortedMap;
 use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
 
 /// So many members are asked at a time for the writes of one author.
 const RECIPIENTS_PER_QUERY: usize = 3;

@@ -15,8 +15,8 @@ use crate::engine::{Features, Quorum, Verdict, WitnessGoal};
 use crate::id::ReplicaId;
 use crate::replication::RepairKind;
 use crate::sabotage::{Rule, is_broken};
-use crate::sorted_map::SortedMap;
 use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
 
 /// The pause between two queries doubles this often.
 const MAX_PAUSE_DOUBLINGS: u32 = 5;

@@ -39,8 +39,8 @@ use super::{Swim, SwimOutput};
 use crate::id::ReplicaId;
 use crate::membership::{Identity, MemberChange, MemberRecord, SwimDatagram, SwimState, SwimTiming, raw_datagrams};
 use crate::sabotage::{Rule, is_broken};
-use crate::sorted_map::SortedMap;
 use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
 
 /// When each member was heard, since when members were away, and which down reports are being checked.
 #[derive(Debug, Default)]

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::text::Escaped;
+use crate::util::text::Escaped;
 
 /// A problem that the [doctor](crate::doctor) has found. The texts are for people, and may change in any version.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -9,7 +9,7 @@ use crate::engine::{Command, Event, Reply};
 use crate::operator::doctor;
 use crate::operator::doctor::{Check, DoctorLocalNode, Finding, Severity};
 use crate::patterns::timer::OpenTimers;
-use crate::sync::IgnorePoison as _;
+use crate::util::sync::IgnorePoison as _;
 
 impl Cluster {
     /// Checks this node, its paths to other nodes, the members and the roles. Returns the problems that last, the most

@@ -4,7 +4,7 @@ use super::finding::{Check, Finding, Severity};
 use crate::cluster::table::DecodedSample;
 use crate::engine::Event;
 use crate::store::TypeChange;
-use crate::text::excerpt;
+use crate::util::text::excerpt;
 
 pub(crate) fn type_change_finding(change: TypeChange) -> Finding {
     let TypeChange { table, stored, ours } = change;

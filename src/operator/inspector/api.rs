@@ -17,7 +17,7 @@ use crate::cluster::handle::{Cluster, LeaveError};
 use crate::driver::Ended;
 use crate::id::NodeId;
 use crate::roles::{NewNode, WhatIf};
-use crate::sync::IgnorePoison as _;
+use crate::util::sync::IgnorePoison as _;
 
 type JsonResult = Result<Json<Value>, InspectorApiError>;
 type UrlQueryPairs = Query<Vec<(String, String)>>;

@@ -13,7 +13,7 @@ use crate::cluster::table::Lagged;
 use crate::engine::{Event, EventLines, Status};
 use crate::id::ReplicaId;
 use crate::signals::AllocationList;
-use crate::sync::IgnorePoison as _;
+use crate::util::sync::IgnorePoison as _;
 
 /// Maximum number of events that are kept, and of load samples.
 const MAX_INSPECTOR_HISTORY_EVENTS: usize = 1_000;

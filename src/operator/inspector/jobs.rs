@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::state::{InspectorApiError, InspectorState, InspectorStateExtractor};
 use crate::patterns::job::{CancelOutcome, FailedJob, JobState, Jobs};
-use crate::text::with_json_escapes;
+use crate::util::text::with_json_escapes;
 
 /// The default and the maximum of the parameter `limit`.
 const DEFAULT_JOB_LIMIT: usize = 100;

@@ -15,7 +15,7 @@ use crate::cluster::table::{
     JsonEditError, JsonTable, PageCursor, QueuedChange, ReadableRow, WriteError, escape_bytes,
 };
 use crate::store::{Origin, Record};
-use crate::text::Escaped;
+use crate::util::text::Escaped;
 
 /// The default and the maximum of the parameter `limit`.
 const DEFAULT_API_ROW_LIMIT: usize = 100;

@@ -20,9 +20,9 @@ use super::state::{InspectorOptions, InspectorState, MAX_ROW_THREADS};
 use super::{api, sse};
 use crate::cluster::handle::Cluster;
 use crate::driver::NodeThread;
-use crate::no_sigpipe::NoSigpipe;
 use crate::operator::metrics::Metrics;
-use crate::text::is_control_or_direction;
+use crate::util::no_sigpipe::NoSigpipe;
+use crate::util::text::is_control_or_direction;
 
 /// Maximum number of connections, so that they cannot use up the file descriptors of the node. Beyond it, a new
 /// connection closes an old one. If the new one waited instead, idle connections would fail the probes, and have the

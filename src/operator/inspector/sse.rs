@@ -13,7 +13,7 @@ use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::state::{InspectorApiError, InspectorState};
-use crate::sync::IgnorePoison as _;
+use crate::util::sync::IgnorePoison as _;
 
 /// Maximum number of live streams. Further requests get the status 503.
 pub(super) const MAX_SSE_STREAMS: usize = 32;

@@ -17,7 +17,7 @@ use crate::persistence::StorageStatus;
 use crate::recording::Recording;
 use crate::roles::ShardName;
 use crate::store::StoredTable;
-use crate::sync::IgnorePoison as _;
+use crate::util::sync::IgnorePoison as _;
 
 pub(super) fn as_millis_f64(span: Duration) -> f64 {
     span.as_micros() as f64 / 1e3

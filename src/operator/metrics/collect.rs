@@ -10,7 +10,7 @@ use crate::driver::DriverCounters;
 use crate::engine::{DatagramCounts, EngineStats, Liveness, Phase, Status, Tally, Vitals};
 use crate::persistence::StorageStatus;
 use crate::roles::ShardName;
-use crate::sync::IgnorePoison as _;
+use crate::util::sync::IgnorePoison as _;
 use crate::wire::MAX_PROTOCOL_VERSION;
 
 /// Maximum number of values of a label that the application chooses. The rest is summed up under

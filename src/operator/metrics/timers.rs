@@ -5,8 +5,8 @@ use std::sync::atomic::Ordering;
 use super::data::Metrics;
 use crate::cluster::node::Node;
 use crate::patterns::timer::OpenTimers;
-use crate::sync::IgnorePoison as _;
 use crate::time::WallTime;
+use crate::util::sync::IgnorePoison as _;
 
 impl Metrics {
     pub(super) fn add_timer_metrics(&mut self, node: &Node) {

@@ -20,7 +20,7 @@ use crate::cluster::messaging::{KeyReceiver, KeyedInbox, MessageKey, ReceiverEnd
 use crate::cluster::role::{RoleContext, RoleResult, format_error_chain};
 use crate::driver::panic_guard::catch_future_panic;
 use crate::roles::ShardName;
-use crate::text::Escaped;
+use crate::util::text::Escaped;
 
 /// The number of sweeps for idle entities within the idle time.
 const SWEEPS_PER_IDLE_TIME: u32 = 4;

@@ -9,7 +9,7 @@ use super::saved::SavedTypes;
 use crate::cluster::handle::Cluster;
 use crate::cluster::table::agenda_index::WorkKind;
 use crate::roles::ShardName;
-use crate::sorted_map::SortedMap;
+use crate::util::sorted_map::SortedMap;
 
 /// An entity type of the cluster, and its entities on this node.
 #[derive(Clone, Debug, Default, Serialize)]

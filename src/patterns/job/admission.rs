@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::cluster::node::Extension;
-use crate::sync::IgnorePoison as _;
+use crate::util::sync::IgnorePoison as _;
 
 /// A call that ends without an answer after this long has timed out, by its own limit or by that of its caller.
 const MIN_TIMEOUT: Duration = Duration::from_millis(500);

@@ -26,10 +26,10 @@ use crate::driver::panic_guard::catch_future_panic;
 use crate::engine::Event;
 use crate::patterns::entity::HostedEntityTypes;
 use crate::patterns::entity::saved::{SavedRef, Wakeup};
-use crate::sync::IgnorePoison as _;
-use crate::text::elide_middle;
 use crate::time::exponential_backoff;
 use crate::typed::{RowError, decode_key};
+use crate::util::sync::IgnorePoison as _;
+use crate::util::text::elide_middle;
 
 /// Maximum length of the stored error of a job. The middle of a longer one is left out.
 const MAX_JOB_ERROR_BYTES: usize = 1_024;

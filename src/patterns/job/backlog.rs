@@ -13,8 +13,8 @@ use super::members::{QueueMembers, ShardAccess};
 use super::record::FIRST_WAITING_TIME;
 use crate::cluster::table::agenda_index::{AgendaIndex, WorkKind};
 use crate::engine::Status;
-use crate::sync::IgnorePoison as _;
 use crate::time::WallTime;
+use crate::util::sync::IgnorePoison as _;
 
 /// A worker takes a job of its own shards unless another one is older by this much. That saves round trips.
 const OWN_SHARD_LEAD_MS: u64 = 1_000;

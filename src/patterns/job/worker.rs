@@ -15,7 +15,7 @@ use super::record::{FIRST_WAITING_TIME, JobRecord};
 use super::spec::QueueSpec;
 use crate::cluster::handle::Cluster;
 use crate::cluster::table::agenda_index::WorkKind;
-use crate::sync::IgnorePoison as _;
+use crate::util::sync::IgnorePoison as _;
 
 /// How often a worker looks for jobs that run here only by their rows.
 const STRAY_CHECK_INTERVAL: Duration = Duration::from_secs(5);

@@ -1,7 +1,7 @@
 //! Why a presence cannot be opened.
 
 use super::row::MAX_PRESENCE_NAME_BYTES;
-use crate::text::Escaped;
+use crate::util::text::Escaped;
 
 /// Maximum number of presences that the application opens on a node. Each has a task, and stays until the node ends.
 pub(super) const MAX_PRESENCES: usize = 64;

@@ -12,10 +12,10 @@ use super::row::table_names;
 use super::typed::Presence;
 use crate::cluster::handle::Cluster;
 use crate::cluster::node::Extension;
-use crate::sorted_map::SortedMap;
 use crate::store::thread_holds_store_lock;
-use crate::sync::IgnorePoison as _;
 use crate::typed::{Lww, describe_schema};
+use crate::util::sorted_map::SortedMap;
+use crate::util::sync::IgnorePoison as _;
 
 /// The open presences of a node, by name.
 #[derive(Default)]

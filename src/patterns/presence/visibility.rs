@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use crate::engine::{Liveness, Status};
 use crate::id::ReplicaId;
-use crate::sorted_map::SortedMap;
 use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
 
 /// The visible owners, as of one status.
 pub(super) struct OwnerVisibility {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::cluster::TableError;
 use crate::driver::Ended;
-use crate::text::Escaped;
+use crate::util::text::Escaped;
 
 /// Why a call has no answer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -10,8 +10,8 @@ use tokio::sync::OwnedMutexGuard;
 use super::weak_map::WeakMap;
 use crate::cluster::node::{Aborted, Extension, LeaveFuture, LeaveLimits, Node};
 use crate::driver::{WatchReceiver, WatchSender};
-use crate::sorted_map::SortedMap;
-use crate::sync::IgnorePoison as _;
+use crate::util::sorted_map::SortedMap;
+use crate::util::sync::IgnorePoison as _;
 
 /// How long to wait until aborted tasks are dropped, which happens at their next `await`.
 const SERVER_TASK_ABORT_TIMEOUT: Duration = Duration::from_millis(100);

@@ -10,7 +10,7 @@ use super::{DistrServer, ServerConfig, ServerLookupError, ServerState};
 use crate::cluster::Table;
 use crate::cluster::node::Node;
 use crate::driver::WatchReceiver;
-use crate::sync::IgnorePoison as _;
+use crate::util::sync::IgnorePoison as _;
 
 impl DistrServerRegistry {
     /// The state that a start of a role shares with its handles. It is the state of the last start, if a handle to that

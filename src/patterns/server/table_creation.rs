@@ -39,7 +39,7 @@ use crate::cluster::{Cluster, WaitError};
 use crate::engine::{Phase, Status};
 use crate::id::ReplicaId;
 use crate::store::TableCreationRecord;
-use crate::text::Escaped;
+use crate::util::text::Escaped;
 
 /// How often to check whether the initial rows have arrived, which were written before the creation record. Eager rows
 /// arrive in any order, so the rest arrives within moments, or with the next repair.

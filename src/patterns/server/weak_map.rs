@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, Weak};
 
-use crate::sorted_map::SortedMap;
 use crate::store::SweepSchedule;
+use crate::util::sorted_map::SortedMap;
 
 /// Values by name, each until its last `Arc` is dropped. Insertions remove the entries of dropped values.
 pub(super) struct WeakMap<T: ?Sized> {

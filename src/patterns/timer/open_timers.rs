@@ -4,9 +4,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use crate::cluster::node::{Extension, Node};
-use crate::sorted_map::SortedMap;
-use crate::sync::IgnorePoison as _;
 use crate::time::WallTime;
+use crate::util::sorted_map::SortedMap;
+use crate::util::sync::IgnorePoison as _;
 
 /// The first two slots of a timer that are not done.
 type OwedSlots = [Option<WallTime>; 2];

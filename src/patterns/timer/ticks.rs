@@ -15,8 +15,8 @@ use crate::cluster::table::WaitError;
 use crate::engine::Event;
 use crate::roles::RoleSpec;
 use crate::sabotage::{Rule, is_broken};
-use crate::text::Escaped;
 use crate::time::{Instant, WallTime};
+use crate::util::text::Escaped;
 
 /// The longest sleep of a timer. The time of the cluster may be corrected, and rows of other instances may arrive.
 const MAX_TIMER_SLEEP: Duration = Duration::from_secs(1);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::cluster::table::WriteError;
 use crate::driver::Ended;
-use crate::text::Escaped;
+use crate::util::text::Escaped;
 
 /// Why a topic refused an operation. A publish that returns an error has sent its message to no subscriber.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -21,7 +21,7 @@ use crate::driver::{AppMessages, NodeSpawner, WatchReceiver};
 use crate::engine::Status;
 use crate::id::ReplicaId;
 use crate::patterns::presence::{OpenPresence, OwnerChange};
-use crate::sync::IgnorePoison as _;
+use crate::util::sync::IgnorePoison as _;
 use crate::wire;
 
 /// The presence whose groups are the topics.

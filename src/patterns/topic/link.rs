@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 use super::record::{TopicPacket, TopicRecord};
 use crate::cluster::messaging::begin_topic_message;
-use crate::sorted_map::SortedMap;
+use crate::util::sorted_map::SortedMap;
 use crate::wire;
 
 /// A packet takes at least this much of the window. So the window also bounds the number of packets.

@@ -9,8 +9,8 @@ use super::log::TopicLog;
 use crate::engine::Status;
 use crate::id::ReplicaId;
 use crate::patterns::presence::PresenceEntryGuard;
-use crate::sync::IgnorePoison as _;
 use crate::time::WallTime;
+use crate::util::sync::IgnorePoison as _;
 
 /// How long an interest stays after its last subscriber. That spares tombstones when subscribers come and go.
 pub(super) const INTEREST_LINGER: Duration = Duration::from_secs(5);

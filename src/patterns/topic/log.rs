@@ -14,7 +14,7 @@ use bytes::Bytes;
 use super::error::Missed;
 use super::flow::{CREDIT_WINDOW, credit_for};
 use crate::id::ReplicaId;
-use crate::sorted_map::SortedMap;
+use crate::util::sorted_map::SortedMap;
 
 /// Credit goes back to a publisher in steps of at least this size.
 const CREDIT_STEP: usize = CREDIT_WINDOW / 4;

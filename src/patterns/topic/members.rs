@@ -9,7 +9,7 @@ use super::log::TopicLog;
 use super::state::TopicHubState;
 use crate::engine::{Liveness, Status};
 use crate::id::ReplicaId;
-use crate::sorted_map::SortedMap;
+use crate::util::sorted_map::SortedMap;
 
 /// With more links to former members than this, those links are forgotten.
 const MAX_LINKS_TO_FORMER_MEMBERS: usize = 4_096;

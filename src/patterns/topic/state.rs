@@ -12,7 +12,7 @@ use super::link::TopicLink;
 use super::local::LocalTopic;
 use super::log::{Creditor, TopicLog};
 use crate::id::ReplicaId;
-use crate::sorted_map::SortedMap;
+use crate::util::sorted_map::SortedMap;
 
 /// One topic on this node.
 #[derive(Default)]

@@ -12,7 +12,7 @@ use xxhash_rust::xxh3::Xxh3;
 use super::incremental::{PlanSummary, SummarizedPlan};
 use super::{Assignment, AssignmentComputationInfo, PlacementInput, assign_roles_with_info};
 use crate::roles::AffectedRoles;
-use crate::sorted_map::SortedMap;
+use crate::util::sorted_map::SortedMap;
 
 /// The assignment for the last input.
 #[derive(Debug, Default)]

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{Candidate, ClaimState, ClaimWithHolder, PartitionPolicy, PlacementInput, RoleSpec};
 use crate::id::ReplicaId;
-use crate::sorted_map::SortedMap;
 use crate::time::WallTime;
+use crate::util::sorted_map::SortedMap;
 
 /// The index of a candidate in the sorted list.
 pub(super) type CandidateIndex = usize;

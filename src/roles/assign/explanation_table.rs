@@ -6,7 +6,7 @@ use super::eligibility::Obstacle;
 use super::explain::{Explanation, PolicyBlock, RankedCandidate};
 use super::reasons::{PlacementReason, RemovalReason};
 use super::{Balance, ClaimState, PartitionPolicy};
-use crate::text::Escaped;
+use crate::util::text::Escaped;
 
 impl fmt::Display for PlacementReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -88,7 +88,7 @@ use super::{
     RoleSpec,
 };
 use crate::id::ReplicaId;
-use crate::sorted_map::SortedMap;
+use crate::util::sorted_map::SortedMap;
 
 /// Which replicas should host which role.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

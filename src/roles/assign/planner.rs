@@ -11,8 +11,8 @@ use super::role_plan::{PlacedInstance, RolePlacementPlan, count_distinct_nodes, 
 use super::score;
 use super::{Assignment, AssignmentComputationInfo, Balance, Candidate, InstanceId, PlacementInput, RoleSpec};
 use crate::id::{NodeId, ReplicaId};
-use crate::sorted_map::SortedMap;
 use crate::time::Stamp;
+use crate::util::sorted_map::SortedMap;
 
 /// The working state while an [`Assignment`] is computed. The sibling modules add the steps of the algorithm.
 pub(super) struct PlacementPlanner<'a> {

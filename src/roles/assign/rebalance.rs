@@ -9,7 +9,7 @@ use super::planner::PlacementPlanner;
 use super::reasons::RemovalReason;
 use super::role_plan::PlacedInstance;
 use super::{Balance, PlacementReason};
-use crate::sorted_map::SortedMap;
+use crate::util::sorted_map::SortedMap;
 
 /// The order in which a node gives roles up: the role that suits it least comes first.
 type RoleSheddingSortKey = Reverse<Reverse<u64>>;

@@ -6,7 +6,7 @@ use super::eligibility::CandidateIndex;
 use super::planner::PlacementPlanner;
 use super::reasons::RemovalReason;
 use super::{InstanceId, PlacementReason};
-use crate::sorted_map::SortedMap;
+use crate::util::sorted_map::SortedMap;
 
 /// The order of age: running instances come before instances that are on their way, then the older first.
 type InstanceAgeSortKey = (bool, InstanceId, usize);

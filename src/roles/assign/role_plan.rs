@@ -6,7 +6,7 @@ use super::eligibility::{self, CandidateIndex};
 use super::reasons::{PlacementReason, RemovalReason};
 use super::{ClaimWithHolder, InstanceId, RoleSpec, has_successor_taken_over};
 use crate::id::ReplicaId;
-use crate::sorted_map::SortedMap;
+use crate::util::sorted_map::SortedMap;
 
 /// An instance that the planner has placed on a candidate.
 #[derive(Clone, Debug)]

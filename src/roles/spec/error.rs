@@ -5,7 +5,7 @@ use std::time::Duration;
 use humantime::format_duration;
 
 use super::RoleSpec;
-use crate::text::Escaped;
+use crate::util::text::Escaped;
 
 /// Why a [`RoleSpec`] is refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, serde::Serialize)]

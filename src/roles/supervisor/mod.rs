@@ -29,8 +29,8 @@ use super::placement_input::has_successor_taken_over;
 use super::{Balance, FencingToken, Handover, InstanceId, RoleSpec};
 use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};
-use crate::sorted_map::SortedMap;
 use crate::time::{Instant, Now, Stamp};
+use crate::util::sorted_map::SortedMap;
 
 /// The state machine for the roles of one node.
 ///

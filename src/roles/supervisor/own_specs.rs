@@ -1,7 +1,7 @@
 //! The specs that this node runs with its own arguments. The assignment and its fingerprint keep those in force.
 
 use crate::roles::RoleSpec;
-use crate::sorted_map::SortedMap;
+use crate::util::sorted_map::SortedMap;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct OwnSpecs(SortedMap<String, RoleSpec>);

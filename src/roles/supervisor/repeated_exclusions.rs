@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use crate::sorted_map::SortedMap;
 use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
 
 /// No exclusion is doubled beyond this, and none is remembered for longer.
 pub(super) const MAX_DOUBLED_EXCLUSION: Duration = Duration::from_secs(3_600);

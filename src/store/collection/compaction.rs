@@ -7,8 +7,8 @@ use crate::id::ReplicaId;
 use crate::store::rows::table::StoredTable;
 use crate::store::writes::transaction::StoreTransaction;
 use crate::store::{Store, StoreWriteError};
-use crate::sync::IgnorePoison as _;
 use crate::time::Now;
+use crate::util::sync::IgnorePoison as _;
 
 /// Up to this many tables with reserved names stay while they are empty: the system has about ten, and reads them again
 /// and again. If there are more, a peer has invented names.

@@ -9,7 +9,7 @@ use std::sync::{Mutex, MutexGuard};
 use crate::store::Store;
 use crate::store::state::core::StoreState;
 use crate::store::state::disk_log::{DiskChange, RestorePhase, RowTypes, TypesByTable};
-use crate::sync::IgnorePoison as _;
+use crate::util::sync::IgnorePoison as _;
 
 /// A table that is open with other types than its rows were stored with.
 #[derive(Clone, PartialEq, Eq, Debug)]

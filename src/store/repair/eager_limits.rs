@@ -12,8 +12,8 @@ use std::sync::Arc;
 use crate::store::rows::row::{Row, TableName};
 use crate::store::state::core::StoreState;
 use crate::store::{Store, StoreStats};
-use crate::sync::IgnorePoison as _;
 use crate::time::Now;
+use crate::util::sync::IgnorePoison as _;
 
 /// With this many tables that are not in use here, eager rows that would create another table are dropped. Each table
 /// takes 1 kB. A table that the application opens exists already, so its rows are never dropped for this.

@@ -11,8 +11,8 @@ use crate::store::rows::changes::Origin;
 use crate::store::rows::row::{Row, TableName};
 use crate::store::rows::table::{RowConflict, StoredTable};
 use crate::store::state::core::{HashedTableKey, StoreState};
-use crate::sync::IgnorePoison as _;
 use crate::time::Now;
+use crate::util::sync::IgnorePoison as _;
 
 /// For fewer rows, preparing a table costs more than it saves.
 const MIN_ROWS_TO_PREPARE: usize = 16;

@@ -6,7 +6,7 @@
 use std::cell::Cell;
 use std::sync::{Arc, RwLock};
 
-use crate::sync::IgnorePoison as _;
+use crate::util::sync::IgnorePoison as _;
 
 thread_local! {
     /// Whether this thread holds the lock of a store.

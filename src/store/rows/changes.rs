@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 use super::sweep::SweepSchedule;
 use crate::crdt::{RowKey, Value};
 use crate::id::ReplicaId;
-use crate::sync::IgnorePoison as _;
+use crate::util::sync::IgnorePoison as _;
 
 /// The author of a change.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use super::shard::{SHARD_COUNT, Shard};
-use crate::sync::IgnorePoison as _;
+use crate::util::sync::IgnorePoison as _;
 
 /// A table gets stripes when one of its shards has this many rows. The stripes take a kilobyte or two.
 const MIN_ROWS_FOR_READ_CACHE: usize = 64;

@@ -18,8 +18,8 @@ use super::row_iter::{ChunkedRows, RowIter};
 use super::shard::{SHARD_COUNT, Shard, shard_of};
 use crate::crdt::{Entry, EntryMeta, Record, RowKey, Value};
 use crate::id::ReplicaId;
-use crate::sync::IgnorePoison as _;
 use crate::time::{Stamp, Timeline};
+use crate::util::sync::IgnorePoison as _;
 
 /// A conflict: two writes to one key, where neither author had seen the other's write.
 #[derive(Clone, PartialEq, Eq, Debug)]

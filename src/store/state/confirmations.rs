@@ -26,8 +26,8 @@
 use std::sync::Arc;
 
 use crate::id::ReplicaId;
-use crate::sorted_map::SortedMap;
 use crate::time::Stamp;
+use crate::util::sorted_map::SortedMap;
 
 /// The last stable time in which a member took part.
 #[derive(Clone, Debug)]

@@ -2,9 +2,9 @@
 
 use std::sync::{Arc, Mutex};
 
-use crate::sorted_map::SortedMap;
-use crate::sync::IgnorePoison as _;
 use crate::time::{TimeGap, Timeline};
+use crate::util::sorted_map::SortedMap;
+use crate::util::sync::IgnorePoison as _;
 
 /// The key of a row is the hash of its value. Sessions and disks merge this table before the rows that it keeps alive.
 pub(in crate::store) const TIME_GAPS: &str = "_clock";

@@ -7,9 +7,9 @@ use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::sorted_map::SortedMap;
 use crate::store::rows::changes::RowChange;
 use crate::store::rows::table::StoredTable;
+use crate::util::sorted_map::SortedMap;
 
 /// The changes since the write lock was taken, in order.
 #[derive(Default, Debug)]

@@ -7,7 +7,7 @@ use std::sync::MutexGuard;
 use super::core::StoreState;
 use crate::store::Store;
 use crate::store::rows::batch_lock::{StoreLockHeldMarker, thread_holds_store_lock};
-use crate::sync::IgnorePoison as _;
+use crate::util::sync::IgnorePoison as _;
 
 /// The locked state of a store; dropping this releases the lock.
 pub(in crate::store) struct StoreLockGuard<'a>(MutexGuard<'a, StoreState>, StoreLockHeldMarker);

@@ -22,8 +22,8 @@ use crate::store::rows::row::Row;
 use crate::store::state::buckets::Digest;
 use crate::store::state::core::{HashedTableKey, StoreState};
 use crate::store::state::journal_edit::JournalEdit;
-use crate::sync::IgnorePoison as _;
 use crate::time::Now;
+use crate::util::sync::IgnorePoison as _;
 
 /// One write or transaction of the application on a store.
 #[derive(Debug, Serialize, Deserialize)]

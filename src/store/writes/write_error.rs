@@ -1,7 +1,7 @@
 //! Why a write is refused.
 
 use crate::store::rows::row::{MAX_KEY, MAX_VALUE, TableName};
-use crate::text::Escaped;
+use crate::util::text::Escaped;
 
 /// Why a write was refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -10,8 +10,8 @@ use crate::crdt::Value;
 use crate::engine::RoleStatus;
 use crate::roles::ClaimState;
 use crate::store::{RowKey, TableName};
-use crate::text::Escaped;
 use crate::typed::decode_key;
+use crate::util::text::Escaped;
 
 /// Maximum number of rows shown for each table. The others are counted.
 const MAX_DIFFERING_ROWS_SHOWN: usize = 5;

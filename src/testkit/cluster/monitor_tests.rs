@@ -8,9 +8,9 @@ use crate::cluster::load::task::{HardwareMonitorSetup, start_with_fixed_usage};
 use crate::configuration::MonitorConfig;
 use crate::driver::Clock;
 use crate::engine::Features;
-use crate::log_scope::LogScope;
 use crate::roles::RoleSpec;
 use crate::testkit::{NodeOptions, TestCluster};
+use crate::util::log_scope::LogScope;
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 

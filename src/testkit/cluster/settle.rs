@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::TestCluster;
 use super::node_snapshot::{NodeSnapshot, convergence_blockers};
 use super::shared_simulation::TestClusterState;
-use crate::text::Escaped;
+use crate::util::text::Escaped;
 
 /// The nodes of a [`TestCluster`] did not settle in time.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -19,10 +19,10 @@ use crate::start::StartError;
 #[cfg(feature = "storage")]
 use crate::start::storage::{attach_volume, write_behind};
 use crate::start::{NodeStartupPlan, SimulatedNodeStarter};
-use crate::sync::IgnorePoison as _;
 use crate::testkit::simulation::SIMULATION_START_WALL_MS;
 use crate::testkit::{NodeIndex, NodeOptions, Simulation, Skew};
 use crate::time::Instant;
+use crate::util::sync::IgnorePoison as _;
 
 /// The shared [`TestClusterState`], and the panic that ended the simulation task, if there was one.
 #[derive(Debug)]

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::text::Escaped;
+use crate::util::text::Escaped;
 
 /// Why there is no [`ConvergedState`](super::ConvergedState), or why it cannot show something. `Debug` prints the
 /// message, so that `unwrap` is readable.

@@ -25,8 +25,8 @@ pub use rule::{Delay, NetworkRule};
 
 use self::rule::NetworkEffect;
 use super::host::NodeIndex;
-use crate::sync::IgnorePoison as _;
 use crate::time::Instant;
+use crate::util::sync::IgnorePoison as _;
 
 /// The network of a [`Simulation`](super::Simulation). Cheap to clone; all clones are the same network.
 #[derive(Clone, Debug, Default)]

@@ -23,8 +23,8 @@ use std::sync::{Mutex, MutexGuard};
 
 use serde::{Deserialize, Serialize};
 
-use crate::sync::IgnorePoison as _;
 use crate::time::WallTime;
+use crate::util::sync::IgnorePoison as _;
 
 /// How much of a host was in use, in percent of what this process may use.
 #[derive(Clone, Copy, PartialEq, Debug, Serialize, Deserialize)]

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use super::HardwareMonitor;
 use crate::configuration::MonitorConfig;
 use crate::driver::{Clock, WatchReceiver};
-use crate::log_scope::LogScope;
 use crate::signals::GaugeBoard;
+use crate::util::log_scope::LogScope;
 
 /// The parts of a node that the monitor uses.
 #[cfg_attr(not(feature = "monitor"), allow(dead_code, reason = "nothing is measured"))]
@@ -76,7 +76,7 @@ pub(super) mod measuring {
             for (gauge, percent) in self.gauges.iter().zip([cpu, memory]) {
                 if let Err(why) = gauge.set(percent) {
                     tracing::debug!(
-                        why = %crate::text::Escaped(&why),
+                        why = %crate::util::text::Escaped(&why),
                         "a measurement of this host is invalid and was ignored"
                     );
                     return;
@@ -127,7 +127,7 @@ pub(super) mod measuring {
             };
             if let Err(why) = ended {
                 tracing::warn!(
-                    why = %crate::text::Escaped(&why),
+                    why = %crate::util::text::Escaped(&why),
                     "the hardware monitor failed, so the last measurement stays in use"
                 );
             }

@@ -16,9 +16,9 @@ use crate::cluster::messaging::shedding::CallTime;
 use crate::driver::IncomingMessageHandler;
 use crate::engine::{AppMessage, Arrived, CastDropReason, MessageEvent, Unsent};
 use crate::id::ReplicaId;
-use crate::sync::IgnorePoison as _;
 use crate::typed::ValueUsage;
 use crate::typed::message::MessageEncoding;
+use crate::util::sync::IgnorePoison as _;
 
 impl IncomingMessageHandler for MessageRouter {
     fn on_message(self: Arc<Self>, event: MessageEvent) {

@@ -6,8 +6,8 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::text::Escaped;
 use crate::time::WallTime;
+use crate::util::text::Escaped;
 
 /// How many bytes of a key or value are shown.
 const MAX_KEY_OR_VALUE_PREVIEW_BYTES: usize = 256;

@@ -10,7 +10,7 @@ use super::saved_type::{SavedType, SavedTypes};
 use crate::cluster::handle::Cluster;
 use crate::engine::Event;
 use crate::patterns::entity::EntitySpec;
-use crate::text::Escaped;
+use crate::util::text::Escaped;
 
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -24,7 +24,6 @@ use crate::id::ReplicaId;
 use crate::patterns::entity::EntityRef;
 use crate::roles::PartitionPolicy;
 use crate::sabotage::{Rule, is_broken};
-use crate::sync::IgnorePoison as _;
 use crate::time::Stamp;
 use crate::time::span::saturating_millis;
 use crate::typed::ValueUsage;
@@ -32,6 +31,7 @@ use crate::typed::agenda::OutboxEntry;
 use crate::typed::message::MessageEncoding::Names;
 use crate::typed::saved::SAVED_LAYOUT;
 use crate::typed::{BorrowKey, RowError, encode_key_for_layout};
+use crate::util::sync::IgnorePoison as _;
 
 /// A call is repeated for at most this long, whatever its timeout. So long its entity may have to remember it.
 const MAX_REPEAT_TIME: Duration = Duration::from_secs(3_600);

@@ -14,12 +14,12 @@ use crate::cluster::node::{Extension, Node};
 use crate::cluster::table::agenda_index::WorkKind;
 use crate::cluster::table::{SavedTable, TableConfig, TableError};
 use crate::patterns::entity::EntitySpec;
-use crate::sorted_map::SortedMap;
-use crate::sync::IgnorePoison as _;
 use crate::time::WallTime;
 use crate::typed::kept_row::KeptKey;
 use crate::typed::saved::{Saved, ranked_versions};
 use crate::typed::{Encoding, Named, to_json};
+use crate::util::sorted_map::SortedMap;
+use crate::util::sync::IgnorePoison as _;
 
 /// How many outboxes of a type a node delivers at once, and how many keys it settles.
 const MAX_CONCURRENT_WORK: usize = 16;

@@ -12,9 +12,9 @@ use super::protocol::{Answer, Caller};
 use super::terms::{SavedShard, ShardTerm};
 use crate::cluster::table::{WaitError, WriteError};
 use crate::engine::{PendingReply, Verdict};
-use crate::sync::IgnorePoison as _;
 use crate::time::Stamp;
 use crate::typed::saved::Ballot;
+use crate::util::sync::IgnorePoison as _;
 
 /// With this many answers in the draft, the entity takes no further call.
 const MAX_WAITING_ANSWERS: usize = 1_024;

@@ -24,9 +24,9 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::TestCluster;
 use crate::id::ReplicaId;
 use crate::persistence::{OpenedVolume, StorageConfig, StorageError};
-use crate::sync::IgnorePoison as _;
 use crate::testkit::Rng;
 use crate::time::Now;
+use crate::util::sync::IgnorePoison as _;
 
 /// How long [`TestCluster::unplug_during_commit`] waits for a commit.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(1);

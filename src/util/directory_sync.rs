@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::text::Escaped;
+use crate::util::text::Escaped;
 
 static HAS_WARNED: AtomicBool = AtomicBool::new(false);
 
@@ -20,6 +20,7 @@ pub(crate) fn sync_directory(path: &Path) -> io::Result<()> {
         Err(why) if matches!(why.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported) => {
             if !HAS_WARNED.swap(true, Ordering::Relaxed) {
                 tracing::warn!(
+                    target: "unisono::directory_sync",
                     "the file system of {path:?} cannot sync a directory: {}; a power cut may lose a file that has \
                      just been created or renamed there",
                     Escaped(&why)

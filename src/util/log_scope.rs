@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use tracing::{Dispatch, Span, dispatcher};
 
-use crate::trace_context;
+use crate::util::trace_context;
 
 /// A span, and its subscriber unless that is the global one. Cheap to clone.
 #[derive(Clone, Debug)]

@@ -1,0 +1,13 @@
+//! Small helpers that import no layer.
+
+pub(crate) mod blocking;
+pub(crate) mod directory_sync;
+pub(crate) mod log_scope;
+pub(crate) mod no_sigpipe;
+#[cfg(feature = "shutdown")]
+pub(crate) mod shutdown;
+pub(crate) mod sorted_map;
+pub(crate) mod suggest;
+pub(crate) mod sync;
+pub(crate) mod text;
+pub(crate) mod trace_context;
