@@ -130,14 +130,22 @@ impl Queries {
         let ack_of = |member: &ReplicaId| (*member, replication.peers.writes_acked_by(*member, Instant::ZERO));
         let acks = members.live_roster_peers().iter().map(ack_of);
         let ReplicationWaiters { waiters, checked_acks, .. } = &mut self.replicated;
+        let mut last_affected_write = u64::MAX;
         let first_to_check = if checked_acks.as_ref().is_some_and(|checked| acks.clone().eq(checked.iter().copied())) {
             waiters.iter().rposition(|waiter| waiter.last_blocker.is_some()).map_or(0, |checked| checked + 1)
         } else {
-            *checked_acks = Some(acks.collect());
+            let acks: Vec<_> = acks.collect();
+            if let Some(checked) = checked_acks {
+                last_affected_write = last_write_affected(checked, &acks);
+            }
+            *checked_acks = Some(acks);
             0
         };
         let mut waiters = waiters.split_off(first_to_check);
         waiters.retain_mut(|waiter| {
+            if waiter.last_blocker.is_some() && waiter.until > last_affected_write {
+                return true;
+            }
             let Some(reply) = self.reply_for_replication_waiter(members, replication, waiter) else { return true };
             let is_last = !matches!(reply, Reply::Waiting(_));
             cx.reply_to_command(waiter.request, reply);
@@ -201,11 +209,34 @@ impl Queries {
     }
 }
 
+/// For a later write, both lists show the same holders and the same members.
+fn last_write_affected(before: &[MemberAck], after: &[MemberAck]) -> u64 {
+    let mut last = if before.len() == after.len() { 0 } else { u64::MAX };
+    for (before, after) in before.iter().zip(after).filter(|(before, after)| before != after) {
+        match (before.1, after.1) {
+            (Some(Some(held)), Some(Some(holds))) if before.0 == after.0 => last = last.max(held).max(holds),
+            _ => return u64::MAX,
+        }
+    }
+    last
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::engine::tests::{EngineParts, NOW, OUTSIDER, engine_parts};
     use crate::store::TableName;
+
+    #[test]
+    fn only_a_change_of_the_members_affects_writes_that_none_holds() {
+        let holds = |member, writes| (ReplicaId(member), Some(Some(writes)));
+        let before = [holds(1, 5), holds(2, 9)];
+        assert_eq!(last_write_affected(&before, &[holds(1, 7), holds(2, 9)]), 7);
+        let leaves = (ReplicaId(2), Some(None));
+        for after in [&[holds(1, 5)][..], &[holds(1, 5), holds(3, 9)], &[holds(1, 5), leaves]] {
+            assert_eq!(last_write_affected(&before, after), u64::MAX);
+        }
+    }
 
     /// The write that a caller waits for may have any of the new numbers.
     #[test]

@@ -30,7 +30,8 @@ fn gauges(suite: &mut Suite) {
     suite.case("gauges: sample", 20).run(async |_, n| {
         let board = GaugeBoard::default();
         board.register(&signal_specs(n)).unwrap();
-        once(|| board.parts());
+        // A single sample is so cheap that the state of the allocator would decide the ratio.
+        each(20, |_| board.parts());
     });
     suite.case("signals: attach and set", 150).run(async |lab, n| {
         once(|| {
