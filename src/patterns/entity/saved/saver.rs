@@ -162,7 +162,7 @@ impl Saver {
 
     async fn save(&self, generation: u64, answers: &mut [(Caller, Answer)]) -> Result<(), SaveFailure> {
         let term = self.shard.term().ok_or(SaveFailure::Replaced)?;
-        let max_grant_age = match self.draft().content_of(generation).ok_or(SaveFailure::Replaced)? {
+        let mut max_grant_age = match self.draft().content_of(generation).ok_or(SaveFailure::Replaced)? {
             content if !content.is_changed => return Ok(()),
             content if content.needs_recent_grant => MAX_RECENT_GRANT_AGE,
             _ => MAX_GRANT_AGE,
@@ -188,8 +188,9 @@ impl Saver {
                 }
                 return Ok(());
             }
-            // This process may have paused while the answers were on their way.
-            may_write = is_granted && self.shard.was_granted_by(writer.members, MAX_GRANT_AGE);
+            // This process may have paused while the answers were on their way. Or the link is that slow.
+            may_write = is_granted && self.shard.was_granted_by(writer.members, max_grant_age);
+            max_grant_age = (2 * max_grant_age).min(MAX_GRANT_AGE);
         }
     }
 
