@@ -81,20 +81,21 @@
 //! | [`security`] | keys that keep other processes out, and their rotation |
 //! | [`recorder`] | the event log, and recordings for replay |
 //! | [`embedding`] | threads, runtimes, logs, signals and shutdown |
-//! | [`config`] | all settings: in code, from TOML, from the environment |
+//! | [`config`] | settings in code, from TOML, from the environment |
 //! | [`doctor`] | why nodes do not meet: firewalls, clocks, names, keys |
 //! | [`error`] | what can fail, and what to do then |
 //! | `testkit` | simulated clusters for your tests (`cargo doc --features testkit`) |
-//! | `metrics`, `inspector` | metrics for Prometheus; a web page with probes (features of these names) |
+//! | `metrics` | metrics for Prometheus (feature `metrics`) |
+//! | `inspector` | a web page with probes (feature `inspector`) |
 //! | `clouds` | notices that the provider preempts a machine (feature `clouds`) |
 //!
 //! # Example programs
 //!
-//! Run them in the repository with `cargo run --example NAME`.
+//! Run them in the repository with `cargo run --example NAME`. Read `tables` and `messages` first.
 //!
 //! | Name | Shows |
 //! |---|---|
-//! | `parking_lot` | a car park whose processes are killed and restarted; add `-- --web` for a browser |
+//! | `parking_lot` | a car park whose processes are killed, split and restarted; add `-- --web` for a browser |
 //! | `parking_lot -- node larry` | one node of it, which takes commands; type `help` |
 //! | `shop` | a web service with chat rooms and carts, under faults; also with `-- --web` |
 //! | `tables` | rows, counters, sets, indexes, and rows that expire |

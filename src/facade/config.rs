@@ -1,6 +1,8 @@
 //! Settings of a node: in code, from a TOML file, or from the environment.
 //!
-//! With the defaults, nodes on one host find each other. For several hosts, set [`Config::net`] to their subnet.
+//! With the defaults, nodes on one host find each other. For several hosts, set [`Config::net`] to their subnet. The
+//! fields of [`Settings`] are all settings; in the repository, `docs/reference/settings.md` lists them with their
+//! variables.
 //!
 //! ```
 //! use unisono::{Cluster, config::Settings};
@@ -34,6 +36,8 @@
 //! - **A duration without a unit is in milliseconds.** `unisono doctor --config FILE` reports such doubtful values.
 //! - **All nodes need the same `cluster` and `port`** to meet by broadcast. They should also share one [`Preset`] of
 //!   timers.
+//! - **A running node can change** its timers ([`Cluster::set_timing`]), its discovery ([`Cluster::set_discovery`]) and
+//!   its roles ([`Cluster::add_role`]).
 
 #[cfg(doc)]
 use crate::{

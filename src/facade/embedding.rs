@@ -31,8 +31,8 @@
 //! Reads and writes of tables, casts, replies and `publish` need no runtime. They never wait for the network and never
 //! log, so even a logger or the destructor of a thread-local may use them.
 //!
-//! Async methods work on any tokio runtime that has timers, and **`call` and `leave` panic without them**. From another
-//! executor, hand the future to tokio:
+//! Async methods work on any tokio runtime that has timers, and **`call` and `leave` panic without them**. So workers
+//! with runtimes of their own, as in actix-web, can share one node. From another executor, hand the future to tokio:
 //!
 //! ```
 //! # async fn leave(runtime: tokio::runtime::Handle, cluster: unisono::Cluster)

@@ -68,8 +68,9 @@
 //! # }
 //! ```
 //!
-//! A call waits for up to 5 seconds, also while the role moves. If the role's node dies during a call, that call fails
-//! at once. A failed call may have been carried out, unless [`MessageError::is_safe_to_retry`] is true.
+//! A call waits for up to 5 seconds, also while the role moves. [`RoleRef::call_within`] takes another time. If the
+//! role's node dies during a call, that call fails at once. A failed call may have been carried out, unless
+//! [`MessageError::is_safe_to_retry`] is true.
 //!
 //! # A role on every node
 //!

@@ -107,6 +107,46 @@
 //! | The disk has other types than the program (`StoredTypesDiffer`). | Undo the upgrade soon, then [migrate](crate::storage) the rows. | `stored_types_differ` |
 //! | Stored rows do not decode (`Table::skipped`). | Migrate or remove them. | `undecodable_rows` |
 //!
+//! ## Settings and the host
+//!
+//! | Finding | Remedy | Check |
+//! |---|---|---|
+//! | A setting keeps the node from starting. | Correct the setting that the finding names. | `config` |
+//! | Broadcasts reach no other node. | Open the cluster port for UDP, or set up [discovery](crate::discovery). | `broadcast` |
+//! | A process has another cluster name. | If it belongs here, give it this name. | `other_cluster` |
+//! | Discovery finds hosts, but not their port. | Set `own_port` on all nodes, or the `port` of the strategy. | `port_unknown` |
+//! | Lookups keep failing. | `unisono discover --config FILE` prints the error. | `discovery_stale` |
+//! | Kubernetes refuses the service account. | Mount its token, and grant the rule that the finding names. | `rbac` |
+//! | The metadata service of AWS gives no token. | Raise the hop limit of the instance to 2. | `hop_limit` |
+//! | A node with a key accepts plain traffic. | Set the mode `require`, once all nodes have the key. | `plain_traffic` |
+//! | A node has durable tables, and no data directory. | Set `storage.data_dir`. | `no_data_dir` |
+//! | Changes wait for the disk. | Use a faster disk, or write less. | `disk_lags` |
+//! | Some checks have no result. | Run the doctor again, also on another node. | `incomplete` |
+//!
+//! # Metrics that are off
+//!
+//! For metrics that are not here, ask the doctor.
+//!
+//! | Metric | Remedy |
+//! |---|---|
+//! | `unisono_agreed` stays 0. | `unisono top` names the member that lags. |
+//! | `unisono_health_score` or `unisono_suspicions_refuted_total` rises. | Give the node processor time, and check its link. |
+//! | `unisono_probe_rtt_seconds` nears 0.1. | Use the preset `wan`. |
+//! | `unisono_streams_total` counts failures. | Open the TCP port. |
+//! | `unisono_repair_sessions_total` or `unisono_topic_retransmissions_total` rises faster than usual. | Look for lost datagrams, and for streams that break. |
+//! | `unisono_role_takeover_seconds` is long. | Let the tasks start and end sooner. |
+//! | `unisono_role_overlap_seconds_total` rises. | The network was split. Protect resources with fencing tokens. |
+//! | `unisono_timer_missed_total` rises without an outage. | The work takes longer than its period: change one of them. |
+//! | `unisono_entity_starts_total` rises fast. | Raise `idle`. |
+//! | `unisono_entities_starting` stays at `max_starting`. | Raise that, or add nodes. |
+//! | `unisono_entity_repeated_calls_total` rises fast. | Look for broken links. |
+//! | `unisono_calls_total` counts timeouts. | Look for a stalled member. |
+//! | `unisono_topic_copies_total` counts refusals. | Start the member that is Down, or use `publish_within`. |
+//! | `unisono_topic_subscribers` or `unisono_presence_tracked` only rises. | Drop the subscriptions and guards of closed connections. |
+//! | `unisono_table_tombstones` or `unisono_presence_hidden` only rises. | Start or forget the member that is Down. |
+//! | `unisono_table_conflicts_total` rises. | Use a `Counter`, a `Set`, or a single writer. |
+//! | `unisono_storage_file_bytes` exceeds the free space. | Enlarge the disk: the file may double. |
+//!
 //! # Warnings about past events
 //!
 //! These events are over when they are logged, so the doctor does not report them.

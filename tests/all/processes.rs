@@ -59,14 +59,14 @@ fn the_script_of_the_example_succeeds_and_tells_every_step() {
     });
 }
 
-/// The script starts eight processes and kills two of them. The others leave. That takes about 100 lines: their number
-/// depends on where the roles are. No line is written for a car or a datagram, and only the deaths are
+/// The script starts eight processes and kills two of them. The others leave. That takes about 130 lines: their number
+/// depends on where the roles are. No line is written for a car or a datagram, and only the deaths and the split are
 /// warnings.
 fn check_the_log(log: &str) {
     let count = |text: &str| log.lines().filter(|line| line.contains(text)).count();
     let counted = ["this node is ready", "this node is leaving", "has left with", "WARN", "ERROR"].map(count);
-    assert_eq!(counted, [8, 6, 0, count("went down"), 0], "{log}");
-    assert!(count("went down") >= 4 && log.lines().count() <= 160, "{log}");
+    assert_eq!(counted, [8, 6, 0, count("went down") + count("a common key") + count("has run 2 times"), 0], "{log}");
+    assert!(count("went down") >= 4 && log.lines().count() <= 200, "{log}");
 }
 
 #[test]

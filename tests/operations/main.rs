@@ -9,10 +9,13 @@ mod edits;
 mod entities;
 mod entity_inspection;
 mod foreign;
+#[path = "../support/generated.rs"]
+mod generated;
 mod guide;
 mod hostile_text;
 mod jobs;
 mod metrics;
+mod reference;
 mod routes;
 mod rows;
 #[allow(dead_code, clippy::disallowed_methods, reason = "a part of it is not used here")]

@@ -137,14 +137,14 @@ pub(crate) async fn run(name: &str, options: &Options) -> Result<(), Box<dyn Err
             () = &mut interrupted => break,
         }
     }
-    let how = leave(cluster, lot.cars().len()).await;
+    let how = leave(cluster).await;
     cluster.stop_recording().await;
     say(Line::Gone { how });
     Ok(())
 }
 
 /// Leaves, and returns what happened to the cars.
-async fn leave(cluster: &Cluster, cars: usize) -> String {
+async fn leave(cluster: &Cluster) -> String {
     let others =
         cluster.members().iter().filter(|member| member.in_view && member.replica != cluster.replica()).count();
     match cluster.leave().await {
@@ -153,9 +153,8 @@ async fn leave(cluster: &Cluster, cars: usize) -> String {
         }
         Ok(lost) if lost.is_empty() && others == 0 => "no other node was left".to_owned(),
         Ok(lost) if lost.is_empty() => "the other nodes have all rows of this node".to_owned(),
-        // The rows include those of the cash desk.
         Ok(lost) | Err(LeaveError::Unsaved { rows: lost }) => {
-            format!("lost cars, which no other node has: {}", lost.rows.min(cars as u64))
+            format!("lost rows of cars and takings, which no other node has: {}", lost.rows)
         }
         Err(why) => why.to_string(),
     }

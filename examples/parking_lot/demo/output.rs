@@ -3,6 +3,7 @@
 use std::io::{IsTerminal, Write};
 
 use unisono::Event;
+use unisono::member::EvictionReason;
 
 use crate::demo::line::Line;
 use crate::demo::output_compat;
@@ -68,9 +69,8 @@ fn is_housekeeping(line: &Line) -> bool {
     matches!(
         event,
         Event::BucketsRepaired { .. }
-            | Event::Evicted { .. }
+            | Event::Evicted { why: EvictionReason::Leaves | EvictionReason::Left | EvictionReason::Replaced, .. }
             | Event::IslandsMerged { resurrected: 0 }
-            | Event::LookedUp { error: None, .. }
             | Event::Rekeyed { .. }
             | Event::ReplicaChanged { .. }
             | Event::RoleTokenRaised { .. }

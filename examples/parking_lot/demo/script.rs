@@ -323,7 +323,7 @@ impl ScriptRun {
         self.stage.execute("larry", "split").await?;
         self.log_step("one space is free, and the network splits: larry is cut off");
         for (side, plate) in [(&["larry"][..], "WEST 1"), (&WITHOUT_LARRY, "EAST 2")] {
-            self.stage.wait_settled("each side runs all gates", STEP_TIMEOUT, side, self.gates).await?;
+            self.stage.wait_settled("each side runs all gates", 2 * STEP_TIMEOUT, side, self.gates).await?;
             self.enter(side[0], plate, side).await?;
             self.stage.execute(side[0], "pay 250").await?;
         }

@@ -88,8 +88,8 @@ impl Cluster {
     }
 
     /// What this node has sent, dropped and refused since its start, without the headers of UDP and TCP and the
-    /// datagrams of discovery. To measure a period, take the difference of two calls. A quiet cluster sends about 2 to
-    /// 3 kB a second from each node, whatever its size.
+    /// datagrams of discovery. To measure a period, take the difference of two calls. A quiet cluster sends about
+    /// 1 kB a second from each node, whatever its size.
     ///
     /// # Errors
     ///

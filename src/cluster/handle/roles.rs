@@ -19,7 +19,7 @@ pub enum AddRoleError {
     Spec(#[from] RoleSpecError),
     /// A spec with a higher revision is in force, or the role was removed with a higher revision.
     #[error(
-        "the role {role:?} stands or was removed in revision {standing}, above {revision}; ask with that one or a higher one"
+        "the role {role:?} was last set or removed with revision {standing}; give at least that, and not {revision}"
     )]
     Older {
         /// The role.

@@ -253,7 +253,7 @@ pub enum Denial {
     Role(RoleSpecError),
     /// A spec or a removal of the role with a higher revision is in force.
     #[error(
-        "the role {role:?} stands or was removed in revision {standing}, above {revision}; ask with that one or a higher one"
+        "the role {role:?} was last set or removed with revision {standing}; give at least that, and not {revision}"
     )]
     OlderRole {
         /// The role.

@@ -37,8 +37,7 @@ fn late_datagrams_do_not_bring_a_departed_node_back() {
     }
 }
 
-/// A node that starts gets beacons, admissions, declarations and reports from all others at once. Up to sixteen members
-/// send everything to all; in larger clusters members pass news on.
+/// A node that starts gets beacons, admissions, declarations and reports from all others at once.
 #[test]
 fn many_simultaneous_starts_form_one_cluster_with_little_repair() {
     let (mut simulation, nodes) = (Simulation::new(5), 60_u64);

@@ -14,7 +14,7 @@ fn sizes_around(size: usize) -> [usize; 3] {
     [size - 1, size, size + 1]
 }
 
-/// A node sends rows directly to up to 16 others. In larger clusters it sends them to a few, which pass them on.
+/// A node sends rows directly to up to 256 others. In larger clusters it sends them to a few, which pass them on.
 #[test]
 fn writes_reach_all_nodes_around_the_relay_threshold() {
     for size in sizes_around(MAX_PEERS_FOR_DIRECT_BROADCAST).map(|others| others + 1) {

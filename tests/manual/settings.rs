@@ -1,0 +1,116 @@
+//! Writes the reference of the settings from their fields, their variables and their default values.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+use unisono::config::Settings;
+
+use crate::generated::check_page;
+use crate::{markdown, source};
+
+const HEAD: &str = "# Settings
+
+The keys of a TOML file, and their variables. [Configuration](../manual/config.md) says how to load both. A duration is
+written as `5s` or `1m 30s`. `UNISONO_TIMING`, `UNISONO_ROLES` and `UNISONO_DISCOVERY` take TOML on one line, such as
+`UNISONO_TIMING='{ settle = \"1s\" }'`. Where a timer has three defaults, they are those of `local`, `lan` and `wan`.
+";
+
+/// The table in a TOML file, and the file and the name of its struct.
+const TABLES: [(&str, &str, &str); 10] = [
+    ("", "src/configuration/node_config.rs", "Config"),
+    ("", "src/configuration/settings.rs", "Settings"),
+    ("founding", "src/engine/api/founding.rs", "FoundingConfig"),
+    ("storage", "src/persistence/config.rs", "StorageConfig"),
+    ("security", "src/configuration/security.rs", "SecurityConfig"),
+    ("monitor", "src/configuration/monitor.rs", "MonitorConfig"),
+    ("recorder", "src/recording/config.rs", "RecorderConfig"),
+    ("timing", "src/configuration/timing.rs", "TimingConfig"),
+    ("roles", "src/roles/spec/mod.rs", "RoleSpec"),
+    ("discovery", DISCOVERY_FILE, "DiscoveryConfig"),
+];
+const DISCOVERY_FILE: &str = "src/configuration/discovery.rs";
+const COLUMNS: &str = "| Setting | Default | Meaning |\n|---|---|---|\n";
+
+/// The variable of each setting, from the arms that assign to it.
+fn variables() -> BTreeMap<String, String> {
+    let mut variables = BTreeMap::new();
+    let mut arm = "";
+    let code = source::read("src/configuration/source/variables.rs");
+    for line in code.lines().map(str::trim) {
+        if line.starts_with('"') {
+            arm = line.split('"').nth(1).unwrap();
+        }
+        let Some((before, _)) = line.split_once(" = ") else { continue };
+        if let Some(("config" | "settings", setting)) = before.rsplit(' ').next().unwrap().split_once('.') {
+            variables.insert(setting.to_owned(), format!("UNISONO_{arm}"));
+        }
+    }
+    variables
+}
+
+/// Takes the variables that it shows.
+fn rows(table: &str, file: &str, fields: &syn::Fields, variables: &mut BTreeMap<String, String>) -> String {
+    let defaults = serde_json::to_value(Settings::default()).unwrap();
+    let mut rows = String::new();
+    for field in fields {
+        let name = field.ident.as_ref().unwrap().to_string();
+        let setting = if table.is_empty() { name.clone() } else { format!("{table}.{name}") };
+        if setting == "config" {
+            continue;
+        }
+        let variable = variables.remove(&setting).map(|variable| format!("<br>`{variable}`")).unwrap_or_default();
+        let mut meaning = markdown::cell(&source::doc_text(file, &field.attrs)) + " ";
+        let mut default = String::new();
+        if let Some((before, rest)) = meaning.split_once(" Default: ") {
+            let (described, after) = rest.split_once(". ").unwrap();
+            default = described.to_owned();
+            meaning = format!("{before} {after}");
+        }
+        match defaults.pointer(&format!("/{}", setting.replace('.', "/"))) {
+            Some(Value::Object(inner)) if !inner.is_empty() => {
+                assert!(TABLES.iter().any(|(table, ..)| *table == name), "add the table {name}");
+                default = format!("[below](#{name})");
+            }
+            Some(value @ (Value::Bool(_) | Value::Number(_) | Value::String(_))) => default = format!("`{value}`"),
+            _ => {}
+        }
+        rows += &format!("| `{name}`{variable} | {default} | {meaning}|\n");
+    }
+    rows
+}
+
+fn kinds_of_discovery() -> String {
+    let mut text = String::new();
+    for kind in source::variants_of(DISCOVERY_FILE, "DiscoveryKind") {
+        let name = source::serde_name(&kind);
+        let about = markdown::cell(&source::doc_text(DISCOVERY_FILE, &kind.attrs));
+        text += &format!("\n### `kind = \"{name}\"`\n\n{about}\n");
+        let fields = match name.as_str() {
+            "multicast" => source::fields_of("src/discovery/multicast.rs", "MulticastConfig"),
+            "kubernetes" => source::fields_of("src/discovery/options.rs", "KubernetesConfig"),
+            _ => kind.fields,
+        };
+        if !fields.is_empty() {
+            text += &format!("\n{COLUMNS}{}", rows("discovery", DISCOVERY_FILE, &fields, &mut BTreeMap::new()));
+        }
+    }
+    text
+}
+
+#[test]
+fn the_reference_has_each_setting_and_variable() {
+    let mut variables = variables();
+    assert_eq!(variables["recorder.file"], "UNISONO_RECORD");
+    let mut page = format!("{HEAD}\n{COLUMNS}");
+    for (table, file, name) in TABLES {
+        match table {
+            "" => {}
+            "roles" | "discovery" => page += &format!("\n## `[[{table}]]`\n\n{COLUMNS}"),
+            _ => page += &format!("\n## `[{table}]`\n\n{COLUMNS}"),
+        }
+        page += &rows(table, file, &source::fields_of(file, name), &mut variables);
+    }
+    page += &kinds_of_discovery();
+    assert!(variables.is_empty(), "no setting was found for {variables:?}");
+    check_page(&source::path("docs/reference/settings.md"), "the fields of `Settings`", &page);
+}
