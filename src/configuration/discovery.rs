@@ -81,7 +81,7 @@ pub enum DiscoveryKind {
         /// The port of all nodes. Default: [`Config::own_port`](crate::Config::own_port).
         #[serde(default)]
         port: Option<u16>,
-        /// Which records count: `a`, `aaaa`, or by default `a+aaaa`.
+        /// Which records count: `a`, `aaaa` or `a+aaaa`. Default: `a+aaaa`.
         #[serde(default)]
         records: AddressRecords,
         /// The name server, as in `10.0.0.2:53`. Default: those of the system.

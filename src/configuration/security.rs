@@ -25,10 +25,10 @@ pub struct SecurityConfig {
     #[serde(deserialize_with = "non_empty_keys", skip_serializing_if = "Vec::is_empty")]
     pub keys: Vec<Key>,
     /// A file with these keys instead, one on each line. `#` begins a comment. The node does not start without the
-    /// file, and reads it again every 10 s.
+    /// file, and reads it again every 10 s. Default: none.
     pub key_file: Option<PathBuf>,
-    /// Whether the node also speaks with nodes without a key. Default: [`Mode::Require`]. A mode without a key is an
-    /// error, so set it to make sure that the node never starts unprotected.
+    /// Whether the node also speaks with nodes without a key. Default: [`require`](Mode::Require). A mode without a
+    /// key is an error, so set it to make sure that the node never starts unprotected.
     pub mode: Option<Mode>,
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
+use unisono::RoleSpec;
 use unisono::config::Settings;
 
 use crate::generated::check_page;
@@ -50,7 +51,8 @@ fn variables() -> BTreeMap<String, String> {
 
 /// Takes the variables that it shows.
 fn rows(table: &str, file: &str, fields: &syn::Fields, variables: &mut BTreeMap<String, String>) -> String {
-    let defaults = serde_json::to_value(Settings::default()).unwrap();
+    let mut defaults = serde_json::to_value(Settings::default()).unwrap();
+    defaults["roles"] = if table == "roles" { serde_json::to_value(RoleSpec::new("")).unwrap() } else { Value::Null };
     let mut rows = String::new();
     for field in fields {
         let name = field.ident.as_ref().unwrap().to_string();
@@ -61,18 +63,29 @@ fn rows(table: &str, file: &str, fields: &syn::Fields, variables: &mut BTreeMap<
         let variable = variables.remove(&setting).map(|variable| format!("<br>`{variable}`")).unwrap_or_default();
         let mut meaning = markdown::cell(&source::doc_text(file, &field.attrs)) + " ";
         let mut default = String::new();
+        if table == "timing" && !meaning.contains(" Default: ") {
+            meaning = meaning.replacen(": ", ". Default: ", 1);
+        }
         if let Some((before, rest)) = meaning.split_once(" Default: ") {
             let (described, after) = rest.split_once(". ").unwrap();
             default = described.to_owned();
             meaning = format!("{before} {after}");
         }
         match defaults.pointer(&format!("/{}", setting.replace('.', "/"))) {
+            Some(Value::String(text)) if text.is_empty() => {}
+            Some(Value::Object(inner)) if !inner.is_empty() && table == "roles" => {
+                let pairs: Vec<_> = inner.iter().map(|(key, value)| format!("{key} = {value}")).collect();
+                default = format!("`{{ {} }}`", pairs.join(", "));
+            }
             Some(Value::Object(inner)) if !inner.is_empty() => {
                 assert!(TABLES.iter().any(|(table, ..)| *table == name), "add the table {name}");
                 default = format!("[below](#{name})");
             }
             Some(value @ (Value::Bool(_) | Value::Number(_) | Value::String(_))) => default = format!("`{value}`"),
             _ => {}
+        }
+        if default.is_empty() {
+            default = "none".to_owned();
         }
         rows += &format!("| `{name}`{variable} | {default} | {meaning}|\n");
     }

@@ -149,7 +149,7 @@ impl Metrics {
             [("sent", tally.sent), ("received", tally.received)].into_iter().flat_map(of).collect()
         };
         self.push("unisono_datagrams_total", "Datagrams, without beacons.", samples(0));
-        self.push("unisono_datagram_bytes_total", "Their bytes, without headers and sealing.", samples(1));
+        self.push("unisono_datagram_bytes_total", "Bytes of datagrams, without headers and sealing.", samples(1));
         let dropped = ("unisono_datagrams_dropped_total", "Datagrams and frames that were dropped.");
         self.add_labeled_counts(dropped, "reason", dropped_traffic_counts(stats, counts));
         self.add("unisono_streams_open", "Open streams.", vitals.streams_open as f64);
@@ -185,8 +185,8 @@ impl Metrics {
         });
         let metrics = [
             ("unisono_table_rows", "Rows of a replicated table."),
-            ("unisono_table_bytes", "Bytes of its keys and values."),
-            ("unisono_table_tombstones", "Its removed rows that are still kept."),
+            ("unisono_table_bytes", "Bytes of the keys and values of a table."),
+            ("unisono_table_tombstones", "Removed rows that are still kept."),
         ];
         self.add_with_bounded_label(metrics, "table", rows);
         let conflicts = store.stats().conflicts as f64;
@@ -263,9 +263,9 @@ impl Metrics {
                 series.push(Sample::of_histogram(labels(kind.label(), name), times));
             }
         }
-        let help = "How long these calls took, for the first 32 roles, entity types and handlers.";
+        let help = "How long the calls of this node took, for the first 32 roles, entity types and handlers.";
         let total = self.push_histograms("unisono_endpoint_call_seconds", help, series);
-        self.add_histogram("unisono_call_seconds", "How long these calls took.", total);
+        self.add_histogram("unisono_call_seconds", "How long the calls of this node took.", total);
         let dropped = ("unisono_casts_dropped_total", "Casts that were accepted, and then dropped on this node.");
         self.add_labeled_counts(dropped, "reason", stats.casts_dropped.named_counters());
         let own =

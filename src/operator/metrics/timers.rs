@@ -14,7 +14,7 @@ impl Metrics {
         let now = node.cluster_time();
         let [ticks, missed] = [&timers.ticks, &timers.missed].map(|count| count.load(Ordering::Relaxed) as f64);
         self.add("unisono_timer_ticks_total", "Ticks that were done on this node.", ticks);
-        self.add("unisono_timer_missed_total", "Slots that these ticks skipped.", missed);
+        self.add("unisono_timer_missed_total", "Slots that the ticks of this node skipped.", missed);
         let overdue = |((role, name), [owed, _]): (&(String, String), &[Option<WallTime>; 2])| {
             (format!("{role}/{name}"), owed.map_or(0.0, |slot| now.since(slot).as_secs_f64()))
         };

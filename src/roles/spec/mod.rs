@@ -31,8 +31,7 @@ pub struct RoleSpec {
     /// Unique within the cluster, 1 to 128 bytes.
     pub name: String,
     /// The kind of task: nodes that registered this kind can host the role. Usually several roles share one factory,
-    /// whose name this is (`gate` for `gate-1` to `gate-4`). In a [`Config`](crate::Config), the default is the name
-    /// of the role.
+    /// whose name this is (`gate` for `gate-1` to `gate-4`). Default: the name of the role.
     #[serde(default)]
     pub kind: String,
     /// Passed to the factory unchanged. In a configuration it can be any value except a date, such as

@@ -156,7 +156,7 @@ function describeSituation(lot, cars) {
     return `The network is split, and each side has its own cars until it heals. This is the lot of ${witness.name}.`;
   }
   if (cars.length <= lot.spaces) return "";
-  return `Over full: ${cars.length} cars for ${lot.spaces} spaces. Both sides of a split admitted cars, and none is lost.`;
+  return `Over full: ${cars.length} cars for ${lot.spaces} spaces. Both sides of a split admitted cars.`;
 }
 
 function draw(lot) {
