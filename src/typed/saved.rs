@@ -265,6 +265,7 @@ impl<V: Serialize + DeserializeOwned + 'static> TableValue for Saved<V> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::typed::row_codec::encode_value;
 
     /// Data directories and backups have these bytes. The hash is that of the members 1 and 2.
     #[test]
