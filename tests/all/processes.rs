@@ -203,16 +203,30 @@ fn a_node_outlives_bad_input_and_leaves_at_quit_and_at_exit() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_node_that_has_lost_its_name_shows_no_lot() {
     run_async_test(async {
-        let mut stage = pair("twin", 1, SLOW_PROBES).await?;
-        let mut twin = tokio::process::Command::new(parking_lot());
-        twin.args(["node", "larry", "--json", "--cluster", &format!("twin-{}", std::process::id())]);
-        stage.start("twin", twin)?;
-        stage.wait_until("it gives up", TIMEOUT, |seen| seen["twin"].keeps_name == Some(false)).await?;
-        let answer = stage.query("twin", "lot").await?.to_string();
-        assert!(answer.contains("another process has its name"), "{answer}");
+        let twins = ["first", "second"];
+        let mut stage = ProcessHarness::new();
+        for twin in twins {
+            let mut command = tokio::process::Command::new(parking_lot());
+            command.args(["node", "larry", "--json", "--cluster", &format!("twins-{}", std::process::id())]);
+            command.env("UNISONO_KEYS", "q83vEjRWeJCrze8SNFZ4kKvN7xI0VniQq83vEjRWeJA=");
+            stage.start(twin, command)?;
+            stage.wait_until("it founds a cluster", TIMEOUT, |seen| seen[twin].ready).await?;
+            stage.execute(twin, "split").await?;
+        }
+        for twin in twins {
+            stage.execute(twin, "heal").await?;
+        }
+        stage.wait_until("one gives up", TIMEOUT, |seen| seen.values().any(|it| it.keeps_name == Some(false))).await?;
+        let loser = twins.into_iter().find(|twin| stage.observed()[*twin].keeps_name == Some(false)).unwrap();
+        // It first hands over its rows.
+        let began = std::time::Instant::now();
+        while !stage.query(loser, "lot").await?.to_string().contains("another process has its name") {
+            assert!(began.elapsed() < TIMEOUT, "it still shows a lot");
+        }
         Ok(())
     });
 }

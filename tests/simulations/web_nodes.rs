@@ -87,6 +87,23 @@ fn a_last_voter_that_has_just_died_does_not_end_the_wait() {
 }
 
 #[test]
+fn a_voter_that_has_just_died_extends_the_wait_when_it_returns() {
+    with_one_history(async |site| {
+        site.open(&NAMES).await;
+        let web = join(site, non_voter(site, "web")).await;
+        site.unplug(&NAMES);
+        site.start("a").await;
+        site.cluster.advance(site.founding.wait_for_disks + LONG).await;
+        site.start("b").await;
+        site.cluster.advance(20 * SECOND).await;
+        refusal(&web).await;
+        site.start("c").await;
+        site.deposit("web").await;
+        site.audit("a").await;
+    });
+}
+
+#[test]
 fn a_missing_disk_counts_until_the_new_majority_has_lasted_for_the_time_of_an_eviction() {
     TestCluster::run(1, |cluster| async move {
         let mut site = Site::new(cluster).with_majority();

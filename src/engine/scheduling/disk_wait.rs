@@ -61,7 +61,10 @@ pub(in crate::engine) struct DiskWait {
     /// When to look again, while the deadline is ahead.
     pub(super) wake_at: Option<Instant>,
     /// Each extends the wait once, so that a node which keeps restarting cannot hold it up.
-    arrived: BTreeSet<u64>,
+    /// The flag says that one of the `doubtful_members` had the disk, so it may arrive again.
+    arrived: BTreeSet<(u64, bool)>,
+    /// The first roster, in a cluster with non-voting members. Its voters may have died just before this node came.
+    doubtful_members: BTreeSet<ReplicaId>,
     /// The wait at the last housekeeping, and whether it was reported.
     last_seen: Option<(Event, bool)>,
 }
@@ -168,10 +171,16 @@ impl RoleManager {
         let now = cx.now.instant;
         let stage_at_bound = if self.lacks_disk_quorum() { WaitStage::MajorityWaits } else { WaitStage::Over };
         let disks = &mut self.disks;
+        let needs_answers = disks.own_directory.is_some() && cx.config.features.contains(Features::HAS_MET_NON_VOTER);
+        if needs_answers && disks.deadline.is_none() {
+            disks.doubtful_members = members.roster.members().collect();
+        }
         for entry in &disks.census.entries {
             // Its row makes a majority, and may come before its node is in the view, where a takeover would ask it.
             let is_joining = entry.is_current && entry.whereabouts == Whereabouts::InRoster;
-            if (is_joining || entry.whereabouts == Whereabouts::Present) && disks.arrived.insert(entry.directory) {
+            let holder = members.roster.replica_holding_node_name(&entry.disk.node);
+            let arrival = (entry.directory, holder.is_some_and(|holder| disks.doubtful_members.contains(&holder)));
+            if (is_joining || entry.whereabouts == Whereabouts::Present) && disks.arrived.insert(arrival) {
                 disks.deadline = Some(now + bound);
             }
         }
@@ -182,7 +191,6 @@ impl RoleManager {
         // A newcomer has the rows of its sponsor, and has not been an island.
         let follows_others = is_view_complete || !disks.has_taken_census;
         let mut stage = if follows_others { disks.stage.max(disks.stage_of_others(members)) } else { disks.stage };
-        let needs_answers = disks.own_directory.is_some() && cx.config.features.contains(Features::HAS_MET_NON_VOTER);
         disks.checks_others = needs_answers && stage > disks.stage && !disks.has_fetched_lists;
         if disks.checks_others {
             stage = disks.stage;
