@@ -30,8 +30,8 @@ fn gauges(suite: &mut Suite) {
     suite.case("gauges: sample", 20).run(async |_, n| {
         let board = GaugeBoard::default();
         board.register(&signal_specs(n)).unwrap();
-        // A single sample is so cheap that the state of the allocator would decide the ratio.
-        each(20, |_| board.parts());
+        // The samples are kept. The allocator's cache of freed blocks would serve a third of the smaller size.
+        once(|| many(20, |_| board.parts()));
     });
     suite.case("signals: attach and set", 150).run(async |lab, n| {
         once(|| {
