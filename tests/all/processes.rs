@@ -208,11 +208,12 @@ fn a_node_outlives_bad_input_and_leaves_at_quit_and_at_exit() {
 fn a_node_that_has_lost_its_name_shows_no_lot() {
     run_async_test(async {
         let twins = ["first", "second"];
+        let key = unisono::security::Key::generate().unwrap();
         let mut stage = ProcessHarness::new();
         for twin in twins {
             let mut command = tokio::process::Command::new(parking_lot());
             command.args(["node", "larry", "--json", "--cluster", &format!("twins-{}", std::process::id())]);
-            command.env("UNISONO_KEYS", "q83vEjRWeJCrze8SNFZ4kKvN7xI0VniQq83vEjRWeJA=");
+            command.env("UNISONO_KEYS", key.expose_base64());
             stage.start(twin, command)?;
             stage.wait_until("it founds a cluster", TIMEOUT, |seen| seen[twin].ready).await?;
             stage.execute(twin, "split").await?;
