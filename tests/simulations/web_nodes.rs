@@ -5,13 +5,13 @@ use unisono::error::MessageError;
 use unisono::internal::engine::Features;
 use unisono::job::QueueSpec;
 use unisono::role::{Obstacle, PartitionPolicy};
-use unisono::testkit::{NetworkRule, NodeOptions, TestCluster};
+use unisono::testkit::{DiskFault, NetworkRule, NodeOptions, TestCluster};
 use unisono::{Builder, Cluster};
 
 use crate::workloads::jobs::{Work, holds_within, queue, queue_spec, runs, successes, with_queue};
 use crate::workloads::saved::rules::Bank;
 use crate::workloads::saved::site::{NAMES, Site, with_gate};
-use crate::workloads::saved::{Ledger, Order, ledger, spec};
+use crate::workloads::saved::{Ledger, Order, kept_deposits, ledger, read, spec};
 use crate::workloads::{LONG, SECOND};
 
 fn with_one_history(story: impl AsyncFn(&mut Site) + Copy) {
@@ -118,6 +118,35 @@ fn a_missing_disk_counts_until_the_new_majority_has_lasted_for_the_time_of_an_ev
             assert_eq!(web.explain("gate").await.unwrap().roster, voters);
         }
     });
+}
+
+/// The voter returns with the same disk in both cases. To drop the unanswered save would also drop the answered one.
+#[test]
+fn a_save_that_only_a_non_voter_holds_is_kept_after_a_stuck_disk_and_after_an_old_snapshot() {
+    for is_stuck in [true, false] {
+        with_one_history(async |site| {
+            site.open(&["a"]).await;
+            let web = join(site, non_voter(site, "web")).await;
+            ledger(&web, 1).call(Order::Deposit(1)).await.unwrap();
+            let disk = site.cluster.disk("a");
+            let snapshot = disk.copy();
+            if is_stuck {
+                disk.set_fault(DiskFault::Stuck);
+            }
+            assert_eq!(ledger(&web, 1).call(Order::Deposit(2)).await.is_err(), is_stuck);
+            site.unplug(&["a"]);
+            disk.repair();
+            disk.put_back(&snapshot);
+            let a = site.host("a").start().await.unwrap();
+            let split = site.cluster.partition(&[&["a"], &["web"]]);
+            a.wait_ready(LONG).await.unwrap();
+            ledger(&a, 1).call_within(Order::Deposit(3), LONG).await.unwrap();
+            split.heal();
+            site.cluster.settle().await.unwrap();
+            assert_eq!(read(&a, 1).await, [1, 3]);
+            assert_eq!(kept_deposits(&a, 1), [1, 2].into());
+        });
+    }
 }
 
 #[test]

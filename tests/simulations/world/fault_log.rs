@@ -83,7 +83,6 @@ struct Period {
 pub(super) struct FaultLog {
     needs_majority: bool,
     awaits_disk: bool,
-    has_web_nodes: bool,
     pub(super) hurts: Vec<Hurt>,
     pub(super) crashes_of_ledger_hosts: Vec<(usize, Instant)>,
     risks: Vec<Risk>,
@@ -125,7 +124,6 @@ impl FaultLog {
         Self {
             needs_majority: setup.needs_majority,
             awaits_disk: setup.disks == Disks::Awaited,
-            has_web_nodes: setup.has_web_nodes,
             hurts: Vec::new(),
             crashes_of_ledger_hosts: Vec::new(),
             risks: Vec::new(),
@@ -293,8 +291,7 @@ impl FaultLog {
     }
 
     /// A call of this time got no answer, and only a kept version has it. If its host crashed, and a second node failed
-    /// before that disk was back, the last takeover could not ask all that may have confirmed it. Nor could it if a web
-    /// node kept the version through a stop of all, and the host returned on the other side of a split.
+    /// before that disk was back, the last takeover could not ask all that may have confirmed it.
     pub(super) fn note_unanswered_version(&mut self, from: Instant, until: Instant) {
         let outlasts_another = |crash: &Hurt| {
             self.hurts.iter().any(|hurt| hurt.began > crash.began && crash.ended.is_some_and(|back| hurt.began < back))
@@ -302,19 +299,14 @@ impl FaultLog {
         let is_crash_in_call = |hurt: &Hurt| {
             self.crashes_of_ledger_hosts.contains(&(hurt.host, hurt.began)) && (from..=until).contains(&hurt.began)
         };
-        let is_in_split = |back: Instant| self.reunions.iter().any(|at| (back..self.calm_after(back)).contains(at));
-        let misses_web_node = |hurt: &Hurt| {
-            let has_crashed = hurt.kind == HurtKind::Crash && (from..=until).contains(&hurt.began);
-            self.has_web_nodes && has_crashed && hurt.ended.is_some_and(is_in_split)
-        };
-        if self.hurts.iter().any(|hurt| (is_crash_in_call(hurt) && outlasts_another(hurt)) || misses_web_node(hurt)) {
-            self.risks.push(Risk {
-                excuse: excuses::MEMBERS_CHANGE,
-                harm: Harm::FalseConflict,
-                from,
-                until: Some(until),
-            });
+        if self.hurts.iter().any(|hurt| is_crash_in_call(hurt) && outlasts_another(hurt)) {
+            self.note_late_save(from, until);
         }
+    }
+
+    /// The save of a call of this time could arrive only after a takeover among other members.
+    pub(super) fn note_late_save(&mut self, from: Instant, until: Instant) {
+        self.risks.push(Risk { excuse: excuses::MEMBERS_CHANGE, harm: Harm::FalseConflict, from, until: Some(until) });
     }
 
     pub(super) fn note_lost_majority(&mut self) {

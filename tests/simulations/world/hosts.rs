@@ -250,6 +250,7 @@ impl World {
         if self.hosts[host].runs() {
             return;
         }
+        self.note_deposits_out_of_reach(host);
         self.repair_disk(host);
         self.set_clock(host, 25);
         self.note_start(host);

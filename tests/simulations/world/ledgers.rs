@@ -40,6 +40,8 @@ pub(super) struct Ledgers {
     clock: Arc<AtomicU64>,
     /// The acknowledged deposits that a restore has removed.
     undone: BTreeSet<u32>,
+    /// The deposits that were behind a split when a host with a faulty disk returned from a stop of all.
+    pub(super) out_of_reach: BTreeSet<u32>,
     /// The lines for `tests/histories`.
     pub(super) histories: String,
     was_restored: bool,
@@ -128,6 +130,9 @@ impl World {
                 }
                 if call.answer.is_err() && is_only_kept(call) {
                     self.faults.note_unanswered_version(call.began, call.ended);
+                    if call.deposit.is_some_and(|id| self.ledgers.out_of_reach.contains(&id)) {
+                        self.faults.note_late_save(call.began, call.ended);
+                    }
                 }
                 self.check_nothing_vanished(call, &held, &kept);
                 self.check_answer(call, &held);

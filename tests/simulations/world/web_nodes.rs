@@ -1,7 +1,7 @@
 //! Non-voting web nodes that come, call, go and crash, and overload an entity.
 //!
-//! The [`FaultLog`](super::fault_log::FaultLog) learns nothing of them, so they give no check an excuse. They outlive
-//! each stop of all hosts.
+//! The [`FaultLog`](super::fault_log::FaultLog) learns nothing of their starts and ends, so these give no check an
+//! excuse. They outlive each stop of all hosts.
 
 use unisono::Cluster;
 use unisono::config::FoundingConfig;
@@ -9,7 +9,7 @@ use unisono::config::FoundingConfig;
 use super::hosts::{Host, MS, World};
 use super::ledgers::KEYS;
 use crate::workloads::SECOND;
-use crate::workloads::saved::Order;
+use crate::workloads::saved::{Ledger, Order};
 
 const MAX_WEB_NODES: usize = 3;
 
@@ -63,6 +63,22 @@ impl World {
             "leaves" => drop(node.leave().await),
             "crashes" => self.cluster.crash(node.node().as_str()),
             _ => self.cluster.unplug(node.node().as_str()),
+        }
+    }
+
+    /// Call this before a host starts. A web node may have carried a save through a stop of all, which the faulty disk
+    /// of this host has missed.
+    pub(super) fn note_deposits_out_of_reach(&mut self, host: usize) {
+        if !self.setup.has_web_nodes || self.cold_start.is_none() || !self.hosts[host].has_disk_fault {
+            return;
+        }
+        let mut nodes: Vec<_> = self.hosts_where(Host::runs).into_iter().map(|it| (it, self.node(it))).collect();
+        nodes.extend(self.web_nodes.iter().map(|web| (web.beside, web.node.clone())));
+        nodes.retain(|(place, _)| self.side.contains(place) != self.side.contains(&host));
+        for (_, node) in nodes {
+            for (_, ledger) in node.saved_states::<Ledger>("ledger").unwrap_or_default() {
+                self.ledgers.out_of_reach.extend(ledger.deposits);
+            }
         }
     }
 
