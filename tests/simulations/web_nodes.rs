@@ -308,6 +308,27 @@ fn a_non_voter_works_on_a_queue_with_the_same_settings_and_keeps_no_shard() {
 }
 
 #[test]
+fn a_job_goes_on_if_its_keeper_crashes_while_a_web_node_joins() {
+    with_one_history(async |site| {
+        let spec = || queue_spec().shards(1).partition(PartitionPolicy::Majority);
+        let keeper = join(site, site.caller("a").job_queue_without_handler(spec())).await;
+        join(site, site.caller("b").job_queue_without_handler(spec())).await;
+        let worker = join(site, with_queue(site.caller("c"), spec())).await;
+        queue(&keeper).enqueue(&Work::new(1).taking(20 * SECOND)).await.unwrap();
+        site.cluster.advance(SECOND).await;
+        let web = non_voter(site, "web").start().await.unwrap();
+        let slow_pull = site.cluster.network().add(NetworkRule::slow_streams(200).to(&[site.cluster.index("web")]));
+        site.cluster.advance(SECOND).await;
+        site.cluster.crash("a");
+        site.cluster.advance(SECOND).await;
+        assert_eq!((worker.explain("entity:jobs:work/0").await.unwrap().roster, web.is_ready()), (4, false));
+        drop(slow_pull);
+        assert!(holds_within(2 * LONG, || successes(1) == 1).await);
+        assert_eq!(runs(1).len(), 1);
+    });
+}
+
+#[test]
 fn all_vote_while_a_released_node_is_in_the_roster_or_still_counts() {
     with_one_history(async |site| {
         site.timing.evict_after = Some(10 * SECOND);

@@ -180,6 +180,7 @@ mod tests {
             queue_hosts: Default::default(),
             awaited_disks: Default::default(),
             missing_voters: Default::default(),
+            may_stop_for_minority: Default::default(),
         };
         let (mut port, _orders, parts) = EngineChannels::new("parking", Arc::new(status), clock.clone());
         let driver = parts.into_driver(Arc::default(), Arc::default(), ());

@@ -151,6 +151,7 @@ fn joining_status(replica: ReplicaId) -> Arc<Status> {
         queue_hosts: Default::default(),
         awaited_disks: Default::default(),
         missing_voters: Default::default(),
+        may_stop_for_minority: Default::default(),
     })
 }
 

@@ -260,6 +260,9 @@ pub struct Status {
     /// The voters whose absence costs this side the majority.
     #[serde(skip)]
     pub(crate) missing_voters: Uncompared<Vec<NodeId>>,
+    /// Whether a lack of the majority ends work that has begun.
+    #[serde(skip)]
+    pub(crate) may_stop_for_minority: Uncompared<bool>,
     /// In the order of `members`.
     #[serde(skip)]
     pub(crate) queue_hosts: Uncompared<Arc<[QueueHost]>>,
@@ -362,6 +365,7 @@ impl Status {
             && self.member_features.0 == other.member_features.0
             && self.awaited_disks.0 == other.awaited_disks.0
             && self.missing_voters.0 == other.missing_voters.0
+            && self.may_stop_for_minority.0 == other.may_stop_for_minority.0
             && self.queue_hosts.0 == other.queue_hosts.0
     }
 

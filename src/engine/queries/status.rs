@@ -81,6 +81,7 @@ pub(in crate::engine) fn build_status(
         member_features: Uncompared(input.member_features.clone()),
         queue_hosts: Uncompared(input.queue_hosts.clone()),
         missing_voters: Uncompared(input.missing_voters.clone()),
+        may_stop_for_minority: Uncompared(roles.may_stop_for_minority()),
         awaited_disks: Uncompared(roles.awaited_disks()),
     }
 }

@@ -138,6 +138,12 @@ impl RoleManager {
         self.input.has_majority_only_with_newcomers && self.needs_majority(role)
     }
 
+    /// Whether a lack of the majority ends work that has begun. That is not so if it may only be due to newcomers.
+    pub(in crate::engine) fn may_stop_for_minority(&self) -> bool {
+        let is_confirmed = self.majority_loss != MajorityLoss::None || self.is_converged();
+        is_confirmed && !self.input.has_majority_only_with_newcomers
+    }
+
     fn awaits_previous_host(&self, role: &str) -> bool {
         self.predecessors.is_blocking_start(role) || self.absent_hosts.is_blocking_start(role)
     }

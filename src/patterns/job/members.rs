@@ -2,7 +2,7 @@
 
 use crate::engine::{Liveness, Member, QueueHost, RoleStatus, Status, Unplaced};
 use crate::id::ReplicaId;
-use crate::roles::{entity_role_kind, first_shard_role_name, shard_role_name, worker_kind};
+use crate::roles::{PartitionPolicy, entity_role_kind, first_shard_role_name, shard_role_name, worker_kind};
 
 /// The time between the turns of two workers, and the longest time until the last turn.
 const TURN_MS: u64 = 20;
@@ -47,8 +47,10 @@ impl<'a> QueueMembers<'a> {
 
     /// Whether the jobs of this shard may not run here: this node is in a minority, or the queue was removed.
     pub(super) fn is_cut_off(self, shard: u32) -> bool {
-        let is_held_back =
-            |role: &RoleStatus| role.unplaced == Some(Unplaced::Partition) && role.running().count() == 0;
+        let is_held_back = |role: &RoleStatus| {
+            let may_stop = role.spec.partition != PartitionPolicy::Majority || self.status.may_stop_for_minority.0;
+            may_stop && role.unplaced == Some(Unplaced::Partition) && role.running().count() == 0
+        };
         self.shard(shard).is_none_or(is_held_back)
     }
 

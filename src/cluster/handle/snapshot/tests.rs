@@ -58,6 +58,7 @@ fn example_snapshot() -> ClusterSnapshot {
         queue_hosts: Default::default(),
         awaited_disks: Default::default(),
         missing_voters: Default::default(),
+        may_stop_for_minority: Default::default(),
     };
     let content = Some(BTreeMap::from([("0a".into(), "ff".into())]));
     let vehicles = TableSummary {
