@@ -150,6 +150,24 @@ fn a_save_that_only_a_non_voter_holds_is_kept_after_a_stuck_disk_and_after_an_ol
 }
 
 #[test]
+fn a_majority_that_has_split_unnoticed_gives_up_no_missing_disk() {
+    TestCluster::run(1, |cluster| async move {
+        let site = Site::new(cluster).with_majority().quick_to_evict();
+        let names = ["a", "b", "c", "d", "e"];
+        site.open(&names).await;
+        join(&site, non_voter(&site, "web")).await;
+        site.unplug(&names);
+        site.cluster.advance(5 * SECOND).await;
+        tokio::join!(site.start("a"), site.start("b"), site.start("c"));
+        site.cluster.advance(10 * SECOND - SECOND / 10).await;
+        let _split = site.cluster.partition(&[&["a", "b"]]);
+        site.cluster.advance(5 * SECOND).await;
+        assert_eq!(site.cluster.node("a").explain("gate").await.unwrap().roster, 5);
+        assert!(site.gate_hosts().is_empty());
+    });
+}
+
+#[test]
 fn one_host_and_two_non_voters_are_no_majority() {
     with_one_history(async |site| {
         site.open(&NAMES).await;

@@ -45,8 +45,8 @@ pub(super) struct EvictedNodesInQuorum {
 }
 
 impl EvictedNodesInQuorum {
-    /// Returns whether there is a majority, and has been for `evict_after`. A missing disk gets all of that time.
-    fn track_majority(&mut self, cx: &Context, has_majority: bool, has_all_disks: bool) -> bool {
+    /// Keeps the age of the majority. It begins anew when a disk goes missing, which gets all of `evict_after`.
+    fn track_majority(&mut self, cx: &Context, has_majority: bool, has_all_disks: bool) {
         let now = cx.now.instant;
         let evict_after = cx.config.timing.evict_after;
         let is_gap_short =
@@ -56,11 +56,10 @@ impl EvictedNodesInQuorum {
         if has_lost_disk || !(has_majority || is_gap_short) {
             self.majority = None;
         }
-        if !has_majority {
-            return false;
+        if has_majority {
+            self.majority_seen_at = Some(now);
+            self.majority.get_or_insert(Stopwatch::start(now));
         }
-        self.majority_seen_at = Some(now);
-        self.majority.get_or_insert(Stopwatch::start(now)).elapsed(now) >= evict_after
     }
 
     pub(super) fn len(&self) -> usize {
@@ -116,8 +115,21 @@ impl RoleManager {
 
     /// Whether the live voters of the view are a majority.
     pub(super) fn has_majority(&mut self, cx: &Context, members: &Members) -> bool {
+        self.has_majority_among(cx, members, |_| true)
+    }
+
+    /// Whether a majority was heard after it had lasted for `evict_after`. A split may not have been noticed yet.
+    fn has_lasting_majority(&mut self, cx: &Context, members: &Members) -> bool {
+        let now = cx.now.instant;
+        let excess = self.majority_age(now).and_then(|age| age.checked_sub(cx.config.timing.evict_after));
+        let Some(excess) = excess else { return false };
+        let was_heard = |member| members.swim.last_heard_from(member).is_some_and(|at| now.since(at) <= excess);
+        self.has_majority_among(cx, members, was_heard)
+    }
+
+    fn has_majority_among(&mut self, cx: &Context, members: &Members, counts: impl Fn(ReplicaId) -> bool) -> bool {
         self.refresh_system_tables(cx);
-        let peers = members.live_roster_peers().iter().filter(|member| self.is_in_view(**member));
+        let peers = members.live_roster_peers().iter().filter(|member| self.is_in_view(**member) && counts(**member));
         let present = peers.chain([&cx.own_id]).filter(|member| self.is_voter(**member)).count();
         let absent = self.nodes_counted_beside_roster(members, true).len();
         2 * present > self.voters(members).count() + absent && !self.lacks_disk_quorum()
@@ -133,7 +145,7 @@ impl RoleManager {
         let applies = cx.is_ready() && self.input.has_role_agreement && self.is_voter(replica);
         // Non-voters keep it Down through a stop of all. A disk that is missing then gets all of `evict_after` anew.
         let may_have_stopped = self.system.members_with(Features::HAS_MET_NON_VOTER).next().is_some()
-            && self.majority_age(cx.now.instant) < Some(cx.config.timing.evict_after);
+            && !self.has_lasting_majority(cx, members);
         if !applies
             || (self.has_majority(cx, members) && !may_have_stopped)
             || self.system.absent_nodes().len() >= MAX_MEMBERS
@@ -186,7 +198,7 @@ impl RoleManager {
     /// Reports absent nodes that keep a role from running, and removes obsolete rows. Called once a second.
     pub(in crate::engine) fn maintain_absent_nodes(&mut self, cx: &mut Context, members: &Members) {
         let has_majority = self.has_majority(cx, members);
-        let is_over = self.absent.track_majority(cx, has_majority, !self.disks.has_missing());
+        self.absent.track_majority(cx, has_majority, !self.disks.has_missing());
         if (self.system.absent_nodes().is_empty() && !self.disks.has_missing()) || cx.is_leaving() {
             self.absent.reported.clear();
             return;
@@ -199,6 +211,7 @@ impl RoleManager {
             told.clone_from(counted);
             cx.emit_event(Event::EvictedStillCount { nodes: counted.clone() });
         }
+        let is_over = self.has_lasting_majority(cx, members);
         let is_first = self.view().find(|member| self.is_voter(*member)) == Some(cx.own_id);
         // The first may be the member that has just returned.
         if is_first || is_over {
@@ -233,7 +246,8 @@ mod tests {
             roles.absent.track_majority(&cx, true, true);
             roles.absent.track_majority(&cx, false, has_all_disks);
             roles.inherit_majority_age(cx.now.instant, cx.config.timing.evict_after + Duration::from_secs(1));
-            assert_eq!(roles.absent.track_majority(&cx, true, has_all_disks), has_all_disks);
+            roles.absent.track_majority(&cx, true, has_all_disks);
+            assert_eq!(roles.majority_age(cx.now.instant) >= Some(cx.config.timing.evict_after), has_all_disks);
         }
     }
 }
