@@ -13,7 +13,8 @@ pub struct PeerClockEstimator {
     pending_queries: [Option<Instant>; 8],
 }
 
-/// A query keeps its slot for this long, so that a slow answer counts although many queries follow.
+/// A query keeps its slot for this long, so that a slow answer counts although many queries follow. A later answer
+/// measures the pause of a process. It does not count, because lost datagrams are sent again only after a round trip.
 const CLOCK_QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The longest round trip that still measures the clock. The offset may be wrong by half the round trip, and a stamp
@@ -22,7 +23,7 @@ const MAX_RTT_FOR_CLOCK_OFFSET: Duration = Duration::from_millis(500);
 
 const MIN_DISTANT_ROUND_TRIP: Duration = Duration::from_millis(40);
 
-/// No query is recent for longer than this. One pause of a process raises the smoothed round trip for a long time.
+/// No query is recent for longer than this. A short pause of a process raises the smoothed round trip.
 const MAX_RECENT_QUERY_AGE: Duration = Duration::from_millis(200);
 
 impl PeerClockEstimator {
@@ -53,6 +54,9 @@ impl PeerClockEstimator {
         let Some(open) = self.pending_queries.iter_mut().find(|open| **open == Some(asked)) else { return };
         *open = None;
         let round_trip = now.instant.since(asked);
+        if round_trip > CLOCK_QUERY_TIMEOUT {
+            return;
+        }
         let half_ms = u64::try_from(round_trip.as_millis() / 2).unwrap_or(u64::MAX);
         let usual = self.round_trip.unwrap_or(round_trip);
         if round_trip <= usual * 2 && round_trip <= MAX_RTT_FOR_CLOCK_OFFSET {
@@ -123,6 +127,15 @@ mod tests {
         query_and_reply(&mut clock, now, Instant::from_nanos(10_000_000), 10_520);
         assert_eq!(clock.round_trip(), Some(Duration::from_millis(20)));
         assert_eq!(clock.offset_ms(), Some(500));
+    }
+
+    #[test]
+    fn an_answer_after_a_long_pause_does_not_change_the_round_trip() {
+        let mut clock = PeerClockEstimator::default();
+        let at = |ms: u64| Now { instant: Instant::from_nanos(ms * 1_000_000), wall_ms: ms };
+        query_and_reply(&mut clock, at(2), Instant::ZERO, 1);
+        query_and_reply(&mut clock, at(120_000), at(10).instant, 119_999);
+        assert_eq!(clock.round_trip(), Some(Duration::from_millis(2)));
     }
 
     /// Otherwise a link with a full queue makes a node stamp ahead of all others.
