@@ -124,9 +124,7 @@ impl Engine {
             self.roles.maintain_absent_nodes(&mut self.cx, &self.members);
             self.roles.follow_configurations(&mut self.cx);
             self.roles.report_lasting_wait(&mut self.cx);
-            for table in self.cx.store.remove_late_initial_rows(self.cx.now) {
-                self.cx.emit_event(Event::TableCreatedTwice { table });
-            }
+            self.remove_late_initial_rows();
         }
         if self.cx.has_joined_or_founded_cluster() {
             self.cx.store.confirm_present_members(self.absent_members());
@@ -141,6 +139,12 @@ impl Engine {
             let Self { replication, roles, .. } = self;
             replication.request_ages(net!(self), roles);
             replication.request_audit(net!(self), roles);
+        }
+    }
+
+    pub(super) fn remove_late_initial_rows(&mut self) {
+        for table in self.cx.store.remove_late_initial_rows(self.cx.now) {
+            self.cx.emit_event(Event::TableCreatedTwice { table });
         }
     }
 

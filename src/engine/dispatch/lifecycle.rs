@@ -101,6 +101,8 @@ impl Engine {
         if self.cx.config.features.contains(Features::DURABLE_TABLES) {
             self.cx.store.on_opened(self.cx.now);
         }
+        // The disk may hold an older creation of a table than the rows of the sponsor.
+        self.remove_late_initial_rows();
         self.cx.status.mark_urgent();
         self.cx.emit_event(Event::Ready);
     }

@@ -95,7 +95,7 @@ fn a_clock_that_is_set_back_during_the_creation_loses_no_row() {
 /// Neither creator runs when the tables meet, and no server does.
 #[test]
 fn two_disks_keep_the_older_table_in_each_order() {
-    TestCluster::run_seeds(sample(0..8), |cluster| async move {
+    TestCluster::run_seeds(sample(2..10), |cluster| async move {
         let prices = Prices { is_durable: true, ..Prices::default() };
         let (_, cuts) = edit_and_cut_off(&cluster, &prices).await;
         prices.serve(&start(&cluster, "gary").await).await;
@@ -103,6 +103,8 @@ fn two_disks_keep_the_older_table_in_each_order() {
         flush_and_unplug(&cluster, &names).await;
         drop(cuts);
         start(&cluster, names[0]).await;
-        assert_all_end_with(&cluster, &start(&cluster, names[1]).await, &EDITED).await;
+        let second = start(&cluster, names[1]).await;
+        assert_eq!(Vec::from_iter(prices_on(&second)), EDITED, "as soon as it is ready");
+        assert_all_end_with(&cluster, &second, &EDITED).await;
     });
 }
