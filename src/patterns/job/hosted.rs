@@ -1,6 +1,6 @@
 //! [`HostedQueue`]: what the shards and the worker of one queue share on this node.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
@@ -31,6 +31,9 @@ use crate::util::text::Escaped;
 
 /// The part of a stop grace that is kept for saving that an attempt was interrupted.
 const TIME_TO_SAVE_END: Duration = Duration::from_millis(1_500);
+
+/// Most evicted processes never return.
+const MAX_REMEMBERED_EVICTIONS: usize = 1_024;
 
 /// The queues that a node has registered, by the name of their entity type.
 #[derive(Default)]
@@ -207,22 +210,33 @@ pub(super) fn host_queue(cluster: &Cluster, spec: &QueueSpec, is_durable: bool) 
 
 /// No row waits for an evicted member, so nothing tells it which of its jobs are finished.
 async fn report_returning_members(cluster: Cluster, mut events: Events, queue: String, jobs: Arc<SavedType>) {
-    let mut evicted = 0_u32;
+    // Any member may merge with a process that returns, so the one that evicted it looks for its replica id.
+    let mut evicted = VecDeque::new();
+    // A node that was restarted while it was apart has a new id. Only a merge shows its return.
+    let mut expected_merges = 0_u32;
     while let Some(event) = events.next().await {
-        match event {
+        let has_returned = match event {
             Ok(Event::Evicted {
+                replica,
                 why: EvictionReason::DownTooLong | EvictionReason::Quota | EvictionReason::Forgotten,
-                ..
             }) => {
-                evicted = evicted.saturating_add(1);
+                evicted.push_front(replica);
+                evicted.truncate(MAX_REMEMBERED_EVICTIONS);
+                expected_merges = expected_merges.saturating_add(1);
+                false
             }
-            Ok(Event::IslandsMerged { resurrected }) if evicted > 0 || resurrected > 0 => {
-                evicted = evicted.saturating_sub(1);
-                if !jobs.states.is_empty() {
-                    cluster.node.emit_event(Event::JobsMayRepeat { queue: queue.clone() });
-                }
+            Ok(Event::Joined { replica, .. } | Event::Rejoined { replica, .. }) if evicted.contains(&replica) => {
+                evicted.retain(|other| *other != replica);
+                true
             }
-            _ => {}
+            Ok(Event::IslandsMerged { resurrected }) if expected_merges > 0 || resurrected > 0 => {
+                expected_merges = expected_merges.saturating_sub(1);
+                true
+            }
+            _ => false,
+        };
+        if has_returned && !jobs.states.is_empty() {
+            cluster.node.emit_event(Event::JobsMayRepeat { queue: queue.clone() });
         }
     }
 }

@@ -116,7 +116,8 @@ fn after_a_split_a_finished_job_stays_finished_and_a_new_one_with_its_key_runs()
 #[cfg(feature = "slow-tests")]
 #[test]
 fn the_return_of_an_evicted_member_is_reported() {
-    TestCluster::run_seeds(sample(0..4), |cluster| async move {
+    // With the first seed, one member evicts mary, and the other one merges with her.
+    TestCluster::run_seeds(sample(3..12), |cluster| async move {
         forget_runs();
         let timing = TimingConfig { evict_after: Some(10 * SECOND), ..TimingConfig::default() };
         let setup = move |builder: Builder| with_queue(builder.timing(timing), queue_spec().shards(3));
