@@ -43,16 +43,21 @@ impl Store {
     ///
     /// Owner rows are refused while their owner is not in the roster, so set the roster first.
     pub fn merge(&self, now: Now, rows: Vec<Row>) -> MergeOutcome {
-        self.merge_unseen_rows(now, rows, StoredTable::prefetch_held_records, |core, row, _| core.add_row_dots(row))
+        self.merge_unseen_rows(now, rows, |core, row, _| core.add_row_dots(row))
     }
 
     /// As [`merge`](Self::merge), for the first pull of a newcomer. No dot becomes known before
     /// [`finish_first_pull`](Self::finish_first_pull), and none at all after [`start_over`](Self::start_over).
     pub fn merge_first_pull(&self, now: Now, rows: Vec<Row>) -> MergeOutcome {
-        self.merge_unseen_rows(now, rows, StoredTable::reserve_like_previous_shard, |core, row, _| {
+        let is_new = |core: &mut StoreState, row: &Row, _| {
             let is_new = !core.context.contains(row.entry.dot);
             core.defer_dots(row.replaced_dots().chain([row.entry.dot]));
             is_new
+        };
+        // By rank alone: to remove a row again takes a dot of this replica, which `start_over` would forget.
+        self.merge_valid_rows(rows, StoredTable::reserve_like_previous_shard, is_new, |core, slot, row, merged| {
+            core.merge_by_rank(now, slot, row, merged);
+            true
         })
     }
 
@@ -61,7 +66,7 @@ impl Store {
     /// tombstones that would show this are collected. If the author is new, a session brings its rows. Also drops the
     /// rows that are beyond the limits in `eager_limits.rs`.
     pub fn merge_eager(&self, now: Now, rows: Vec<Row>) -> MergeOutcome {
-        self.merge_unseen_rows(now, rows, StoredTable::prefetch_held_records, |core, row, table_exists| {
+        self.merge_unseen_rows(now, rows, |core, row, table_exists| {
             if !core.is_known_author(row.entry.dot.replica) {
                 core.stats.forgotten += 1;
                 return false;
@@ -78,10 +83,9 @@ impl Store {
         &self,
         now: Now,
         rows: Vec<Row>,
-        prepare: fn(&StoredTable, &[Row]),
         is_new: impl Fn(&mut StoreState, &Row, bool) -> bool,
     ) -> MergeOutcome {
-        self.merge_valid_rows(rows, prepare, is_new, |core, slot, row, merged| {
+        self.merge_valid_rows(rows, StoredTable::prefetch_held_records, is_new, |core, slot, row, merged| {
             core.merge_row(now, slot, row, false, merged);
             true
         })

@@ -69,6 +69,20 @@ fn the_dots_of_a_lost_sponsor_never_become_known() {
 }
 
 #[test]
+fn a_newcomer_that_changes_between_sponsors_loses_no_dot_of_its_own() {
+    let newcomer = newcomer();
+    newcomer.note_removals_for(at_ms(1_000), std::time::Duration::from_secs(60));
+    // The first sponsor has the removal, and the second one still has the row.
+    for held in [entry(1, 2, 900, None), entry(1, 1, 900, Some("in"))] {
+        newcomer.merge_first_pull(at_ms(1_000), vec![row(&cars_table(), b"car", held)]);
+        newcomer.start_over();
+    }
+    newcomer.open();
+    let first_write = newcomer.put(at_ms(1_000), &cars_table(), b"other", b"in").unwrap();
+    assert_eq!((first_write.seq, newcomer.base_of(replica_id(2))), (1, 1));
+}
+
+#[test]
 fn a_refused_row_of_a_first_pull_stays_unknown() {
     let newcomer = newcomer();
     let merged = newcomer.merge_first_pull(at_ms(1_000), vec![row(&cars_table(), b"", entry(1, 1, 900, Some("in")))]);
