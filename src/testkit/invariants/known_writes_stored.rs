@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use super::{Invariant, InvariantResult, ObservedCluster};
 use crate::crdt::CausalContext;
+use crate::engine::Phase;
 use crate::id::ReplicaId;
 use crate::store::Store;
 use crate::testkit::NodeIndex;
@@ -104,6 +105,8 @@ fn check_known_writes_of_key(
 /// A replica that forgets a departed author also forgets which removals that author made.
 fn is_forgotten(cluster: ObservedCluster<'_>, store: &Store, author: ReplicaId) -> bool {
     let is_author = |node: &NodeIndex| cluster.simulation.store(*node).replica() == author;
-    let has_departed = !cluster.simulation.alive().iter().any(is_author);
+    // A process may stand still between its goodbye and its end.
+    let has_left = |node| cluster.simulation.status(node).is_some_and(|status| status.phase == Phase::Left);
+    let has_departed = cluster.simulation.alive().into_iter().filter(is_author).all(has_left);
     has_departed && !store.is_known_author(author)
 }

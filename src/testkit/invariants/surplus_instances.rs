@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::{Invariant, InvariantResult, NodeIndex, ObservedCluster};
+use crate::engine::Phase;
 use crate::id::ReplicaId;
 use crate::roles::ClaimState;
 use crate::testkit::oracle::PlacementOracle;
@@ -66,9 +67,24 @@ fn count_surplus_instances(cluster: ObservedCluster<'_>, nodes: &[NodeIndex], ro
         let oracle = PlacementOracle::new(cluster.simulation, &order)?;
         let claims = oracle.input.claims_on_role(role).iter();
         let yielding = claims.filter(|holding| matches!(holding.claim.state, ClaimState::Yielding { .. })).count();
-        allowed = allowed.max(yielding + oracle.spec(role).map_or(0, |spec| oracle.expected_instances(spec)));
+        let instances = match oracle.spec(role) {
+            Some(spec) if has_newcomer(cluster, order[0]) => oracle.permitted_instances(spec),
+            Some(spec) => oracle.expected_instances(spec),
+            None => 0,
+        };
+        allowed = allowed.max(yielding + instances);
     }
     (running > allowed).then_some((running, allowed))
+}
+
+/// Whether a process in the roster of this node still joins. Unlike a node of another island, it keeps a majority.
+fn has_newcomer(cluster: ObservedCluster<'_>, node: NodeIndex) -> bool {
+    let simulation = cluster.simulation;
+    let Some(engine) = simulation.engine(node) else { return false };
+    simulation.alive().into_iter().any(|other| {
+        simulation.status(other).is_some_and(|status| status.phase == Phase::Joining)
+            && engine.roster().is_admitted(simulation.store(other).replica())
+    })
 }
 
 /// Whether no fault has affected these nodes since then.
