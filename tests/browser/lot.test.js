@@ -65,3 +65,14 @@ test('both sides of a split admit cars, and after the heal the lot says that it 
     assert.equal(await page.textContent('#problem'), '');
   });
 });
+
+test('one request that times out does not end the demo for the page', async (t) => {
+  await withPage(browser, await startLot(t), async (page) => {
+    await see(page, '#spaces .car');
+    const timedOut = page.waitForEvent('requestfailed');
+    await page.route('**/api/lot', () => {});
+    await timedOut;
+    assert.equal(await page.textContent('#problem'), '');
+    await see(page, '#problem', /does not answer/);
+  });
+});

@@ -177,8 +177,13 @@ function draw(lot) {
   write($("#problem"), witness ? refusal : "No node runs. The cars were only in memory, and are lost. Start a node.");
 }
 
+function fetchLot() {
+  return fetch("api/lot", { signal: AbortSignal.timeout(5000) }).then((it) => it.json()).catch(() => null);
+}
+
 async function refresh() {
-  const lot = await fetch("api/lot", { signal: AbortSignal.timeout(5000) }).then((it) => it.json()).catch(() => null);
+  // A request also times out if it is this page that stood still.
+  const lot = (await fetchLot()) ?? (await fetchLot());
   setTimeout(refresh, lot ? 250 : 2000);
   $("main").inert = !lot;
   if (lot) draw(lot);
