@@ -13,6 +13,8 @@ step_times=$(mktemp)
 background_logs=()
 # Whether the other steps still run after one has failed.
 keep_going=false
+# The script sets it in its last line. After a signal, a trap on EXIT may see the status 0.
+has_passed=false
 
 # Each takes a minute or more, and only .ci/long runs it. They are in `simulations`, `operations` and `hosts`.
 # shellcheck disable=SC2034 # the scripts use it
@@ -82,20 +84,19 @@ wait_for_background() {
 
 # For a trap on EXIT.
 finish() {
-    local status=$? process
+    local process
     for process in "${!background_logs[@]}"; do
         kill -- "-$process" 2>/dev/null || true
     done
-    report "$status"
+    report
 }
 
 # Prints the steps that have run, and the result.
 report() {
-    local status=$1
     printf '\n%-16s %7s %7s %9s\n' 'step, in seconds' began took processor
     cat "$step_times"
     rm -f "$step_times" "$step_times".*
-    if ((status == 0)); then
+    if $has_passed; then
         printf '\nall passed in %d s\n' "$SECONDS"
     else
         printf '\nFAILED after %d s\n' "$SECONDS"
