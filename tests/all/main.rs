@@ -17,6 +17,8 @@ mod clocks;
 mod config_files;
 mod converged_state;
 #[cfg(feature = "storage")]
+mod creation_fixtures;
+#[cfg(feature = "storage")]
 mod data_dirs;
 mod doctor;
 mod driver;
