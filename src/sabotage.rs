@@ -397,6 +397,8 @@ rules! {
     ///
     /// Breaks rule 7 of `src/patterns/job/DESIGN.md`.
     NewShardForgetsCalls = "new-shard-forgets-calls", "patterns/entity/saved/terms.rs";
+    /// Mailboxes start every call whose caller still waits, and `enqueue` has no concurrency limit.
+    NoShedding = "no-shedding", "cluster/messaging/shedding.rs";
     /// Counters begin again when the keys change.
     ///
     /// Breaks rule 2 of `src/seal/DESIGN.md`.

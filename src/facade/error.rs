@@ -26,6 +26,24 @@
 //! - **[`WaitError::Timeout`] says what the node was still waiting for**, such as a member, a table or a role. Log the
 //!   error, or match on its [`Blocker`].
 //! - **A node that has left cannot join again.** Its handles return errors that say so. Start a new node instead.
+//!
+//! # Overload
+//!
+//! **Load shedding.** The mailbox of a role, server, entity or handler sheds load once its callers keep giving up on
+//! calls that it has already started. It then refuses, as `Full`, the calls that it would answer too late. A burst or a
+//! stall alone causes no refusal, casts are never shed, and messages keep their order. For calls that take up to a tenth
+//! of their timeout, at least 90 % of the capacity goes into timely answers. The doctor reports a lasting overload.
+//!
+//! **Outer timeouts.** If callers wrap their calls in `tokio::time::timeout`, the mailbox infers that limit from their
+//! cancellations. That needs callers with equal timeouts, and other callers with the same inner timeout may be refused
+//! too. So prefer `call_within`, which tells the mailbox each deadline.
+//!
+//! **Backpressure.** Once calls of `enqueue` keep timing out, their node limits how many are in flight to that queue.
+//! The others wait up to 5 s before their own timeout starts, and otherwise fail as `Full`. Under an outer timeout,
+//! recent calls go first. The limit ends when no call has reached it for 10 s.
+//!
+//! **Retries.** A retry loop without a delay does not block its thread: a full server or handler reports `Full` after
+//! 10 ms, and other errors of calls spend tokio's cooperative budget. A backoff still saves CPU time.
 
 #[cfg(doc)]
 use crate::{

@@ -135,9 +135,8 @@
 //! - **A role that moves ends before it starts elsewhere**, so there is a short gap. The new node first fetches the
 //!   rows that the old one wrote. With [`Handover::MakeBeforeBreak`] there is no gap, but two instances run for a
 //!   moment.
-//! - **An overloaded mailbox refuses calls as `Full`, so that it can answer the others in time.** That begins when a
-//!   call has expired in it, and works for calls that take up to a tenth of their timeout. Entities, servers,
-//!   handlers and `enqueue` do the same.
+//! - **An overloaded mailbox refuses calls as `Full`, so that it can answer the others in time.** See
+//!   [load shedding](crate::error#overload).
 //! - **A cast can be lost although it returned `Ok`**, for example at a full mailbox on another node.
 //!   [`Event::CastsDropped`] reports that. Use [`RoleRef::cast_within`] to wait for room.
 //! - **The first node runs all roles at first.** Ten seconds after the last node has joined or left, roles move until

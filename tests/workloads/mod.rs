@@ -27,6 +27,7 @@ pub(crate) mod sickness;
 pub(crate) mod steady_writes;
 pub(crate) mod successors;
 pub(crate) mod tables;
+pub(crate) mod traffic;
 pub(crate) mod transfers;
 pub(crate) mod wrong_clocks;
 

@@ -32,6 +32,15 @@ impl DeliveryBackoff {
     }
 }
 
+/// An error may need no await, as for an unknown role. It spends tokio's cooperative budget, so that a retry loop lets
+/// other tasks run.
+pub(crate) async fn yield_on_error<T, E>(result: Result<T, E>) -> Result<T, E> {
+    if result.is_err() {
+        tokio::task::coop::consume_budget().await;
+    }
+    result
+}
+
 /// The hosts of a role, if it is known.
 pub(super) fn role_hosts<'a>(status: &'a Status, role: &str) -> Option<&'a [RoleHost]> {
     status.role(role).map(|role| role.hosts.as_slice())

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::{Instant, sleep_until};
 
-use super::backoff::DeliveryBackoff;
+use super::backoff::{DeliveryBackoff, yield_on_error};
 use super::body::{CallValue, MessageBody};
 use super::cast_offer::CastHandoverBatch;
 use super::error::MessageError;
@@ -16,8 +16,8 @@ use super::packet::{MAX_TRACED_BODY_BYTES, MessageTarget, UndeliveredReason};
 use super::protocol::{RoleProtocol, encode_cast};
 use super::route::{Destination, Route};
 use super::router::{MAX_CALL_TIMEOUT, PendingCall};
-use super::shedding::CallTime;
 use super::span::MessageSpan;
+use super::timed_call::TimedCall;
 use crate::engine::Status;
 use crate::id::ReplicaId;
 use crate::typed::EncodedBytes;
@@ -115,7 +115,7 @@ impl<'a> Delivery<'a> {
             loop {
                 tokio::select! {
                     biased;
-                    outcome = &mut sent => return outcome,
+                    outcome = &mut sent => return yield_on_error(outcome).await,
                     () = &mut wake => {}
                 }
                 if wake.deadline() >= until {
@@ -216,7 +216,8 @@ impl<'a> Delivery<'a> {
             DeliveryKind::Call { value, encoding } => {
                 let body = value.take_checked(*encoding).map_err(|why| MessageError::NotUnderstood { why })?;
                 let (caller, answer) = CallReplyGuard::for_local_caller();
-                (InboxItem::call(body, caller, from, Some(CallTime::until(Instant::now(), self.until))), Some(answer))
+                let call = TimedCall::local_until(self.until);
+                (InboxItem::call(body, caller, from, Some(call)), Some((call, answer)))
             }
             DeliveryKind::Cast { body, encoded, .. } => {
                 let Some(body) = body.take() else { return Ok(None) };
@@ -228,7 +229,7 @@ impl<'a> Delivery<'a> {
         }
         self.is_sent = true;
         match answer {
-            Some(answer) => Ok(answer.await.ok()),
+            Some((call, answer)) => Ok(inbox.local_outcome(route.key(), call, answer).await),
             None => Ok(Some(cast_is_taken())),
         }
     }
@@ -289,7 +290,10 @@ fn send_call<'a>(
     }
     let with_key = route.key().map(|key| key.prepend_to(&value));
     let body = with_key.as_deref().unwrap_or(&value);
-    Ok(route.router.send_call(peer, MessageTarget::Role(&route.role), body, until))
+    Ok(route
+        .router
+        .send_call(peer, MessageTarget::Role(&route.role), body, until)
+        .map(|call| call.with_key(route.key())))
 }
 
 fn cast_is_taken() -> CallOutcome {

@@ -62,8 +62,7 @@ pub enum MessageError {
     },
     /// Too many messages wait already: in the mailbox of the role or handler, or on the way to its node. Not begun.
     ///
-    /// Once a call has expired in a mailbox, the mailbox also refuses calls which have waited for three quarters of
-    /// their time.
+    /// An [overloaded](crate::error#overload) mailbox also refuses the calls that it would answer too late.
     #[error("too many messages wait for {to} already; send fewer at once, or try again later", to = Escaped(.to))]
     Full {
         /// The receiver.

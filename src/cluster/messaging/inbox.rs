@@ -18,9 +18,11 @@ use tokio::time::Instant;
 
 use super::body::MessageBody;
 use super::message_key::MessageKey;
+use super::overload_log::OverloadLog;
 use super::packet::UndeliveredReason;
-use super::shedding::{CallTime, OverloadLog, Shedder};
+use super::shedding::Shedder;
 use super::span::{MessageSpan, WaitingTrace};
+use super::timed_call::{CallTag, CancelGuard, TimedCall};
 use crate::driver::panic_guard::catch_panic;
 use crate::id::ReplicaId;
 use crate::typed::EncodedBytes;
@@ -64,7 +66,7 @@ pub(super) struct InboxItem {
     pub(super) caller: Option<CallReplyGuard>,
     pub(super) from: ReplicaId,
     /// `None` if it waits for ever.
-    pub(super) time: Option<CallTime>,
+    pub(super) time: Option<TimedCall>,
     /// The encoded value of a cast that any instance may take. A broadcast has none: the other instances have their own
     /// copies.
     pub(super) forwardable: Option<Bytes>,
@@ -76,6 +78,9 @@ pub(super) trait CallDispatcher: Send + Sync {
     /// Takes the call, or returns it with the reason. This may run on the event loop.
     #[expect(clippy::result_large_err, reason = "a box would cost an allocation for each refused message")]
     fn dispatch(&self, key: &MessageKey, call: InboxItem) -> Result<(), (UndeliveredReason, InboxItem)>;
+
+    /// As [`Inbox::cancel_call`].
+    fn cancel_call(&self, key: Option<&MessageKey>, tag: CallTag);
 
     /// A shard that ends waits for the receiver of this key.
     fn hurry(&self, key: &MessageKey);
@@ -206,7 +211,7 @@ impl Drop for CallReplyGuard {
 }
 
 impl InboxItem {
-    pub(super) fn call(body: MessageBody, caller: CallReplyGuard, from: ReplicaId, time: Option<CallTime>) -> Self {
+    pub(super) fn call(body: MessageBody, caller: CallReplyGuard, from: ReplicaId, time: Option<TimedCall>) -> Self {
         Self { body, caller: Some(caller), from, time, forwardable: None, trace: None }
     }
 
@@ -317,7 +322,7 @@ impl Inbox {
             if item.caller.is_some() {
                 self.overloads.note(&self.name);
             }
-            return Err((state.shedder.refusal_when_full(item.time), item));
+            return Err((UndeliveredReason::Full, item));
         }
         item.read_trace_context();
         state.bytes += bytes;
@@ -350,7 +355,6 @@ impl Inbox {
             state.bytes -= item.body.encoded_len();
             let now = Instant::now();
             if !item.should_process(now) {
-                state.shedder.on_abandoned(item.time, now);
                 // The `Drop` of the value may send to this inbox.
                 drop(state);
                 item.drop_without_reply();
@@ -372,22 +376,33 @@ impl Inbox {
         if state.open { Poll::Pending } else { Poll::Ready(None) }
     }
 
-    /// Removes a call whose caller no longer waits, if it was not begun yet.
-    pub(super) fn cancel_call(&self, from: ReplicaId, call: u64) {
-        let found = {
-            let mut state = self.lock();
-            let is = |item: &InboxItem| {
-                item.caller.as_ref().is_some_and(|caller| caller.remote_call() == Some((from, call)))
-            };
-            let place = state.items.iter().position(is);
-            let item = place.and_then(|place| state.items.remove(place));
-            state.bytes -= item.as_ref().map_or(0, |item| item.body.encoded_len());
-            state.shedder.on_abandoned(item.as_ref().and_then(|item| item.time), Instant::now());
-            item
-        };
-        if let Some(caller) = found.and_then(|item| item.caller) {
-            caller.drop_without_reply();
+    /// The caller no longer waits. A call that was not started yet never will be.
+    pub(super) fn cancel_call(&self, key: Option<&MessageKey>, tag: CallTag) {
+        let mut state = self.lock();
+        if let Some(dispatcher) = state.dispatcher.clone() {
+            drop(state);
+            return dispatcher.cancel_call(key, tag);
         }
+        state.shedder.on_cancel(tag, Instant::now());
+        state.bytes -= remove_cancelled_call(&mut state.items, tag);
+    }
+
+    /// Waits for the outcome of a call that this node has pushed; `None` if this node is gone. The caller must set the
+    /// timeout.
+    pub(super) async fn local_outcome(
+        &self,
+        key: Option<&MessageKey>,
+        call: TimedCall,
+        outcome: oneshot::Receiver<CallOutcome>,
+    ) -> Option<CallOutcome> {
+        let guard = CancelGuard::new(|| self.cancel_call(key, call.tag));
+        let outcome = outcome.await.ok();
+        guard.disarm();
+        if outcome.is_none() && call.left(Instant::now()).is_zero() {
+            // The receiver has dropped the expired call just before the caller's timer fires.
+            return std::future::pending().await;
+        }
+        outcome
     }
 
     /// Closes the inbox, and returns the calls that wait to their callers, with the reason. The result has an entry for
@@ -413,6 +428,18 @@ impl Inbox {
     fn lock(&self) -> MutexGuard<'_, InboxState> {
         self.state.lock().ignore_poison()
     }
+}
+
+/// Returns the size that is freed. A local call stays until it is skipped, because dropping its value runs code of the
+/// application.
+pub(super) fn remove_cancelled_call(items: &mut VecDeque<InboxItem>, tag: CallTag) -> usize {
+    let CallTag::Remote(from, number) = tag else { return 0 };
+    let is_cancelled =
+        |item: &InboxItem| item.caller.as_ref().and_then(CallReplyGuard::remote_call) == Some((from, number));
+    let Some(item) = items.iter().position(is_cancelled).and_then(|place| items.remove(place)) else { return 0 };
+    let bytes = item.body.encoded_len();
+    item.drop_without_reply();
+    bytes
 }
 
 #[cfg(test)]

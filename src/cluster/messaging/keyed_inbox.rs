@@ -31,12 +31,18 @@ pub(crate) use self::draining::OwnWork;
 use self::queue::{AbandonedCalls, KeyQueue, KeyQueuePhase, run_catching_drop_panic};
 pub(crate) use self::receiver::{KeyReceiver, ReceiverEnd, ReceiverSignals};
 use super::body::MessageBody;
-use super::inbox::{CallDispatcher, CallOutcome, CallReplyGuard, Inbox, InboxItem, MAX_INBOX_BYTES};
+use super::inbox::{
+    CallDispatcher, CallOutcome, CallReplyGuard, Inbox, InboxItem, MAX_INBOX_BYTES, remove_cancelled_call,
+};
 use super::message_key::MessageKey;
 use super::packet::UndeliveredReason;
 use super::router::MessageRouter;
+use super::timed_call::CallTag;
 use crate::engine::CastDropReason;
 use crate::util::sync::IgnorePoison as _;
+
+/// For a cancellation without a key, the event loop looks at no more queues.
+const MAX_SEARCHED_QUEUES: usize = 1_024;
 
 /// The queues of a shard.
 pub(crate) struct KeyedInbox {
@@ -80,6 +86,22 @@ pub(crate) enum OwnCallError {
 }
 
 impl CallDispatcher for KeyedInbox {
+    fn cancel_call(&self, key: Option<&MessageKey>, tag: CallTag) {
+        let now = Instant::now();
+        let state = &mut *self.lock();
+        let Some(key) = key else {
+            // A caller of release 0.1.4 or earlier. Its queued calls expire, but wasted ones must still be noticed.
+            for queue in state.queues.values_mut().take(MAX_SEARCHED_QUEUES) {
+                queue.shedder.on_cancel(tag, now);
+            }
+            return;
+        };
+        if let Some(queue) = state.queues.get_mut(key) {
+            queue.shedder.on_cancel(tag, now);
+            state.bytes -= remove_cancelled_call(&mut queue.calls, tag);
+        }
+    }
+
     fn hurry(&self, key: &MessageKey) {
         self.note_hurry(key);
     }
@@ -111,7 +133,7 @@ impl CallDispatcher for KeyedInbox {
                 if call.caller.is_some() {
                     self.router.overloads.note(&self.role);
                 }
-                return Err((queue.shedder.refusal_when_full(call.time), call));
+                return Err((UndeliveredReason::Full, call));
             }
             Some(queue) => queue,
             None => {

@@ -110,9 +110,13 @@ impl<P: RoleProtocol> Mailbox<P> {
     /// send them to the successor. This node passes on the casts that still wait.
     ///
     /// A message with other types than those of `P` is refused, and not returned here.
+    ///
+    /// Like tokio's channels, this spends the task's cooperative budget, so a busy role lets other tasks run.
     pub async fn next(&mut self) -> Option<Message<P>> {
         self.span = MessageSpan::default();
         loop {
+            // Before a message is taken, so that a cancellation here loses none.
+            tokio::task::coop::consume_budget().await;
             let waiting = if self.control.is_stop_requested() { Poll::Pending } else { self.inbox.try_next() };
             let item = match waiting {
                 Poll::Ready(item) => item?,

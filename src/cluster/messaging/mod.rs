@@ -40,6 +40,7 @@ mod keyed_inbox;
 mod mailbox;
 mod message_key;
 mod node_ref;
+mod overload_log;
 mod packet;
 mod pending_casts;
 mod protocol;
@@ -48,10 +49,12 @@ mod route;
 mod router;
 mod shedding;
 mod span;
+mod timed_call;
 mod topic_transport;
 mod undecoded;
 
 pub use all_nodes::AllNodes;
+pub(crate) use backoff::yield_on_error;
 pub(crate) use endpoint::EndpointKind;
 pub use error::{HandlerError, MessageError};
 #[cfg(feature = "testkit")]
@@ -69,8 +72,9 @@ pub(crate) use packet::begin_topic_message;
 pub use protocol::RoleProtocol;
 pub use role_ref::RoleRef;
 pub(crate) use router::{LocalNodeView, MessageRouter};
-pub(crate) use shedding::{CallTime, Shedder};
+pub(crate) use shedding::{Shedder, delay_before_full, is_shedding_enabled};
 pub(crate) use span::MessageSpan;
+pub(crate) use timed_call::{CancelGuard, TimedCall};
 pub(crate) use topic_transport::TopicTransport;
 pub(crate) use undecoded::{DecodeCause, DecodeFailure};
 #[cfg(feature = "testkit")]

@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
 use super::MessageError;
+use super::backoff::yield_on_error;
 use super::body::{MessageBody, named_encoding_for};
 use super::call_metrics::count_call;
 use super::endpoint::EndpointKind;
@@ -16,8 +17,9 @@ use super::error::{answer_not_understood, undelivered_message_error};
 use super::inbox::{CallOutcome, CallReplyGuard, InboxItem};
 use super::packet::{MAX_TRACED_BODY_BYTES, MessageTarget, UndeliveredReason};
 use super::router::{MAX_CALL_TIMEOUT, MessageRouter};
-use super::shedding::CallTime;
+use super::shedding::delay_before_full;
 use super::span::MessageSpan;
+use super::timed_call::TimedCall;
 use crate::configuration::MAX_HANDLER_NAME;
 use crate::engine::{Liveness, Member, Status};
 use crate::id::{NodeId, ReplicaId};
@@ -149,7 +151,7 @@ impl NodeRef {
             Err(why) => Err(why),
         };
         count_call(&self.router.call_metrics, || EndpointKind::Handler.named(handler), began, result.as_ref().err());
-        span.finish(result)
+        yield_on_error(span.finish(result)).await
     }
 
     async fn call_without_metrics<R>(
@@ -170,17 +172,13 @@ impl NodeRef {
         let outcome = async {
             if peer == self.router.local_node.replica() {
                 let (caller, outcome) = CallReplyGuard::for_local_caller();
-                let item = InboxItem::call(
-                    MessageBody::Bytes(bytes),
-                    caller,
-                    peer,
-                    Some(CallTime::until(Instant::now(), until)),
-                );
+                let call = TimedCall::local_until(until);
+                let item = InboxItem::call(MessageBody::Bytes(bytes), caller, peer, Some(call));
                 let Some(inbox) = self.router.inbox(target) else {
                     return Some(CallOutcome::NotBegun(UndeliveredReason::NoReceiver, None));
                 };
                 match inbox.push(item) {
-                    Ok(()) => outcome.await.ok(),
+                    Ok(()) => inbox.local_outcome(None, call, outcome).await,
                     Err((why, _)) => Some(CallOutcome::NotBegun(why, None)),
                 }
             } else {
@@ -201,7 +199,12 @@ impl NodeRef {
             }),
             CallOutcome::Refused(why) => Err(MessageError::Refused { why }),
             CallOutcome::Interrupted => Err(MessageError::Interrupted { node: self.node.to_string() }),
-            CallOutcome::NotBegun(why, _) => Err(self.undelivered_error(&why, handler)),
+            CallOutcome::NotBegun(why, _) => {
+                if why == UndeliveredReason::Full {
+                    delay_before_full(until.saturating_duration_since(Instant::now())).await;
+                }
+                Err(self.undelivered_error(&why, handler))
+            }
         }
     }
 

@@ -29,7 +29,8 @@ pub(super) enum AppMessageHeader<'a> {
         #[serde(borrow)]
         to: MessageTarget<'a>,
     },
-    /// The caller no longer waits for the answer to this call.
+    /// The caller no longer waits for the answer to this call. The key of an entity follows; nodes up to release 0.1.4
+    /// neither send nor read it.
     Cancel {
         /// The number.
         call: u64,

@@ -17,9 +17,10 @@ use super::endpoint::Endpoint;
 use super::error::{HandlerError, MessageError};
 use super::failures::FailureLog;
 use super::inbox::{CallOutcome, Inbox, RemoteReplySender};
+use super::message_key::MessageKey;
+use super::overload_log::OverloadLog;
 use super::packet::{self, AppMessageHeader, MAX_BODY_BYTES, MessageTarget, UndeliveredReason};
 use super::pending_casts::PendingCasts;
-use super::shedding::OverloadLog;
 use super::topic_transport::TopicTransport;
 use super::undecoded::{DecodeFailure, UndecodedMessages};
 use crate::driver::channels::end_state::NodeShutdownState;
@@ -96,6 +97,7 @@ pub(super) struct PendingCall<'a> {
     number: u64,
     peer: ReplicaId,
     target: MessageTarget<'a>,
+    key: Option<&'a MessageKey>,
     outcome: oneshot::Receiver<CallOutcome>,
     /// Whether the router may still list it.
     is_waiting: bool,
@@ -234,7 +236,7 @@ impl MessageRouter {
             calls.waiting.insert(number, (peer, sender));
             number
         };
-        let pending = PendingCall { router: self, number, peer, target, outcome, is_waiting: true };
+        let pending = PendingCall { router: self, number, peer, target, key: None, outcome, is_waiting: true };
         let bytes = packet::encode_app_message(&AppMessageHeader::Call { call: number, to: target }, body);
         let until = Some(self.clock.to_engine_instant(until));
         match self.messaging.send(AppMessage { number, to: peer, until, bytes }) {
@@ -292,7 +294,13 @@ impl MessageRouter {
     }
 }
 
-impl PendingCall<'_> {
+impl<'a> PendingCall<'a> {
+    /// A cancellation names the key, so that the shard finds the call.
+    pub(super) fn with_key(mut self, key: Option<&'a MessageKey>) -> Self {
+        self.key = key;
+        self
+    }
+
     /// The outcome; `None` when this node is gone.
     pub(super) async fn outcome(&mut self) -> Option<CallOutcome> {
         let outcome = (&mut self.outcome).await;
@@ -305,9 +313,9 @@ impl Drop for PendingCall<'_> {
     fn drop(&mut self) {
         if self.is_waiting && self.router.calls.lock().ignore_poison().waiting.remove(&self.number).is_some() {
             let head = AppMessageHeader::Cancel { call: self.number, to: self.target };
-            // An error means that the queue is full or that this node is gone. The receiver then skips the call after
-            // its timeout.
-            let _ = self.router.send(0, self.peer, Some(REPLY_SEND_TIMEOUT), packet::encode_app_message(&head, &[]));
+            let key = self.key.map(|key| key.prepend_to(&[])).unwrap_or_default();
+            // If this is lost, the receiver skips the call after its timeout.
+            self.router.send_response(self.peer, &head, &key);
         }
     }
 }

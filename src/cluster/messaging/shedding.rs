@@ -1,124 +1,181 @@
 //! Load shedding: an overloaded mailbox refuses the calls that would be answered too late.
 //!
-//! Otherwise it always begins a call whose time is nearly over, and works at full speed for no caller. It sheds only
-//! after a call has expired in it, so a burst that fits is served whole. The order stays, and no cost is estimated.
+//! Otherwise it always starts a call whose caller is about to give up, and works at full speed for no caller.
+//!
+//! The only evidence of overload is a *wasted call*: one whose caller gave up after it was started. A call that expires
+//! in the queue has cost nothing, and is common in bursts and stalls that pass by themselves.
+//!
+//! ```text
+//!   arrived                       started     cancelled    next dequeue          deadline
+//!      ├─────────── waited ──────────┼────────────┼─────────────┤                    │
+//!                                    ├───────── wasted ─────────┤                    │
+//!                                                 ├────────────── unused ────────────┤
+//! ```
+//!
+//! Wasted time fills a leaky bucket, the *margin*. A call is refused if its caller is expected to give up within the
+//! margin. `unused` is zero unless callers wrap their calls in a shorter timeout, of which the mailbox is not told. The
+//! order of calls stays, and an empty mailbox forgets everything.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::packet::UndeliveredReason;
-use crate::util::sync::IgnorePoison as _;
+use super::timed_call::{CallTag, TimedCall};
+use crate::sabotage::{Rule, is_broken};
 
-/// After a call has expired, its mailbox sheds for this many times the timeout of that call.
-const TIMEOUTS_OF_SHEDDING: u32 = 6;
+/// This many samples in a row must agree on `unused`. Clients that disconnect at random do not.
+const AGREEING_SAMPLES: usize = 3;
+/// Samples agree within the wait of a call divided by this.
+const TOLERANCE_DIVISOR: u32 = 16;
+/// The margin drains at real time divided by this. That is also the share of time that an overloaded mailbox wastes.
+const LEAK_DIVISOR: u32 = 32;
+/// A shorter wait is no backlog, so ordinary calls cost nothing here.
+const MIN_BACKLOG_WAIT: Duration = Duration::from_millis(2);
+/// More than a handler runs at a time.
+const MAX_STARTED_CALLS: usize = 512;
+/// Beside patient callers, an outer timeout must have wasted this much. A shorter overload gains too little.
+const MAX_TOLERATED_WASTE: Duration = Duration::from_secs(30);
+const DELAY_BEFORE_FULL: Duration = Duration::from_millis(10);
 
-/// An overload lasts if calls were shed for this long, and has ended after as long without any.
-const LASTING_OVERLOAD: Duration = Duration::from_secs(30);
-
-/// When a call has reached its mailbox, and how long its caller waits from then on.
-#[derive(Clone, Copy)]
-pub(crate) struct CallTime {
-    pub(crate) arrived: Instant,
-    pub(crate) timeout: Duration,
+/// Tests switch shedding off, to measure what it costs.
+pub(crate) fn is_shedding_enabled() -> bool {
+    !is_broken(Rule::NoShedding)
 }
 
-impl CallTime {
-    pub(super) fn until(arrived: Instant, deadline: Instant) -> Self {
-        Self { arrived, timeout: deadline.saturating_duration_since(arrived) }
-    }
-
-    pub(super) fn left(self, now: Instant) -> Duration {
-        self.timeout.saturating_sub(now.saturating_duration_since(self.arrived))
-    }
+/// Precedes a `Full` that needed no await. A retry loop would otherwise starve the receiver that it waits for. Yielding
+/// is not enough: virtual time passes only while all tasks sleep.
+pub(crate) async fn delay_before_full(timeout: Duration) {
+    // The box keeps this rare wait out of the future of each call.
+    Box::pin(tokio::time::sleep(DELAY_BEFORE_FULL.min(timeout))).await;
 }
 
-/// The state of one mailbox. Its parts are boxed because each entity has one, and few need them.
+/// The state of one mailbox. It is boxed because each entity has one, and few have a backlog.
 #[derive(Default)]
-pub(crate) struct Shedder {
-    expiry: Option<Box<Expiry>>,
-    /// The call that was begun last, if it had little time left.
-    late_start: Option<Box<CallTime>>,
+pub(crate) struct Shedder(Option<Box<WasteTracker>>);
+
+struct WasteTracker {
+    /// Oldest first. A call stays after its reply, because a cancellation may cross that on the network.
+    started: VecDeque<StartedCall>,
+    /// The call to sample at the next dequeue, with its `unused`.
+    next_sample: Option<(StartedCall, Duration)>,
+    /// Calls that were started earlier are not sampled.
+    sample_from: Instant,
+    started_since_sample: u64,
+    wasted_since_sample: u64,
+    /// The `unused` of the last samples.
+    samples: VecDeque<Duration>,
+    /// What is left of their timeout when callers give up.
+    unused: Duration,
+    margin_empty_at: Instant,
+    longest_wait: Duration,
+    /// The time wasted on impatient callers while more patient ones were among them.
+    tolerated_waste: Duration,
 }
 
-struct Expiry {
+#[derive(Clone, Copy)]
+struct StartedCall {
+    call: TimedCall,
     at: Instant,
-    timeout: Duration,
 }
 
 impl Shedder {
-    /// Takes a call whose caller no longer waits. Its cancellation may arrive just before its deadline.
-    pub(crate) fn on_abandoned(&mut self, call: Option<CallTime>, now: Instant) {
-        if let Some(call) = call.filter(|call| call.left(now) <= call.timeout / 16) {
-            let timeout = self.expiry(now).map_or(call.timeout, |earlier| earlier.timeout.max(call.timeout));
-            self.expiry = Some(Box::new(Expiry { at: now, timeout }));
+    /// The caller has timed out or was dropped.
+    pub(crate) fn on_cancel(&mut self, tag: CallTag, now: Instant) {
+        let Some(tracker) = &mut self.0 else { return };
+        let Some(started) = tracker.started.iter().rfind(|started| started.call.tag == tag) else { return };
+        tracker.wasted_since_sample += 1;
+        // Concurrent calls waste the same span of time, and a batch that is cancelled together is one event.
+        if started.at >= tracker.sample_from {
+            tracker.next_sample.get_or_insert((*started, started.call.left(now)));
         }
     }
 
     pub(crate) fn on_empty(&mut self) {
-        *self = Self::default();
+        self.0 = None;
     }
 
-    /// Whether to refuse the first message; otherwise it is begun now. Casts are spared, and so are callers with much
-    /// more patience.
-    pub(crate) fn refuses(&mut self, call: Option<CallTime>, now: Instant) -> bool {
-        if let Some(ended_late) = self.late_start.take().filter(|begun| begun.left(now).is_zero()) {
-            self.on_abandoned(Some(*ended_late), now);
+    /// Whether to refuse the first message; otherwise it is started now. Casts are never refused.
+    pub(crate) fn refuses(&mut self, call: Option<TimedCall>, now: Instant) -> bool {
+        if let Some(tracker) = &mut self.0 {
+            tracker.take_sample(now);
         }
-        let Some(call) = call.filter(|call| call.left(now) < call.timeout / 4) else { return false };
-        if self.expiry(now).is_some_and(|expiry| call.timeout / 2 <= expiry.timeout) {
+        let Some(call) = call.filter(|call| call.waited(now) >= MIN_BACKLOG_WAIT) else { return false };
+        let tracker = self.0.get_or_insert_with(|| Box::new(WasteTracker::new(now)));
+        tracker.longest_wait = tracker.longest_wait.max(call.waited(now));
+        if tracker.is_too_late(call, now) && is_shedding_enabled() {
             return true;
         }
-        self.late_start = Some(Box::new(call));
+        if tracker.started.len() == MAX_STARTED_CALLS {
+            tracker.started.pop_front();
+        }
+        tracker.started.push_back(StartedCall { call, at: now });
+        tracker.started_since_sample += 1;
         false
     }
+}
 
-    /// Under overload, a call that is sent again would get in with little time left. The one that expired may be such a
-    /// call, so its timeout looks shorter than it was.
-    pub(super) fn refusal_when_full(&self, call: Option<CallTime>) -> UndeliveredReason {
-        match call.and_then(|call| Some((call, self.expiry(call.arrived)?))) {
-            Some((call, expiry)) if call.timeout / TIMEOUTS_OF_SHEDDING <= expiry.timeout => {
-                UndeliveredReason::Overloaded
-            }
-            _ => UndeliveredReason::Full,
+impl WasteTracker {
+    fn new(now: Instant) -> Self {
+        Self {
+            started: VecDeque::new(),
+            next_sample: None,
+            sample_from: now,
+            started_since_sample: 0,
+            wasted_since_sample: 0,
+            samples: VecDeque::new(),
+            unused: Duration::ZERO,
+            margin_empty_at: now,
+            longest_wait: Duration::ZERO,
+            tolerated_waste: Duration::ZERO,
         }
     }
 
-    fn expiry(&self, now: Instant) -> Option<&Expiry> {
-        self.expiry
-            .as_deref()
-            .filter(|expiry| now.saturating_duration_since(expiry.at) / TIMEOUTS_OF_SHEDDING < expiry.timeout)
-    }
-}
-
-/// For each mailbox of a node, when it has shed the first and the last call of its present overload.
-#[derive(Clone, Default)]
-pub(crate) struct OverloadLog(Arc<Mutex<BTreeMap<String, (Instant, Instant)>>>);
-
-impl OverloadLog {
-    pub(crate) fn note(&self, mailbox: &str) {
-        let now = Instant::now();
-        let mut overloads = self.0.lock().ignore_poison();
-        match overloads.get_mut(mailbox) {
-            Some((_, last)) if now - *last < LASTING_OVERLOAD => *last = now,
-            _ => {
-                overloads.retain(|_, (_, last)| now - *last < LASTING_OVERLOAD);
-                overloads.insert(mailbox.to_owned(), (now, now));
+    fn take_sample(&mut self, now: Instant) {
+        let Some((started, unused)) = self.next_sample.take() else { return };
+        let waited = started.call.waited(started.at);
+        let wasted = now.saturating_duration_since(started.at);
+        let tolerance = waited / TOLERANCE_DIVISOR;
+        let are_many_wasted = 4 * self.wasted_since_sample >= self.started_since_sample;
+        // The call was slow, and not the queue.
+        if wasted >= waited {
+            let is_futile = are_many_wasted && self.wasted_since_sample >= AGREEING_SAMPLES as u64;
+            if is_futile && self.unused > tolerance && self.margin_empty_at > now {
+                // No refusal helps callers whose outer timeout is too short for their calls, and it hits the others.
+                *self = Self { sample_from: now + wasted * LEAK_DIVISOR, ..Self::new(now) };
             }
+            return;
+        }
+        // A new value of `unused` counts only while many calls are wasted.
+        if unused.abs_diff(self.unused) > tolerance && !are_many_wasted {
+            self.samples.clear();
+        }
+        self.samples.push_front(unused);
+        self.samples.truncate(AGREEING_SAMPLES);
+        self.sample_from = now;
+        self.started_since_sample = 0;
+        self.wasted_since_sample = 0;
+        // Refusals would hit patient callers too, and cost up to `unused` of the backlog that these can wait for.
+        let has_patient_callers = self.longest_wait > started.call.timeout - unused + tolerance;
+        if has_patient_callers && unused > tolerance && self.tolerated_waste < MAX_TOLERATED_WASTE {
+            self.tolerated_waste += wasted;
+            return;
+        }
+        let least = self.samples.iter().copied().fold(unused, Duration::min);
+        if self.samples.len() == AGREEING_SAMPLES && self.samples.iter().all(|sample| *sample - least <= tolerance) {
+            self.unused = least;
+            self.margin_empty_at = self.margin_empty_at.max(now) + wasted * LEAK_DIVISOR;
         }
     }
 
-    pub(crate) fn lasting(&self) -> Vec<String> {
-        let is_lasting =
-            |(first, last): (Instant, Instant)| last - first >= LASTING_OVERLOAD && last.elapsed() < LASTING_OVERLOAD;
-        self.0
-            .lock()
-            .ignore_poison()
-            .iter()
-            .filter(|(_, times)| is_lasting(**times))
-            .map(|(name, _)| name.clone())
-            .collect()
+    fn is_too_late(&self, call: TimedCall, now: Instant) -> bool {
+        let margin = self.margin_empty_at.saturating_duration_since(now) / LEAK_DIVISOR;
+        // A caller that has outwaited the others has no outer timeout.
+        let patience_left = call.left(now).checked_sub(self.unused).unwrap_or(call.left(now));
+        // A call with half its time left is always started, so a retry cannot be refused in a tight loop.
+        patience_left < margin.min(call.waited(now))
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -30,8 +30,6 @@ pub(in crate::engine) const MAX_QUEUED_MESSAGES_PER_PEER: usize = 16_384;
 pub(in crate::engine) const MAX_QUEUED_BYTES_PER_PEER: usize = 8 << 20;
 /// Maximum number of bytes that wait for all peers together.
 pub(in crate::engine) const MAX_QUEUED_BYTES_TOTAL: usize = 64 << 20;
-/// Maximum number of frames of a stream that are in transit at once.
-const MAX_FRAMES_IN_FLIGHT: usize = 2;
 
 /// Extends the silence timeout for each byte sent: a stream that carries 250 KB per second is slow, not silent.
 const SILENCE_TIMEOUT_PER_BYTE: Duration = Duration::from_micros(4);
@@ -102,7 +100,8 @@ impl MessageQueues {
     /// The next frame for a peer, and the stream to send it on, if there is room for a frame.
     pub(in crate::engine) fn poll_frame(&mut self, now: Instant, peer: ReplicaId) -> Option<(StreamId, Bytes)> {
         let link = self.links.get_mut(&peer)?;
-        link.sending_stream().filter(|way| way.frames_in_flight < MAX_FRAMES_IN_FLIGHT)?;
+        let window = link.max_frames_in_flight();
+        link.sending_stream().filter(|way| way.frames_in_flight < window)?;
         let before = link.bytes;
         // Scans the queue only if relayed messages wait.
         let passes_on = self.queued_for_relay.messages > 0;

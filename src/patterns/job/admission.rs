@@ -1,83 +1,145 @@
-//! Admission control for `enqueue`: under overload, a node limits its open calls to a queue, and refuses the others.
+//! Backpressure for `enqueue`: the calls beyond a [`ConcurrencyLimit`] wait on the caller's node.
 //!
-//! Each job is an entity of its own, so no mailbox fills that could shed. The calls wait for a link, a disk or a
-//! processor instead. The limit begins when a call times out after another one was answered late, so neither a burst
-//! that fits nor an outage sets it. It ends when no call is open.
+//! Each job is an entity of its own, so no mailbox fills that could shed. The calls queue up at a link or a disk, where
+//! they cost the same whether their callers still wait or not. Here, a caller that gives up costs nothing.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use tokio::time::Instant;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout};
 
+use super::concurrency_limit::{ConcurrencyLimit, LatencySample, Patience};
+use crate::cluster::messaging::{MessageError, is_shedding_enabled};
 use crate::cluster::node::Extension;
 use crate::util::sync::IgnorePoison as _;
 
-/// A call that ends without an answer after this long has timed out, by its own limit or by that of its caller.
-const MIN_TIMEOUT: Duration = Duration::from_millis(500);
+/// As long as the timeout of a call, so that each call is sent that would be answered without the limit.
+const MAX_ADMISSION_WAIT: Duration = Duration::from_secs(5);
 
-/// The queues to which this node has open calls.
+/// By the name of the queue.
 #[derive(Default)]
 pub(super) struct EnqueueLimits(Mutex<BTreeMap<String, OpenEnqueues>>);
 
+/// When a call was made, and its number.
+type PlaceInLine = (Instant, u64);
+
 #[derive(Default)]
 struct OpenEnqueues {
-    count: usize,
-    /// How long the last answer took, and how many calls were open when it began.
-    last_answer: Option<(Duration, usize)>,
-    limit: Option<usize>,
-    /// That of the call which has set the limit.
-    timeout: Duration,
+    limit: ConcurrencyLimit,
+    in_flight: usize,
+    /// At its turn, each gets the number of calls in flight.
+    waiting: BTreeMap<PlaceInLine, oneshot::Sender<usize>>,
+    last_number: u64,
 }
 
-/// An open call.
+/// A call that waits or is in flight, until this is dropped.
 pub(super) struct Ticket<'a> {
-    admission: &'a EnqueueLimits,
+    limits: &'a EnqueueLimits,
     queue: &'a str,
-    began: Instant,
-    open_at_start: usize,
-    is_answered: bool,
+    place: PlaceInLine,
+    stage: TicketStage,
+}
+
+enum TicketStage {
+    Waiting(oneshot::Receiver<usize>),
+    Sent {
+        at: Instant,
+        in_flight: usize,
+    },
+    Answered(LatencySample),
+    TimedOut(Duration),
+    /// For a reason that says nothing about load.
+    Failed,
 }
 
 impl Extension for EnqueueLimits {}
 
 impl EnqueueLimits {
-    pub(super) fn admit<'a>(&'a self, queue: &'a str) -> Option<Ticket<'a>> {
+    /// Waits for the turn of a call; `None` if that takes too long. Cancel safe.
+    pub(super) async fn admit<'a>(&'a self, queue: &'a str, on_overload: impl FnOnce()) -> Option<Ticket<'a>> {
+        let mut ticket = self.issue_ticket(queue);
+        if let TicketStage::Waiting(turn) = &mut ticket.stage {
+            on_overload();
+            let in_flight = timeout(MAX_ADMISSION_WAIT, turn).await.ok()?.ok()?;
+            ticket.stage = TicketStage::Sent { at: Instant::now(), in_flight };
+        }
+        Some(ticket)
+    }
+
+    fn issue_ticket<'a>(&'a self, queue: &'a str) -> Ticket<'a> {
+        let now = Instant::now();
         let mut queues = self.0.lock().ignore_poison();
         let open = queues.entry(queue.to_owned()).or_default();
-        if open.limit.is_some_and(|limit| open.count >= limit) {
-            return None;
+        open.last_number += 1;
+        let place = (now, open.last_number);
+        let stage = if open.limit.admits(open.in_flight, now) || !is_shedding_enabled() {
+            open.in_flight += 1;
+            TicketStage::Sent { at: now, in_flight: open.in_flight }
+        } else {
+            let (sender, turn) = oneshot::channel();
+            open.waiting.insert(place, sender);
+            TicketStage::Waiting(turn)
+        };
+        Ticket { limits: self, queue, place, stage }
+    }
+}
+
+impl OpenEnqueues {
+    fn admit_waiting_calls(&mut self, now: Instant) {
+        while let Some(place) = self.next_in_line(now)
+            && self.limit.admits(self.in_flight, now)
+            && let Some(turn) = self.waiting.remove(&place)
+        {
+            self.in_flight += 1;
+            let sent = turn.send(self.in_flight);
+            debug_assert!(sent.is_ok(), "a ticket leaves the line before its receiver is dropped");
         }
-        open.count += 1;
-        Some(Ticket { admission: self, queue, began: Instant::now(), open_at_start: open.count, is_answered: false })
+    }
+
+    /// The oldest call. Under an outer timeout, calls that would be cancelled in flight are passed over. They are not
+    /// refused: one that outwaits that timeout has none, and goes first again.
+    fn next_in_line(&self, now: Instant) -> Option<PlaceInLine> {
+        let oldest = *self.waiting.first_key_value()?.0;
+        let Some(patience) = self.limit.outer_timeout() else { return Some(oldest) };
+        if now - oldest.0 > patience * 9 / 8 {
+            return Some(oldest);
+        }
+        let recent = self.waiting.range((now - patience / 4, 0)..).next();
+        recent.or(self.waiting.last_key_value()).map(|(place, _)| *place)
     }
 }
 
 impl Ticket<'_> {
-    pub(super) fn finish(mut self) {
-        self.is_answered = true;
+    pub(super) fn finish(mut self, error: Option<&MessageError>) {
+        let TicketStage::Sent { at, in_flight } = self.stage else { unreachable!("`admit` has awaited the turn") };
+        self.stage = match error {
+            None => TicketStage::Answered(LatencySample { latency: at.elapsed(), in_flight }),
+            Some(MessageError::Timeout { .. } | MessageError::Full { .. }) => TicketStage::TimedOut(at.elapsed()),
+            Some(_) => TicketStage::Failed,
+        };
     }
 }
 
 impl Drop for Ticket<'_> {
     fn drop(&mut self) {
-        let took = self.began.elapsed();
-        let mut queues = self.admission.0.lock().ignore_poison();
+        let now = Instant::now();
+        let mut queues = self.limits.0.lock().ignore_poison();
         let Some(open) = queues.get_mut(self.queue) else { return };
-        open.count -= 1;
-        if open.count == 0 {
+        if open.waiting.remove(&self.place).is_none() {
+            open.in_flight -= 1;
+        }
+        match self.stage {
+            TicketStage::Answered(sample) => open.limit.on_answer(sample),
+            TicketStage::TimedOut(after) => open.limit.on_failure(Patience::Timeout(after), now),
+            TicketStage::Sent { .. } => open.limit.on_failure(Patience::Cancelled(now - self.place.0), now),
+            TicketStage::Waiting(_) | TicketStage::Failed => {}
+        }
+        open.admit_waiting_calls(now);
+        // The names of queues that do not exist must not pile up.
+        if open.in_flight == 0 && !open.limit.has_answers() {
             queues.remove(self.queue);
-        } else if self.is_answered {
-            open.last_answer = Some((took, self.open_at_start));
-            if took < open.timeout / 4 {
-                open.limit = open.limit.map(|limit| limit.saturating_add(1));
-            }
-        } else if took >= MIN_TIMEOUT
-            && let Some((_, too_many)) = open.last_answer.take_if(|(late, _)| late.abs_diff(took) < took / 4)
-        {
-            // Half as many are answered in half the time.
-            open.limit = Some(too_many.div_ceil(2));
-            open.timeout = took;
         }
     }
 }

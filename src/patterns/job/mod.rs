@@ -12,6 +12,7 @@ mod admission;
 mod attempt;
 mod backlog;
 mod calls;
+mod concurrency_limit;
 mod context;
 mod deaths;
 mod direct_start;

@@ -33,7 +33,7 @@ const MAX_CONCURRENT_CHANGES: usize = 64;
 
 /// A handle to a [job queue](crate::job); from [`Cluster::jobs`]. It does not keep the node alive.
 ///
-/// Its asynchronous methods are calls to saved entities: each call waits for at most 5 s, and is cancel safe.
+/// Its asynchronous methods are calls to saved entities: each call has a timeout of 5 s, and is cancel safe.
 #[non_exhaustive]
 pub struct Jobs<J> {
     cluster: Cluster,
@@ -83,7 +83,8 @@ impl<J: Serialize + DeserializeOwned> Jobs<J> {
     /// # Errors
     ///
     /// [`JobError`]. To try again after a timeout without a second job, give it a [key](JobOptions::key).
-    /// Under overload, the calls that would be too late fail at once with [`MessageError::Full`].
+    /// Under [overload](crate::error#overload), a call first waits up to 5 s for its turn, or fails with
+    /// [`MessageError::Full`].
     pub fn enqueue(&self, job: &J) -> impl Future<Output = Result<Enqueued, JobError>> + use<'_, J> {
         self.enqueue_with(job, JobOptions::new())
     }
@@ -100,13 +101,13 @@ impl<J: Serialize + DeserializeOwned> Jobs<J> {
         let enqueued = async move {
             let (id, new) = new?;
             let admission = self.cluster.node.extensions.get_or_default::<EnqueueLimits>();
-            let Some(ticket) = admission.admit(&self.queue) else {
-                self.cluster.node.router.overloads.note(&self.entity);
+            let note_overload = || self.cluster.node.router.overloads.note(&self.entity);
+            let Some(ticket) = admission.admit(&self.queue, note_overload).await else {
                 return Err(MessageError::Full { to: format!("the queue {:?}", self.queue) }.into());
             };
-            let reply = self.call(&id, JobCall::Enqueue(new)).await?;
-            ticket.finish();
-            match reply {
+            let reply = self.call(&id, JobCall::Enqueue(new)).await;
+            ticket.finish(reply.as_ref().err());
+            match reply? {
                 JobReply::Full { capacity } => Err(JobError::Full {
                     queue: self.queue.clone(),
                     capacity: capacity.try_into().unwrap_or(usize::MAX),
@@ -232,8 +233,8 @@ impl<J: Serialize + DeserializeOwned> Jobs<J> {
         QueueMembers { status: &self.cluster.status(), entity: &self.entity }.has_released_keeper()
     }
 
-    async fn call(&self, id: &str, call: JobCall) -> Result<JobReply, JobError> {
-        Ok(self.cluster.saved_entity::<JobRecord>(&self.entity, id)?.call(call).await?)
+    async fn call(&self, id: &str, call: JobCall) -> Result<JobReply, MessageError> {
+        self.cluster.saved_entity::<JobRecord>(&self.entity, id)?.call(call).await
     }
 }
 

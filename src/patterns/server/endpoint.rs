@@ -11,7 +11,7 @@
 //! While it starts and runs there is a mailbox; in all other states messages are refused at once.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use tokio::sync::mpsc::error::{SendTimeoutError, TrySendError};
@@ -19,13 +19,14 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::{CallError, CastError, DistrServer, ServerConfig, ServerState};
 use crate::cluster::Table;
-use crate::cluster::messaging::CallTime;
+use crate::cluster::messaging::{Shedder, TimedCall};
 use crate::driver::{WatchReceiver, WatchSender};
+use crate::util::sync::IgnorePoison as _;
 
 /// The receiver of the answer to a call.
 pub(super) enum ReplyTo<R> {
     /// A caller with a handle.
-    Handle(oneshot::Sender<Result<R, CallError>>, CallTime),
+    Handle(oneshot::Sender<Result<R, CallError>>, TimedCall),
     /// The sender of a message to the role.
     Role(Box<dyn RoleCallResponder<R>>),
 }
@@ -46,7 +47,7 @@ impl<R> ReplyTo<R> {
     }
 
     /// `None` if the call has passed the mailbox of a role, which sheds by itself.
-    pub(super) fn time(&self) -> Option<CallTime> {
+    pub(super) fn time(&self) -> Option<TimedCall> {
         if let Self::Handle(_, time) = self { Some(*time) } else { None }
     }
 
@@ -82,6 +83,7 @@ pub(super) struct SharedDistrServerState<S: DistrServer> {
     starts: AtomicU64,
     gone: WatchReceiver<bool>,
     exceeded_grace: OnceLock<Duration>,
+    shedder: Mutex<Shedder>,
 }
 
 impl<S: DistrServer> SharedDistrServerState<S> {
@@ -100,6 +102,7 @@ impl<S: DistrServer> SharedDistrServerState<S> {
             starts: AtomicU64::new(0),
             gone,
             exceeded_grace: OnceLock::new(),
+            shedder: Mutex::default(),
         })
     }
 
@@ -109,6 +112,11 @@ impl<S: DistrServer> SharedDistrServerState<S> {
 
     pub(super) fn table(&self) -> &Table<S::Key, S::Value> {
         &self.table
+    }
+
+    /// For the calls of handles.
+    pub(super) fn shedder(&self) -> MutexGuard<'_, Shedder> {
+        self.shedder.lock().ignore_poison()
     }
 
     pub(super) fn role_name(&self) -> Option<&str> {

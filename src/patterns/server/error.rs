@@ -32,9 +32,12 @@ pub enum CallError {
         why: String,
     },
     /// The mailbox is full, or has more calls than the server can answer in time. The call was not begun.
-    #[error("{capacity} messages wait for the server already; ask again later, or give it a larger mailbox")]
+    #[error(
+        "the server is overloaded: it would answer too late, or its mailbox of {capacity} messages is full; \
+         retry later, or make fewer calls at once"
+    )]
     Full {
-        /// The capacity of the mailbox; under overload, the number of messages in it.
+        /// The capacity of the mailbox.
         capacity: usize,
     },
     /// The server has ended, or is about to, and did not begin this call.

@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 
 use super::endpoint::{DistrServerMailboxMessage, ReplyTo, SharedDistrServerState};
 use super::{CallError, CastError, DistrServer, ServerState, StopError};
-use crate::cluster::messaging::CallTime;
+use crate::cluster::messaging::{CancelGuard, TimedCall, delay_before_full, yield_on_error};
 use crate::cluster::table::{Table, WaitError};
 use crate::driver::WatchReceiver;
 use crate::engine::Blocker;
@@ -56,13 +56,16 @@ impl<S: DistrServer> LocalServer<S> {
     /// [`LocalServer::call`] with this timeout.
     pub async fn call_within(&self, call: S::Call, timeout: Duration) -> Result<S::Reply, CallError> {
         let (answer, reply) = oneshot::channel();
-        let time = CallTime { arrived: tokio::time::Instant::now(), timeout };
-        self.shared.send(DistrServerMailboxMessage::Call(call, ReplyTo::Handle(answer, time)))?;
-        match tokio::time::timeout(timeout, reply).await {
-            Ok(Ok(outcome)) => outcome,
-            Ok(Err(_)) => Err(self.shared.rejection_error().into()),
-            Err(_) => Err(CallError::Timeout { after: timeout }),
+        let timed = TimedCall::local(timeout);
+        let sent = self.shared.send(DistrServerMailboxMessage::Call(call, ReplyTo::Handle(answer, timed)));
+        if matches!(sent, Err(CastError::Full { .. })) {
+            delay_before_full(timeout).await;
         }
+        yield_on_error(sent).await?;
+        let guard = CancelGuard::new(|| self.shared.shedder().on_cancel(timed.tag, tokio::time::Instant::now()));
+        let outcome = tokio::time::timeout(timeout, reply).await.map_err(|_| CallError::Timeout { after: timeout })?;
+        guard.disarm();
+        outcome.unwrap_or_else(|_| Err(self.shared.rejection_error().into()))
     }
 
     /// Sends a message without an answer to the server. `Ok` means that it is in the mailbox. It is dropped if the
@@ -82,7 +85,7 @@ impl<S: DistrServer> LocalServer<S> {
     ///
     /// Cancel safe: if the future is dropped, the message is not sent.
     pub async fn cast_within(&self, cast: S::Cast, timeout: Duration) -> Result<(), CastError> {
-        self.shared.send_with_timeout(DistrServerMailboxMessage::Cast(cast), timeout).await
+        yield_on_error(self.shared.send_with_timeout(DistrServerMailboxMessage::Cast(cast), timeout).await).await
     }
 
     /// The present state of the server.

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::endpoint::{DistrServerMailboxMessage, ReplyTo, SharedDistrServerState};
 use super::{CallError, DistrServer, ServerState};
-use crate::cluster::messaging::{MessageRouter, MessageSpan, Shedder};
+use crate::cluster::messaging::{MessageRouter, MessageSpan};
 use crate::engine::CastDropReason;
 
 /// The mailbox of one start, and the call that is being processed.
@@ -22,7 +22,6 @@ pub(super) struct DistrServerMailbox<S: DistrServer> {
     mailbox: mpsc::Receiver<DistrServerMailboxMessage<S>>,
     current_caller: Option<ReplyTo<S::Reply>>,
     open: bool,
-    shedder: Shedder,
     /// The messages to the server's role, if other nodes can send them.
     role_source: Option<Box<dyn RoleMessageSource<S>>>,
     role_source_first: bool,
@@ -52,7 +51,6 @@ impl<S: DistrServer> DistrServerMailbox<S> {
             mailbox,
             current_caller: None,
             open: true,
-            shedder: Shedder::default(),
             role_source: outside,
             role_source_first: outside_first,
         }
@@ -66,8 +64,7 @@ impl<S: DistrServer> DistrServerMailbox<S> {
 
     /// The next message. Calls whose callers no longer wait are skipped. Cancel safe.
     pub(super) async fn next(&mut self) -> DistrServerMailboxMessage<S> {
-        let Self { mailbox, shedder, shared, router, role_source: outside, role_source_first: outside_first, .. } =
-            self;
+        let Self { mailbox, shared, router, role_source: outside, role_source_first: outside_first, .. } = self;
         // The two sources take turns, so that neither blocks the other permanently.
         *outside_first = !*outside_first;
         let outside = async {
@@ -82,17 +79,15 @@ impl<S: DistrServer> DistrServerMailbox<S> {
         let inside = async {
             loop {
                 if mailbox.is_empty() {
-                    shedder.on_empty();
+                    shared.shedder().on_empty();
                 }
                 match mailbox.recv().await {
-                    Some(DistrServerMailboxMessage::Call(_, answer)) if answer.is_closed() => {
-                        shedder.on_abandoned(answer.time(), Instant::now());
-                    }
+                    Some(DistrServerMailboxMessage::Call(_, answer)) if answer.is_closed() => {}
                     Some(DistrServerMailboxMessage::Call(_, answer))
-                        if shedder.refuses(answer.time(), Instant::now()) =>
+                        if shared.shedder().refuses(answer.time(), Instant::now()) =>
                     {
                         router.overloads.note(shared.name());
-                        answer.send(Err(CallError::Full { capacity: mailbox.len() }));
+                        answer.send(Err(CallError::Full { capacity: mailbox.max_capacity() }));
                     }
                     Some(message) => return message,
                     // The mailbox was closed, and no more messages are needed.

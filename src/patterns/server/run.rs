@@ -114,7 +114,11 @@ async fn run_distr_server_message_loop<S: DistrServer>(
             DistrServerInput::Message(DistrServerMailboxMessage::Cast(cast)) => {
                 span.instrument(server.handle_cast(cast, context)).await
             }
-            DistrServerInput::Change(change) => server.handle_change(change, context).await,
+            DistrServerInput::Change(change) => {
+                // Unlike the mailboxes, a watch never yields while it has changes.
+                tokio::task::coop::consume_budget().await;
+                server.handle_change(change, context).await
+            }
         };
         if let Err(error) = done {
             span.fail("Refused");

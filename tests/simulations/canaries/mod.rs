@@ -92,6 +92,7 @@ const CANARIES: &[Canary] = &[
     canary(Rule::CounterRepeats, Workload::Engines(Plan::Lossy), "with a counter that it had used"),
     canary(Rule::RemovedKeyStays, Workload::Engines(Plan::Lossy), "under a key that it does not hold"),
     canary(Rule::UnsealedReply, Workload::Engines(Plan::Lossy), "that was not sealed"),
+    canary(Rule::NoShedding, Workload::Scenario(crate::shedding::overloaded_role), "the goodput is"),
     canary(Rule::AgeGc, Workload::Map(0), "came back"),
     canary(Rule::DotGc, Workload::Map(100), "bucket repair was needed"),
     canary(Rule::StaleReports, Workload::Map(1_600), "came back"),

@@ -14,7 +14,7 @@ const PROVOKED_ELSEWHERE: [(&str, Check, &str); 22] = [
     ("NonVotersVote", Check::UnwantedVoters, include_str!("../web_nodes.rs")),
     ("jobs_suspect", Check::JobsSuspect, include_str!("../../all/jobs/deaths.rs")),
     ("no_worker", Check::NoWorker, include_str!("../../all/jobs/choice_of_worker.rs")),
-    ("mailbox_overload", Check::MailboxOverload, include_str!("../shedding.rs")),
+    ("mailbox_overload", Check::MailboxOverload, include_str!("../shedding/mod.rs")),
     ("DisksAwaited", Check::DisksAwaited, include_str!("../../all/starts/waits.rs")),
     ("memory_limit", Check::MemoryLimit, include_str!("../../hosts/memory.rs")),
     ("NotUnderstood", Check::UndecodableMessages, include_str!("../../all/versions/mod.rs")),

@@ -87,7 +87,14 @@ impl World {
         self.ledgers.calls.spawn(async move {
             let began = Instant::now();
             let first = clock.fetch_add(1, Ordering::Relaxed);
-            let answer = ledger.call_within(order, timeout).await;
+            let answer = match order {
+                // These callers drop their futures, and the shard is not told of their timeout.
+                Order::Slow(..) if key.is_multiple_of(2) => {
+                    let call = tokio::time::timeout(timeout, ledger.call_within(order, timeout + SECOND));
+                    call.await.unwrap_or(Err(MessageError::Timeout { after: timeout }))
+                }
+                _ => ledger.call_within(order, timeout).await,
+            };
             let deposit = if let Order::Deposit(id) | Order::Slow(id, _) = order { Some(id) } else { None };
             let order = (first, clock.fetch_add(1, Ordering::Relaxed));
             Call { key, deposit, began, ended: Instant::now(), order, answer }

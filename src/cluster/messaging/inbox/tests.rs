@@ -41,10 +41,7 @@ async fn a_full_inbox_gives_messages_back() {
 async fn a_call_whose_caller_is_gone_is_not_begun() {
     let inbox = Inbox::new("gate", &Default::default());
     let (late, late_outcome) = call_item(1);
-    inbox
-        .push(InboxItem { time: Some(CallTime { arrived: Instant::now(), timeout: Duration::from_secs(1) }), ..late })
-        .ok()
-        .unwrap();
+    inbox.push(InboxItem { time: Some(TimedCall::local(Duration::from_secs(1))), ..late }).ok().unwrap();
     let (dropped, outcome) = call_item(2);
     inbox.push(dropped).ok().unwrap();
     drop(outcome);

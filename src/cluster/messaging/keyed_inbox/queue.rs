@@ -79,7 +79,6 @@ impl KeyQueue {
         while self.calls.front().is_some_and(|call| !call.should_process(now)) {
             let Some(call) = self.calls.pop_front() else { break };
             bytes += call.body.encoded_len();
-            self.shedder.on_abandoned(call.time, now);
             abandoned.expired.push(call);
         }
         bytes
@@ -104,7 +103,6 @@ impl KeyQueue {
                 self.calls.push_back(call);
             } else {
                 bytes += call.body.encoded_len();
-                self.shedder.on_abandoned(call.time, now);
                 abandoned.expired.push(call);
             }
         }

@@ -53,8 +53,10 @@ impl KeyReceiver {
     }
 
     /// The next message with the types of `P`; `None` once this receiver is asked to end.
-    pub(crate) fn poll_next<P: RoleProtocol>(&self, context: &Context<'_>) -> Poll<Option<(Message<P>, Receipt)>> {
+    pub(crate) fn poll_next<P: RoleProtocol>(&self, context: &mut Context<'_>) -> Poll<Option<(Message<P>, Receipt)>> {
+        let budget = ready!(tokio::task::coop::poll_proceed(context));
         while let Some(item) = ready!(self.poll_item(context)) {
+            budget.made_progress();
             if let Some(message) = Message::decode(item, &self.inbox.router, &self.inbox.role) {
                 return Poll::Ready(Some(message));
             }

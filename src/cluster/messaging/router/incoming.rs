@@ -12,7 +12,7 @@ use crate::cluster::messaging::cast_offer::{CAST_HANDOVER_CALL_TARGET, CastHando
 use crate::cluster::messaging::inbox::{CallOutcome, CallReplyGuard, InboxItem};
 use crate::cluster::messaging::message_key::MessageKey;
 use crate::cluster::messaging::packet::{self, AppMessageHeader, MessageTarget, UndeliveredReason};
-use crate::cluster::messaging::shedding::CallTime;
+use crate::cluster::messaging::timed_call::{CallTag, TimedCall};
 use crate::driver::IncomingMessageHandler;
 use crate::engine::{AppMessage, Arrived, CastDropReason, MessageEvent, Unsent};
 use crate::id::ReplicaId;
@@ -95,9 +95,10 @@ impl MessageRouter {
             tracing::trace!(%from, "an invalid application message was dropped");
             return;
         };
-        let time = message.left.map(|timeout| CallTime { arrived: now, timeout });
         match head {
             AppMessageHeader::Call { call, to } => {
+                let tag = CallTag::Remote(from, call);
+                let time = message.left.map(|timeout| TimedCall { tag, arrived: now, timeout });
                 let answers: Weak<Self> = Arc::downgrade(self);
                 let caller = CallReplyGuard::for_remote_caller(answers, from, call);
                 if to == CAST_HANDOVER_CALL_TARGET {
@@ -109,7 +110,7 @@ impl MessageRouter {
                 }
             }
             AppMessageHeader::Cast { to: to @ MessageTarget::Role(role) } => {
-                let portable = time.is_none().then(|| body.clone());
+                let portable = message.left.is_none().then(|| body.clone());
                 match self.push_to_inbox(to, InboxItem::cast(MessageBody::Bytes(body), from, portable)) {
                     Ok(()) => {}
                     Err((why @ (UndeliveredReason::Full | UndeliveredReason::NotUnderstood(_)), _)) => {
@@ -123,7 +124,7 @@ impl MessageRouter {
             }
             AppMessageHeader::Cancel { call, to } => {
                 if let Some(inbox) = self.inbox(to) {
-                    inbox.cancel_call(from, call);
+                    inbox.cancel_call(MessageKey::split_from(&mut body).as_ref(), CallTag::Remote(from, call));
                 }
             }
             AppMessageHeader::Reply { call } => {

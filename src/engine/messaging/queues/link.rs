@@ -12,8 +12,13 @@ use crate::id::ReplicaId;
 use crate::time::Instant;
 use crate::wire::{self, MAX_FRAME_BYTES};
 
-/// A frame that has this many bytes gets no further messages.
-pub(super) const TARGET_FRAME_BYTES: usize = 64 << 10;
+/// A frame that has this many bytes gets no further messages. Its first message is delivered only with its last, so on
+/// a thin link larger frames turn a steady flow of calls into bursts, which then time out.
+pub(super) const TARGET_FRAME_BYTES: usize = 16 << 10;
+/// Any frame may be sent while fewer are in transit. Further messages wait, and so share a frame.
+const MIN_WINDOW_FRAMES: usize = 2;
+/// About how many bytes of full frames are in transit at once.
+const WINDOW_BYTES: usize = 128 << 10;
 
 /// A stream that carries application messages.
 #[derive(Debug)]
@@ -94,6 +99,15 @@ impl PeerMessageLink {
             passing += queued.queue_size();
         }
         passing
+    }
+
+    pub(super) fn max_frames_in_flight(&self) -> usize {
+        match self.queue.front() {
+            Some(first) if self.bytes >= TARGET_FRAME_BYTES => {
+                WINDOW_BYTES.div_ceil(first.message.bytes.len().max(TARGET_FRAME_BYTES)).max(MIN_WINDOW_FRAMES)
+            }
+            _ => MIN_WINDOW_FRAMES,
+        }
     }
 
     /// The next frame, if a message waits that has not expired. Drops expired messages, and counts the casts among

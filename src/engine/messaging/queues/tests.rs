@@ -25,7 +25,7 @@ fn decode_frame(frame: &[u8]) -> Vec<(Option<Duration>, usize)> {
 }
 
 #[test]
-fn many_messages_share_a_frame_and_two_frames_are_in_transit() {
+fn many_messages_share_a_frame_and_eight_full_frames_are_in_transit() {
     let (mut queues, now) = (MessageQueues::default(), Instant::ZERO);
     queues.on_stream_opening(now, PEER, StreamId(2));
     for number in 0..5_000 {
@@ -34,8 +34,8 @@ fn many_messages_share_a_frame_and_two_frames_are_in_transit() {
     assert!(queues.poll_frame(now, PEER).is_none(), "the stream is not open");
     queues.on_stream_opened(now, PEER, StreamId(2));
     let first = queues.poll_frame(now, PEER).unwrap().1;
-    assert!(decode_frame(&first).len() > 500 && first.len() < TARGET_FRAME_BYTES + 200, "{}", first.len());
-    assert!(queues.poll_frame(now, PEER).is_some());
+    assert!(decode_frame(&first).len() > 125 && first.len() < TARGET_FRAME_BYTES + 200, "{}", first.len());
+    assert!((1..8).all(|_| queues.poll_frame(now, PEER).is_some()));
     assert!(queues.poll_frame(now, PEER).is_none() && queues.has_unflushed_frames(PEER, StreamId(2)));
     queues.on_flushed(PEER, StreamId(2));
     assert!(queues.poll_frame(now, PEER).is_some());

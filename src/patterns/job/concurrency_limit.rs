@@ -1,0 +1,126 @@
+//! [`ConcurrencyLimit`]: how many calls of `enqueue` a node may have in flight to one queue.
+//!
+//! There is no limit until callers give up on calls that a shorter backlog would have answered. Then Little's law gives
+//! the number of calls that are answered in half the callers' patience.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// This many late failures without an answer between them set the limit.
+const FAILURES_UNTIL_LIMIT: u32 = 3;
+/// A call and its row cross the link in opposite directions, so fewer calls would leave it idle.
+const MIN_CALLS: usize = 2;
+/// The limit ends when no call has waited for this long.
+const LIMIT_LIFETIME: Duration = Duration::from_secs(10);
+
+#[derive(Default)]
+pub(super) struct ConcurrencyLimit {
+    last_answer: Option<LatencySample>,
+    /// The latency without a backlog.
+    fastest: Option<Duration>,
+    late_failures: u32,
+    answers_in_a_row: usize,
+    active: Option<ActiveLimit>,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct LatencySample {
+    pub(super) latency: Duration,
+    /// When the call was sent, with itself.
+    pub(super) in_flight: usize,
+}
+
+/// After how long a caller has given up.
+#[derive(Clone, Copy)]
+pub(super) enum Patience {
+    /// The call's own timeout, which starts when it is sent.
+    Timeout(Duration),
+    /// The future was dropped. This includes the wait for its turn.
+    Cancelled(Duration),
+}
+
+struct ActiveLimit {
+    calls: usize,
+    patience: Patience,
+    last_reached: Instant,
+}
+
+impl ConcurrencyLimit {
+    pub(super) fn has_answers(&self) -> bool {
+        self.last_answer.is_some()
+    }
+
+    pub(super) fn outer_timeout(&self) -> Option<Duration> {
+        match self.active.as_ref()?.patience {
+            Patience::Cancelled(after) => Some(after),
+            Patience::Timeout(_) => None,
+        }
+    }
+
+    /// Whether one more call may be sent.
+    pub(super) fn admits(&mut self, in_flight: usize, now: Instant) -> bool {
+        self.active.take_if(|limit| now - limit.last_reached > LIMIT_LIFETIME);
+        let Some(limit) = self.active.as_mut().filter(|limit| in_flight >= limit.calls) else { return true };
+        limit.last_reached = now;
+        false
+    }
+
+    pub(super) fn on_answer(&mut self, sample: LatencySample) {
+        self.late_failures = 0;
+        self.answers_in_a_row = self.answers_in_a_row.saturating_add(1);
+        self.last_answer = Some(sample);
+        // Abandoned calls still occupy the link, although they are not counted.
+        let had_no_backlog = sample.in_flight <= MIN_CALLS && self.answers_in_a_row > MIN_CALLS;
+        let fastest = match self.fastest {
+            Some(fastest) if !had_no_backlog => fastest.min(sample.latency),
+            // The route may have become longer.
+            _ => sample.latency,
+        };
+        self.fastest = Some(fastest);
+        let Some(limit) = &mut self.active else { return };
+        if sample.latency > limit.patience.duration() {
+            // Only some callers were that impatient.
+            self.active = None;
+        } else {
+            // One step for each answer smooths the differences between jobs.
+            limit.calls = sample.calls_for(limit.patience, fastest).clamp(limit.calls - 1, limit.calls + 1);
+        }
+    }
+
+    /// A call that was sent has ended without an answer.
+    pub(super) fn on_failure(&mut self, patience: Patience, now: Instant) {
+        let (Some(answer), Some(fastest)) = (self.last_answer, self.fastest) else { return };
+        // No limit would have helped this caller, or others wait longer.
+        if patience.duration() < fastest * 3 / 2 || patience.duration() < answer.latency {
+            return;
+        }
+        self.answers_in_a_row = 0;
+        self.late_failures += 1;
+        if self.late_failures >= FAILURES_UNTIL_LIMIT {
+            self.late_failures = 0;
+            // Further failures halve the limit, so that the abandoned calls drain.
+            let calls = match &self.active {
+                Some(limit) => (limit.calls / 2).max(MIN_CALLS),
+                None => answer.calls_for(patience, fastest),
+            };
+            self.active = Some(ActiveLimit { calls, patience, last_reached: now });
+        }
+    }
+}
+
+impl Patience {
+    fn duration(self) -> Duration {
+        let (Self::Timeout(after) | Self::Cancelled(after)) = self;
+        after
+    }
+}
+
+impl LatencySample {
+    fn calls_for(self, patience: Patience, fastest: Duration) -> usize {
+        // On a long link, a lower target would cost throughput and save no time.
+        let target = (patience.duration() / 2).max(fastest * 5 / 4);
+        let calls = (self.in_flight as u128 * target.as_micros()).div_ceil(self.latency.as_micros().max(1));
+        (u32::try_from(calls).unwrap_or(u32::MAX / 2) as usize).max(MIN_CALLS)
+    }
+}

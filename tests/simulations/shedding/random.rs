@@ -1,0 +1,99 @@
+//! Random workloads, each with and without load shedding.
+
+use std::time::Duration;
+
+use unisono::internal::sabotage::{Rule, break_rules};
+use unisono::testkit::Rng;
+
+use super::SERIAL_TARGETS;
+use crate::seeds::{is_single_seed, run_all};
+use crate::workloads::SECOND;
+use crate::workloads::traffic::{Caller, MILLISECOND, Target, Traffic};
+
+#[derive(Clone, Copy, Debug)]
+enum Shape {
+    Burst,
+    Stall,
+    Stream,
+    MixedStream,
+    Disconnects,
+    RetryLoops,
+    ClosedLoops,
+}
+
+fn up_to(rng: &mut Rng, limit: Duration) -> Duration {
+    limit * u32::try_from(rng.below(1_000)).unwrap() / 1_000
+}
+
+fn draw_callers(rng: &mut Rng, target: Target, cost: Duration) -> Vec<Caller> {
+    use Shape::*;
+    let shape = *rng.pick(&[Burst, Stall, Stream, MixedStream, Disconnects, RetryLoops, ClosedLoops]);
+    let caller = Caller {
+        start: up_to(rng, 15 * SECOND),
+        timeout: *rng.pick(&[2, 5, 5, 30]) * SECOND,
+        outer_timeout: *rng.pick(&[None, None, None, Some(SECOND), Some(3 * SECOND)]),
+        ..Caller::new(cost)
+    };
+    let percent = *rng.pick(&[30, 60, 90, 125, 200]);
+    if is_single_seed() {
+        println!("{shape:?}, {percent} %: {caller:?}");
+    }
+    let interval = cost * 100 / percent / target.concurrency();
+    let calls_in = |span: Duration| usize::try_from(span.as_nanos() / interval.as_nanos()).unwrap();
+    match shape {
+        Burst => vec![caller; calls_in(5 * SECOND)],
+        // A job has at most 64 KiB.
+        Stall if target == Target::Queue => vec![Caller { cost: SECOND / 2, ..caller }; 11],
+        Stall => vec![Caller { cost: up_to(rng, 8 * SECOND), ..caller }; target.concurrency() as usize],
+        RetryLoops => vec![Caller { retries: true, ..caller }; calls_in(5 * SECOND)],
+        ClosedLoops => vec![Caller { calls: 5, ..caller }; calls_in(4 * SECOND)],
+        Stream | MixedStream | Disconnects => {
+            let mut callers = vec![caller; calls_in(20 * SECOND)];
+            for caller in &mut callers {
+                caller.start += up_to(rng, 20 * SECOND) + up_to(rng, 20 * MILLISECOND);
+                if matches!(shape, MixedStream) {
+                    caller.cost = cost * *rng.pick(&[0, 1, 1, 2, 16]) / 4;
+                    caller.timeout = *rng.pick(&[1, 5, 30]) * SECOND;
+                }
+                if matches!(shape, Disconnects) && rng.percent(30) {
+                    caller.outer_timeout = Some(up_to(rng, 5 * SECOND));
+                }
+            }
+            callers
+        }
+    }
+}
+
+fn draw_traffic(seed: u64) -> Traffic {
+    let rng = &mut Rng::new(seed);
+    let targets =
+        [&SERIAL_TARGETS[..], &[Target::Handler, Target::LocalHandler, Target::Queue, Target::Queue]].concat();
+    let target = targets[usize::try_from(seed).unwrap() % targets.len()];
+    let costs: &[u32] = if target.concurrency() > 1 { &[700, 1_500] } else { &[10, 30, 80] };
+    let cost = *rng.pick(costs) * MILLISECOND;
+    // A light load goes on throughout.
+    let mut traffic = Traffic::steady(target, Caller::new(cost), 10, 40 * SECOND);
+    traffic.link_delay = *rng.pick(&[1, 1, 20, 140]) * MILLISECOND;
+    for _ in 0..rng.between(1, 3) {
+        traffic.callers.extend(draw_callers(rng, target, cost));
+    }
+    traffic
+}
+
+fn answer_ratio(seed: u64) -> f64 {
+    let traffic = draw_traffic(seed);
+    let with = traffic.run(seed);
+    let _off = break_rules(&[Rule::NoShedding]);
+    let without = traffic.run(seed);
+    let ratio = f64::from(with.answered) / f64::from(without.answered);
+    let Traffic { target, link_delay, .. } = traffic;
+    assert!(ratio >= 0.98, "seed {seed}, {target:?}, {link_delay:?} away: {with:?}, and without it {without:?}");
+    ratio
+}
+
+#[test]
+fn shedding_never_costs_more_than_two_percent_of_the_answers() {
+    let mut ratios = run_all(10, answer_ratio);
+    ratios.sort_by(f64::total_cmp);
+    println!("answers with shedding / without: from {:.3} to {:.3}", ratios[0], ratios[ratios.len() - 1]);
+}
