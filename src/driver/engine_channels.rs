@@ -37,6 +37,7 @@ use super::tasks::spawner::NodeTaskHome;
 use crate::discovery::{BeaconCounts, DiscoveryStatus, FinishedDiscoveryLookup};
 use crate::engine::{Command, Event, Input, MessageEvent, Phase, Reply, RequestId, Status, describe_spec_differences};
 use crate::recording::EventLogBuffer;
+use crate::util::deferred_log;
 use crate::util::log_scope::LogScope;
 use crate::util::text::Escaped;
 
@@ -162,6 +163,7 @@ impl EngineChannels {
     /// The next input that is not a new request, for an owner that has one waker for all.
     #[cfg(any(test, feature = "testkit"))]
     pub(crate) fn poll_input(&mut self, context: &mut Context<'_>) -> Poll<Input> {
+        deferred_log::flush();
         match self.poll_abandoned(context) {
             Poll::Pending => self.poll_messages(context),
             ready => ready,
@@ -214,6 +216,7 @@ impl Drop for EngineChannels {
         self.end.mark_stopped(if has_left { Ended::Left } else { Ended::Runtime });
         // This comes second: a caller whose message fails must find the reason.
         self.messaging.close();
+        deferred_log::flush();
         self.report_dropped_casts();
     }
 }

@@ -157,6 +157,7 @@ impl<M: StateMachine> EventLoop<M> {
     }
 
     pub(super) fn process_outputs(&mut self) {
+        crate::util::deferred_log::flush();
         while let Some(output) = self.machine.poll_output() {
             let brought_about = match output {
                 Output::Datagram { to, bytes } => self.datagrams.send(self.clock.now().instant, to, &bytes),

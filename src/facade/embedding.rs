@@ -28,6 +28,9 @@
 //! runtime is blocked for [`stall_timeout`](crate::Config::stall_timeout), the roles move to other nodes. If it is
 //! dropped, the node ends. A single-threaded runtime runs only within `block_on`.
 //!
+//! Mailboxes spend tokio's cooperative budget, as its channels do, so a busy role lets other tasks run. Watches and
+//! subscriptions do not: in a loop that may fall behind, await `tokio::task::coop::consume_budget()` after each item.
+//!
 //! Reads and writes of tables, casts, replies and `publish` need no runtime. They never wait for the network and never
 //! log, so even a logger or the destructor of a thread-local may use them.
 //!

@@ -22,8 +22,9 @@ const INPUT_BYTES: usize = 256 << 10;
 /// A data file that has passed all checks, with its content.
 #[derive(Debug)]
 pub struct OpenedVolume {
-    volume: Box<dyn Volume>,
+    /// Declared first, so that it is closed before `volume` releases the lock of the directory.
     file: DataFile,
+    volume: Box<dyn Volume>,
     rows: [LoadedRows; 2],
     summary: DiskSummary,
 }

@@ -1,7 +1,9 @@
 //! Opens the data directory of a node that starts, and runs its writer.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Weak};
+
+use tokio::sync::watch;
 
 use crate::cluster::Cluster;
 use crate::driver::Clock;
@@ -14,6 +16,22 @@ use crate::util::sync::IgnorePoison as _;
 
 /// The disks of the nodes of this process that have a data directory.
 static DISKS: Mutex<Vec<Weak<Disk>>> = Mutex::new(Vec::new());
+
+/// The directories that this process is reading. The sender is dropped when the read has ended.
+static READS: Mutex<Vec<(PathBuf, watch::Receiver<()>)>> = Mutex::new(Vec::new());
+
+/// Waits for the reads of cancelled starts, which may take longer than the directory's lock is tried.
+async fn begin_read(path: &Path) -> watch::Sender<()> {
+    let earlier = READS.lock().ignore_poison().clone();
+    for (_, mut read) in earlier.into_iter().filter(|(directory, _)| directory == path) {
+        let _ = read.changed().await;
+    }
+    let (reading, read) = watch::channel(());
+    let mut reads = READS.lock().ignore_poison();
+    reads.retain(|(_, read)| read.has_changed().is_ok());
+    reads.push((path.to_owned(), read));
+    reading
+}
 
 /// Waits for the last commit of a node of this process that had this directory. Dropping a handle cannot wait for it.
 async fn await_former_writer(path: &Path) {
@@ -28,15 +46,15 @@ async fn await_former_writer(path: &Path) {
 pub(super) async fn open_data_dir(config: &StorageConfig, cluster: &str) -> Result<Option<OpenedVolume>, StorageError> {
     let Some(path) = config.data_dir.clone() else { return Ok(None) };
     await_former_writer(&path).await;
+    let reading = begin_read(&path).await;
     let directory = path.clone();
     let config = config.clone();
     let cluster = cluster.to_owned();
     let open = move || OpenedVolume::open(Box::new(Directory::lock(&directory, &cluster)?), &cluster, &config);
     let log = LogScope::current();
-    crate::util::blocking::run_detached(move || log.in_scope(open))
-        .await
-        .map_err(|why| StorageError::Io { path, why })?
-        .map(Some)
+    let read = crate::util::blocking::run_detached(move || (log.in_scope(open), reading)).await;
+    let (volume, _) = read.map_err(|why| StorageError::Io { path, why })?;
+    volume.map(Some)
 }
 
 /// Connects a volume to the store of a new engine. The engine must get the inputs before any other.

@@ -82,4 +82,3 @@ pub use shares_snapshot::ReplicaShareSnapshot;
 pub use sorted_view::{SortedView, SortedViewRow};
 pub(crate) use to_json::{msgpack_to_json, plain_text, to_json};
 pub use value::{Bag, Counter, Lww, Merge, MultiValue, Set, TableValue};
-pub(crate) use value_error::is_first_warning;

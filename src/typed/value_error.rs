@@ -1,19 +1,10 @@
 //! [`ValueError`]: why a value would not come back as it was written, and the remedy.
 
-use std::collections::BTreeSet;
-use std::sync::Mutex;
-
-use crate::util::sync::IgnorePoison as _;
+use crate::util::deferred_log::log_once;
 use crate::util::text::{Escaped, excerpt};
 
 /// The deepest nesting. Each struct, enum, list, map and option is one level.
 pub(super) const MAX_DECODE_NESTING_DEPTH: usize = 256;
-
-/// A process logs no more warnings about values.
-const MAX_WARNINGS: usize = 256;
-
-/// The types and paths that have had their warning.
-static WARNED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct ValueError {
@@ -78,18 +69,12 @@ impl ValueError {
     }
 
     /// For a value that is accepted although it changes, because programs of earlier releases may write it.
-    pub(super) fn warn_once(&self, type_name: &str) {
-        if is_first_warning(format!("{type_name} {}", self.path)) {
+    pub(super) fn warn_once(self, type_name: &'static str) {
+        log_once(format!("{type_name} {}", self.path), move || {
             let why = self.describe("");
             tracing::warn!(parent: None, r#type = type_name, why = %Escaped(why), "a value does not come back equal");
-        }
+        });
     }
-}
-
-/// Whether this process has not warned of this subject yet.
-pub(crate) fn is_first_warning(subject: String) -> bool {
-    let mut warned = WARNED.lock().ignore_poison();
-    warned.len() < MAX_WARNINGS && warned.insert(subject)
 }
 
 pub(super) fn too_deep_message() -> String {

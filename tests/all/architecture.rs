@@ -23,6 +23,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("directory_sync", &[]),
     ("trace_context", &[]),
     ("log_scope", &["trace_context"]),
+    ("deferred_log", &["log_scope"]),
     ("no_sigpipe", &[]),
     ("shutdown", &[]),
     ("sorted_map", &[]),
@@ -44,7 +45,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("replication", MIDDLE),
     ("roles", MIDDLE),
     ("signals", MIDDLE),
-    ("typed", &["crdt", "id", "sabotage", "store", "suggest", "time", "wire"]),
+    ("typed", &["crdt", "deferred_log", "id", "sabotage", "store", "suggest", "time", "wire"]),
     ("engine", ENGINE),
     // It must not see `seal`: a recording holds no key.
     ("recording", &["engine", "id", "log_scope", "membership", "roles", "store", "time", "wire"]),
@@ -84,6 +85,7 @@ const DRIVER: &[&str] = &[
     "blocking",
     "convergence",
     "crdt",
+    "deferred_log",
     "discovery",
     "engine",
     "id",
@@ -114,6 +116,7 @@ const CONFIGURATION: &[&str] = &[
     "wire",
 ];
 const CLUSTER: &[&str] = &[
+    "deferred_log",
     "trace_context",
     "backup",
     "clouds",

@@ -12,6 +12,7 @@ use tokio::time::Instant;
 
 use super::Cluster;
 use super::error::LeaveError;
+use super::leave_task::LeaveTask;
 use crate::cluster::node::{Aborted, LeaveLimits};
 use crate::driver::{Ended, NodeGone};
 use crate::engine::{Command, Reply, Unsaved};
@@ -64,8 +65,11 @@ impl Cluster {
     /// If several callers leave at once, one of them gets the result and the others get [`LeaveError::Gone`]. But
     /// during or after a successful `unisono drain`, this returns the result of that drain.
     ///
-    /// Not cancel safe: leaving cannot be undone, and a caller that drops the future gets no result. Do not await it in
-    /// the task of a role or in a server, because it waits for these to end.
+    /// Once this was polled, the leave runs as a task on the current runtime, and completes even if the future is
+    /// dropped. The next call then gets its result. Dropping the last handle still stops the node at once.
+    ///
+    /// A role, a server or a job should spawn this call. If it awaits it, the leave waits for that task until its stop
+    /// grace has expired.
     #[doc(alias = "graceful_shutdown")]
     pub async fn leave(&self) -> Result<Unsaved, LeaveError> {
         self.leave_or_await_drain(None).await
@@ -84,7 +88,7 @@ impl Cluster {
     /// # Errors
     ///
     /// As [`Cluster::leave`], and [`LeaveError::NoAnswer`] if the node did not finish by the deadline because its host
-    /// was too busy. Not cancel safe, for the same reasons.
+    /// was too busy. It too completes if the future is dropped.
     ///
     /// ```no_run
     /// # async fn f(cluster: unisono::Cluster) {
@@ -110,10 +114,18 @@ impl Cluster {
     }
 
     async fn leave_or_await_drain(&self, deadline: Option<Duration>) -> Result<Unsaved, LeaveError> {
-        match self.run_leave(deadline).await {
-            Err(gone @ LeaveError::Gone(Ended::Left)) => self.node.drain_result.lock().await.clone().ok_or(gone),
-            outcome => outcome,
+        let began = Instant::now();
+        self.node.is_leaving.set(true);
+        let cluster = self.clone_non_owning();
+        let outcome = LeaveTask::spawn(&self.node, async move { cluster.run_leave(deadline).await }).join().await;
+        let Err(LeaveError::Gone(why)) = outcome else { return outcome };
+        // The node has stopped, so other leaves are about to finish, unless their runtime is not running.
+        let rest = deadline.map_or(LEAVE_TIMEOUT_MARGIN, |deadline| deadline.saturating_sub(began.elapsed()));
+        if let Ok(Some(result)) = tokio::time::timeout(rest, LeaveTask::unclaimed_result(&self.node)).await {
+            return result;
         }
+        let drained = if why == Ended::Left { self.node.drain_result.lock().await.clone() } else { None };
+        drained.ok_or(LeaveError::Gone(why))
     }
 
     async fn run_leave(&self, deadline: Option<Duration>) -> Result<Unsaved, LeaveError> {

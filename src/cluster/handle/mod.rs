@@ -13,6 +13,7 @@ mod explain;
 mod health_probes;
 mod keyring;
 mod leave;
+mod leave_task;
 mod messages;
 #[cfg(feature = "clouds")]
 mod preemption;

@@ -12,8 +12,9 @@ use crate::id::ReplicaId;
 use crate::store::StoreTransaction;
 use crate::typed::{
     BorrowKey, DecodedReplicaShare, Merge, ReplicaSharesOfKey, decode_replica_shares, encode_compact_checked,
-    encode_value, is_first_warning, merge_replica_shares,
+    encode_value, merge_replica_shares,
 };
+use crate::util::deferred_log::log_once;
 
 impl<K, C> Table<K, Merge<C>>
 where
@@ -156,7 +157,11 @@ fn common_payload<'a>(shares: &[DecodedReplicaShare<'a>]) -> Option<&'a [u8]> {
 fn warn_of_dropped_operation(table: &str, result_type: &str) {
     let path = result_type.split('<').next().unwrap_or_default();
     let is_operation = path.starts_with("crdts::") && (path.ends_with("::Op") || path.ends_with("::Dot"));
-    if is_operation && is_first_warning(format!("{table} {path}")) {
-        tracing::warn!(parent: None, table, "an update returned an operation and changed nothing; use `Table::apply`");
+    if !is_operation {
+        return;
     }
+    let table = table.to_owned();
+    log_once(format!("{table} {path}"), move || {
+        tracing::warn!(parent: None, table, "an update returned an operation and changed nothing; use `Table::apply`");
+    });
 }

@@ -281,7 +281,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
                 tokio::select! {
                     biased;
                     _ = gone.wait_for(|gone| *gone) => return Err(WaitError::Stopped { why: self.context.node_end_reason() }),
-                    () = changed.notified() => {}
+                    () = changed.notified() => tokio::task::coop::consume_budget().await,
                 }
             }
         };

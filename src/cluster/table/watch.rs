@@ -96,6 +96,18 @@ pub(super) type KeyFilter = Box<dyn Fn(&[u8]) -> bool + Send + Sync>;
 /// [`Bag`](crate::table::Bag) share their elements, so they take memory in proportion to the elements plus the changes.
 /// Reading such a change decodes all elements of its key twice; `watch_elements` decodes only the one that changed.
 ///
+/// A watch never yields to tokio while it has changes, so `now_or_never` drains it. A task that may fall behind should
+/// spend its cooperative budget, or it starves the other tasks of its thread:
+///
+/// ```
+/// # async fn follow(mut watch: unisono::table::Watch<u32, u32>) {
+/// while let Some(change) = watch.next().await {
+///     println!("{change:?}");
+///     tokio::task::coop::consume_budget().await;
+/// }
+/// # }
+/// ```
+///
 /// Implements [`futures_core::Stream`].
 pub struct Watch<K, V> {
     changes: LossyReceiver<UndecodedTableChange>,

@@ -128,9 +128,12 @@ impl Builder {
         spec.is_saved = true;
         let spec = Arc::new(spec);
         let hosted = Arc::clone(&spec);
-        let host = move |cluster: &_, is_durable| host_type::<E>(cluster, &hosted, app_state.clone(), is_durable);
+        let host = move |cluster: &_, is_durable| host_type::<E>(cluster, &hosted, is_durable);
         self.factories.on_start.push(Arc::new(host));
-        self.role_kind(spec.role_kind(), move |context| run_saved_shard::<E>(Arc::clone(&spec), alarm_work, context))
+        // Only the factory holds `app_state`, and ends with the node: the state may hold the `Cluster`.
+        self.role_kind(spec.role_kind(), move |context| {
+            run_saved_shard::<E>(Arc::clone(&spec), app_state.clone(), alarm_work, context)
+        })
     }
 
     /// Returns whether the shards are valid. If not, the start of the node returns the error.

@@ -247,3 +247,18 @@ async fn the_file_shrinks_after_a_clear_and_the_remains_of_a_compaction_are_dele
     assert_eq!([settings(&larry).get("limit"), settings(&larry).get("later")], [Some(7), Some(8)]);
     assert!(!directory.join("larry/rows.new").exists());
 }
+
+#[tokio::test]
+async fn a_start_succeeds_at_once_after_one_that_was_dropped() {
+    let directory = ScratchDir::new("dropped-start");
+    let builder = || node("dropped-start", &directory, "larry");
+    let larry = ready(builder()).await;
+    for number in 0..5_000 {
+        settings(&larry).insert(&number.to_string(), &number).unwrap();
+    }
+    larry.leave().await.unwrap();
+    for millis in 0..15 {
+        drop(tokio::time::timeout(Duration::from_millis(millis), builder().start()).await);
+        assert_eq!(settings(&ready(builder()).await).len(), 5_000);
+    }
+}

@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use std::sync::{Arc, Mutex};
 
 use tracing::Level;
+use unisono::table::Bag;
 use unisono::topic::Topic;
 
 use super::process::ExpectedPanic;
@@ -125,6 +126,38 @@ fn a_thread_local_writes_and_casts_from_its_destructor() {
                 cars(&observer).wait_until(|rows| rows.get(&car).is_some(), LONG).await.unwrap();
             }
             assert_eq!(cluster.ended(), None);
+        });
+    });
+}
+
+#[test]
+#[expect(clippy::disallowed_types, reason = "it causes the warning")]
+fn the_warning_about_a_value_is_not_logged_by_its_writer() {
+    use std::collections::{HashMap, HashSet};
+    in_own_process(|| {
+        let fields = Arc::new(std::sync::OnceLock::<Table<u8, Bag<HashMap<u8, u8>>>>::new());
+        let of_logger = Arc::clone(&fields);
+        let (lines, logged) = std::sync::mpsc::channel();
+        log_to(Level::WARN, move |line| {
+            if let Some(fields) = of_logger.get() {
+                let _ = fields.insert(&0, &[(1, 1)].into());
+            }
+            let _ = lines.send(line.to_owned());
+        });
+        let await_warning = |name| while !logged.recv_timeout(LONG).unwrap().contains(name) {};
+        single_threaded().block_on(async {
+            let cluster = start(node("logger")).await;
+            fields.get_or_init(|| cluster.table("fields").unwrap());
+            tracing::warn!("the logger writes");
+            await_warning("HashMap");
+
+            let tags = cluster.table::<u8, Bag<HashSet<u8>>>("tags").unwrap();
+            let ending = std::thread::spawn(move || {
+                AT_END.set(Some(AtThreadEnd(Box::new(move || assert!(tags.insert(&0, &[1].into()).is_ok())))));
+                tracing::warn!("the thread works");
+            });
+            ending.join().unwrap();
+            await_warning("HashSet");
         });
     });
 }

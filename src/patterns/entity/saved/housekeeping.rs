@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use super::behaviour::{AppState, SavedEntity};
+use super::behaviour::SavedEntity;
 use super::saved_type::{SavedType, SavedTypes};
 use crate::cluster::handle::Cluster;
 use crate::engine::Event;
@@ -33,14 +33,9 @@ struct TypeHousekeeping {
 }
 
 /// Opens the tables of a type on a node that has just started, and starts its housekeeping.
-pub(crate) fn host_type<E: SavedEntity>(
-    cluster: &Cluster,
-    spec: &EntitySpec,
-    app_state: Option<AppState>,
-    is_durable: bool,
-) {
+pub(crate) fn host_type<E: SavedEntity>(cluster: &Cluster, spec: &EntitySpec, is_durable: bool) {
     let name = &spec.name;
-    let saved = match SavedType::open::<E>(cluster, spec, app_state, is_durable) {
+    let saved = match SavedType::open::<E>(cluster, spec, is_durable) {
         Ok(saved) => Arc::new(saved),
         Err(why) => {
             return tracing::error!("the saved entities of type {} cannot run here: {}", Escaped(name), Escaped(&why));

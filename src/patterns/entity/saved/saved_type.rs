@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 
-use super::behaviour::{AppState, SavedEntity};
+use super::behaviour::SavedEntity;
 use super::kept::KeptVersions;
 use crate::cluster::handle::Cluster;
 use crate::cluster::messaging::MessageKey;
@@ -63,7 +63,6 @@ pub(crate) struct SavedType {
     pub(crate) kept: KeptVersions,
     pub(crate) counters: SavedCounters,
     pub(crate) is_queue: bool,
-    pub(super) app_state: Option<AppState>,
     pub(crate) describe_key: fn(&MessageKey) -> String,
     key_with_names: fn(&MessageKey) -> Option<Vec<u8>>,
     state_as_json: fn(&[u8]) -> Result<String, String>,
@@ -77,7 +76,6 @@ impl SavedType {
     pub(super) fn open<E: SavedEntity>(
         cluster: &Cluster,
         spec: &EntitySpec,
-        app_state: Option<AppState>,
         is_durable: bool,
     ) -> Result<Self, TableError> {
         let name = spec.name.as_str();
@@ -93,7 +91,6 @@ impl SavedType {
             describe_key: MessageKey::describe::<E::Key>,
             key_with_names: |key| Some(Named::bytes(&key.decode::<E::Key>().ok()?, false).ok()?.to_vec()),
             state_as_json: |state| Ok(to_json(&Named::value::<E>(state).map_err(|why| why.to_string())?)?.to_string()),
-            app_state,
             is_queue: spec.is_queue,
             alarm_permits: Arc::new(Semaphore::new(max_alarms)),
             delivery_permits: Arc::new(Semaphore::new(MAX_CONCURRENT_WORK)),

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 
-use super::behaviour::{SavedContext, SavedEntity, TurnChanges};
+use super::behaviour::{AppState, SavedContext, SavedEntity, TurnChanges};
 use super::call_log::Recall;
 use super::draft::DraftContent;
 use super::protocol::{Answer, CallId, Caller, Request, SavedProtocol};
@@ -28,6 +28,7 @@ use crate::wire;
 /// Runs a shard of saved entities until it is asked to end. `alarm_work` looks after the alarms.
 pub(crate) async fn run_saved_shard<E: SavedEntity>(
     spec: Arc<EntitySpec>,
+    app_state: Option<AppState>,
     alarm_work: AlarmWork,
     context: RoleContext,
 ) -> RoleResult {
@@ -37,16 +38,19 @@ pub(crate) async fn run_saved_shard<E: SavedEntity>(
     let running = RunningShard::attach::<E::Key>(Arc::clone(&spec), context);
     let shard = Arc::new(SavedShard::new(&spec, saved, Arc::clone(&running)));
     let of_entities = Arc::clone(&shard);
-    let factory = move |entity| run_entity::<E>(Arc::clone(&of_entities), entity);
+    let factory = move |entity| run_entity::<E>(Arc::clone(&of_entities), app_state.clone(), entity);
     running.run(Arc::new(factory), shard.hold_terms(), schedule_due_work(&shard, alarm_work)).await
 }
 
-async fn run_entity<E: SavedEntity>(shard: Arc<SavedShard>, entity: EntityContext<E::Key>) -> RoleResult {
+async fn run_entity<E: SavedEntity>(
+    shard: Arc<SavedShard>,
+    app_state: Option<AppState>,
+    entity: EntityContext<E::Key>,
+) -> RoleResult {
     let mailbox = entity.mailbox::<SavedProtocol>();
     let EntityContext { key, token, cluster, receiver } = entity;
     let table_key = encode_key_for_layout(&key, Some(SAVED_LAYOUT))?.to_vec();
     let entity = Arc::clone(&shard.saved.name);
-    let app_state = shard.saved.app_state.clone();
     let saver = Saver::new(shard, table_key, Named::bytes(&key, false)?.to_vec());
     let context = SavedContext { key, token, cluster, entity, app_state, changes: TurnChanges::default() };
     let task = EntityTask::<E> { saver: &saver, turns: TurnRunner::new(context, receiver) };
@@ -86,8 +90,6 @@ impl<E: SavedEntity> EntityTask<'_, E> {
                 break;
             }
             self.saver.wait_for_room().await;
-            // The saver runs in this task.
-            tokio::task::coop::consume_budget().await;
         }
         self.saver.close();
     }
