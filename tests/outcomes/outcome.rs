@@ -1,0 +1,41 @@
+//! What a workload measures, and when a figure counts as worse.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub(crate) enum Metric {
+    Answered,
+    Refused,
+    RowsKept,
+    SecondsWithoutInstance,
+    /// In virtual time.
+    SecondsTaken,
+}
+
+pub(crate) type Outcome = BTreeMap<Metric, f64>;
+
+pub(crate) struct Workload {
+    pub(crate) name: String,
+    /// It takes the seed.
+    pub(crate) run: Box<dyn Fn(u64) -> Outcome>,
+}
+
+impl Metric {
+    /// The tolerances, for the means over all seeds.
+    pub(crate) fn is_worse(self, old: &Outcome, new: &Outcome) -> bool {
+        // A refusal in place of a timeout does no harm, and more answers take more time.
+        let has_fewer_answers = new.get(&Self::Answered) < old.get(&Self::Answered);
+        let has_more_answers = new.get(&Self::Answered) > old.get(&Self::Answered);
+        let old = old[&self];
+        let new = new[&self];
+        match self {
+            Self::Answered => new < old * 0.98,
+            Self::Refused => old == 0.0 && new > 0.0 && has_fewer_answers,
+            Self::RowsKept => new < old,
+            Self::SecondsWithoutInstance => new > old * 1.1 + 0.5,
+            Self::SecondsTaken => new > old * 1.1 + 0.5 && !has_more_answers,
+        }
+    }
+}
