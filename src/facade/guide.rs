@@ -45,7 +45,8 @@
 //!
 //! # What is promised of roles
 //!
-//! - **No role waits for another one.** A role starts, stops and moves even while other roles change or keep failing.
+//! - **Only balancing waits for other roles.** A role starts, stops and fails over even while other roles change or keep
+//!   failing. Moves for balance wait while an instance is yet to be placed, or a tenth of all are moving.
 //!   A removed role stops as soon as its host learns of the removal.
 //! - **A new instance sees what the previous one wrote.** After a crash, this covers the writes that reached another
 //!   member. With [`MakeBeforeBreak`](Handover::MakeBeforeBreak), it covers the writes before the handover began. If

@@ -106,6 +106,25 @@
 //!
 //! To shard a cache or work by the same hash, use [`Cluster::rendezvous_ranking`] or [`rendezvous_ranking`].
 //!
+//! Both modes move at most a tenth of all instances at a time, and one instance of each role. Hold
+//! [`RoleContext::starting`] while a role connects or warms a cache: its move then counts until it is up, for at most a
+//! minute. Failovers, leaves and moves between zones are not limited.
+//!
+//! # Failures
+//!
+//! A failed task restarts on its node after a backoff. A node that gives the role up is *excluded* from it for a minute,
+//! and another node takes it. With the default [`Restarts`]:
+//!
+//! | What happens | Result |
+//! |---|---|
+//! | The task fails six times within a minute. | The node gives the role up. |
+//! | It fails six times in a row, with runs of under 150 s between, as after connect timeouts. | The node gives the role up if another one can take it. |
+//! | The role moves back to that node, and fails within 150 s. | One failure is enough. The exclusion doubles, up to an hour. |
+//! | The role lacks an instance because nodes are excluded, as when its database is down. | They try again after 10 s. |
+//!
+//! Other values of `Restarts` get only the first rule, with their numbers. An error of a task that was asked to stop is
+//! the warning [`Event::RoleCleanupFailed`].
+//!
 //! # Deployments
 //!
 //! By default, the cluster keeps a spec after the nodes that declared it have gone. So a role that you drop goes on,
@@ -119,8 +138,22 @@
 //! - **A spec that no member declares gives way** after ten seconds to one that is declared.
 //! - **A role that no member declares ends** after five minutes, and returns with a node that declares it.
 //!
-//! Members that are Down count until they are evicted. The first rule holds on each node with the setting, and the
+//! Members that are Down count until they are evicted, with one exception for crashed canaries: if no live member
+//! declares a spec or can host it, a majority restores its own after ten seconds.
+//! The first rule holds on each node with the setting, and the
 //! others once all members have it. Changes at run time, and the shards of entities, are not affected.
+//!
+//! ## Rename a role
+//!
+//! A new name is a new role, which would run beside the old one until that ends. For a singleton, stop the old role
+//! first. Neither runs until the first new node is ready.
+//!
+//! | Step | From `biller` to `billing` | Rollback |
+//! |---|---|---|
+//! | 1 | `unisono remove-role biller` | `unisono remove-role billing` |
+//! | 2 | Wait for the role's `stop_grace`. | Wait for the role's `stop_grace`. |
+//! | 3 | `unisono reset-role billing`, in case a rollback has removed it | `unisono reset-role biller` |
+//! | 4 | Deploy the new version. | Deploy the old version. |
 //!
 //! # Rules that surprise
 //!
@@ -133,8 +166,9 @@
 //!   and on another node after several failures. So wait for [`RoleContext::stopped`], or read the mailbox until it
 //!   returns `None`.
 //! - **A role that moves ends before it starts elsewhere**, so there is a short gap. The new node first fetches the
-//!   rows that the old one wrote. With [`Handover::MakeBeforeBreak`] there is no gap, but two instances run for a
-//!   moment.
+//!   rows that the old one wrote. With [`Handover::MakeBeforeBreak`] two instances run for a moment instead. Then
+//!   [`leave_timeout`](crate::Config::leave_timeout) must exceed twice the role's start time, or a leave causes a gap
+//!   and the warning [`Event::HandoverTimedOut`].
 //! - **An overloaded mailbox refuses calls as `Full`, so that it can answer the others in time.** See
 //!   [load shedding](crate::error#overload).
 //! - **A cast can be lost although it returned `Ok`**, for example at a full mailbox on another node.

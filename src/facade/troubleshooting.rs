@@ -156,6 +156,8 @@
 //! | A node left with the only copy of some rows (`RowsLost`). | Write them again. Keep one node running, or make the table durable. |
 //! | A role started without the last writes of its previous host (`HandoverIncomplete`). | Check TCP between the members. |
 //! | A task did not end in time (`RoleAborted`, `EntityAborted`). | Let it end when it is asked to, or raise `stop_grace`. |
+//! | A role failed while it was stopping (`RoleCleanupFailed`). | Read its error, and check its last writes. |
+//! | A leave stopped a role before its successor was up (`HandoverTimedOut`). | Set `leave_timeout` to more than twice the role's start time. |
 //! | An evicted member returned with old jobs (`JobsMayRepeat`). | Check the effects of jobs that are not idempotent. |
 //! | Casts were lost (`CastsDropped`). | Use `cast_within` if a queue was full, or calls if nothing may be lost. |
 //! | A running machine may have been cloned (`ReplicaChanged`, `Rekeyed`). | Start nodes only after cloning. |

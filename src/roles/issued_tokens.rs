@@ -208,7 +208,15 @@ mod tests {
         };
         let roles = [RoleSpec::new("r").count(count)];
         let (candidates, balance) = ([1, 2, 3].map(node), Balance::Sticky);
-        let input = PlacementInput { candidates: &candidates, roles: &roles, holdings, roster: 3, balance, calm: true };
+        let input = PlacementInput {
+            candidates: &candidates,
+            roles: &roles,
+            holdings,
+            roster: 3,
+            balance,
+            calm: true,
+            awaits_starts: true,
+        };
         given.highest_token_of_ended_instance(&input, outside, &assign_roles(&input), "r").map(|token| token.stamp.0)
     }
 

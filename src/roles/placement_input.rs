@@ -27,6 +27,12 @@ pub struct Candidate {
 }
 
 impl Candidate {
+    /// Whether it can host a role at all, without regard to claims.
+    pub(crate) fn can_host(&self, spec: &RoleSpec) -> bool {
+        let may_host = self.is_voter || spec.partition != PartitionPolicy::Majority;
+        may_host && self.kinds.contains(&spec.kind) && spec.accepts_labels(&self.labels)
+    }
+
     /// Whether the assignment treats both candidates as equal. `uses_loads`: whether it reads loads.
     pub(crate) fn is_equal_for_placement(&self, other: &Self, uses_loads: bool) -> bool {
         let Self { node, replica, kinds, labels, load, is_voter } = self;
@@ -62,6 +68,8 @@ pub struct PlacementInput<'a> {
     pub balance: Balance,
     /// Whether no member has joined or left for [`Balance::CALM`].
     pub calm: bool,
+    /// Whether a move for balance lasts until the new instance is up. Earlier releases count it only until that starts.
+    pub awaits_starts: bool,
 }
 
 impl<'a> PlacementInput<'a> {
@@ -106,8 +114,8 @@ impl<'a> PlacementInput<'a> {
 
     /// Passes to `piece` what a fingerprint must cover of the claims on a role, with or without a spec.
     ///
-    /// Differences that the assignment ignores are left out: Starting or Running, the reason and end of an exclusion,
-    /// and fencing tokens. So the cluster keeps its agreement when a task has started or a token is raised.
+    /// Left out are Starting or Running, the reason and end of an exclusion, and fencing tokens. So the cluster keeps
+    /// its agreement when a token is raised, or when a task has started and the assignment stays.
     pub fn fingerprint_claims(&self, role: &str, mut piece: impl FnMut(bool, &[u8])) {
         piece(true, b"claims");
         piece(false, role.as_bytes());
@@ -149,6 +157,27 @@ impl<'a> PlacementInput<'a> {
         let needed = keeping.filter(|holding| holding.holder == holder || hosts.contains(&holding.holder));
         // A replica has one claim at most, so `holder` is none of the hosts then.
         needed.count() == hosts.len() + 1
+    }
+
+    /// Whether a member without a claim on a role could take it now.
+    pub(super) fn has_free_host(&self, role: &str) -> bool {
+        let Some(spec) = self.spec(role).filter(|spec| !spec.is_on_every_node()) else { return false };
+        let mut taken: BTreeSet<_> = self.claims_on_role(role).iter().map(|holding| holding.holder).collect();
+        for other in self.roles {
+            if spec.apart_from.contains(&other.name) || other.apart_from.contains(&spec.name) {
+                let running = self.claims_on_role(&other.name).iter().filter(|it| it.claim.is_occupying_node());
+                taken.extend(running.map(|holding| holding.holder));
+            }
+        }
+        self.candidates.iter().any(|candidate| candidate.can_host(spec) && !taken.contains(&candidate.replica))
+    }
+
+    /// Whether balancing waits for the start of this instance: it was just moved, or its role has others, which must
+    /// stay up meanwhile. Other starts are ignored, so that they cause no new assignment.
+    pub(super) fn is_start_awaited(&self, spec: &RoleSpec, claim: &Claim) -> bool {
+        self.awaits_starts
+            && matches!(claim.state, ClaimState::Starting | ClaimState::Backoff)
+            && (claim.pinned || (spec.count > 1 && !spec.is_on_every_node()))
     }
 
     /// Whether a replica is in the view.

@@ -181,6 +181,7 @@ pub struct OwnedPlacementInput {
     roster: usize,
     balance: Balance,
     calm: bool,
+    awaits_starts: bool,
 }
 
 impl OwnedPlacementInput {
@@ -193,12 +194,21 @@ impl OwnedPlacementInput {
             roster: input.roster,
             balance: input.balance,
             calm: input.calm,
+            awaits_starts: input.awaits_starts,
         }
     }
 
     pub(crate) fn as_input(&self) -> PlacementInput<'_> {
-        let Self { candidates, roles, holdings, roster, balance, calm } = self;
-        PlacementInput { candidates, roles, holdings, roster: *roster, balance: *balance, calm: *calm }
+        let Self { candidates, roles, holdings, roster, balance, calm, awaits_starts } = self;
+        PlacementInput {
+            candidates,
+            roles,
+            holdings,
+            roster: *roster,
+            balance: *balance,
+            calm: *calm,
+            awaits_starts: *awaits_starts,
+        }
     }
 
     fn apply_change(&mut self, change: &WhatIfChange) -> Result<(), WhatIfError> {

@@ -12,6 +12,9 @@ mod calls;
 mod compare;
 mod faults;
 mod outcome;
+mod roles;
+#[path = "../workloads/slow_roles.rs"]
+mod slow_roles;
 #[path = "../workloads/traffic.rs"]
 mod traffic;
 
@@ -20,6 +23,7 @@ use std::process::ExitCode;
 fn main() -> Result<ExitCode, &'static str> {
     let mut workloads = calls::workloads();
     workloads.extend(faults::workloads());
+    workloads.extend(roles::workloads());
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["run", name, seed] => {

@@ -40,6 +40,7 @@ mod scratch;
 mod seeds;
 mod shedding;
 mod sick_members;
+mod slow_roles;
 mod soak;
 mod stale_disks;
 mod steady_writes;

@@ -24,6 +24,7 @@ pub(crate) mod saved;
 pub(crate) mod scenarios;
 #[cfg(feature = "storage")]
 pub(crate) mod sickness;
+pub(crate) mod slow_roles;
 pub(crate) mod steady_writes;
 pub(crate) mod successors;
 pub(crate) mod tables;

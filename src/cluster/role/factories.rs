@@ -13,10 +13,12 @@ use super::context::{RoleContext, RoleResult};
 use super::handler::CallHandlerFactories;
 use super::slow_start::watch_role_start;
 use crate::cluster::Cluster;
+use crate::cluster::node::Node;
 use crate::configuration::ConfigError;
 use crate::driver::panic_guard::catch_future_panic;
 use crate::driver::panic_guard::drop_catching_panics;
 use crate::driver::{self, RoleRunner, RoleTaskControl, WatchReceiver};
+use crate::engine::Event;
 use crate::roles::{RoleSpec, RoleStart};
 use crate::util::sorted_map::SortedMap;
 
@@ -128,14 +130,22 @@ impl RoleRunner for FactoryRoleRunner {
                 },
             };
             let ended = ended.and_then(|ended| ended);
-            let why = ended.as_ref().err().map_or("returned without being asked to", String::as_str);
-            if line.is_stop_requested() {
-                cluster.node.router.failures.note_if_panic("role", &spec.name, why);
-            } else {
-                cluster.node.router.failures.note("role", &spec.name, why);
-            }
+            report_end(&cluster.node, &spec.name, &ended, line.is_stop_requested());
             ended
         })
+    }
+}
+
+fn report_end(node: &Node, role: &str, ended: &Result<(), String>, is_stop_requested: bool) {
+    let failures = &node.router.failures;
+    match (ended, is_stop_requested) {
+        (Ok(()), true) => {}
+        (Ok(()), false) => failures.note("role", role, "returned without being asked to"),
+        (Err(why), false) => failures.note("role", role, why),
+        (Err(why), true) => {
+            failures.note_if_panic("role", role, why);
+            node.emit_event(Event::RoleCleanupFailed { role: role.to_owned(), why: why.clone() });
+        }
     }
 }
 

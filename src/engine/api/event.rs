@@ -736,4 +736,21 @@ pub enum Event {
         /// Whether all members have `declarative_roles`, so that this ends by itself.
         ends: bool,
     },
+    /// The task of a role returned an error or panicked after it was asked to stop. It counts as stopped.
+    #[non_exhaustive]
+    RoleCleanupFailed {
+        /// The role.
+        role: String,
+        /// The error.
+        why: String,
+    },
+    /// This node is leaving, and stops a [`MakeBeforeBreak`](crate::role::Handover::MakeBeforeBreak) role whose
+    /// successor is not up yet.
+    #[non_exhaustive]
+    HandoverTimedOut {
+        /// The role.
+        role: String,
+        /// How long the node waited.
+        after: Duration,
+    },
 }

@@ -244,6 +244,14 @@ impl Event {
                 let level = if matches!(why, StopReason::Failed { .. }) { WARN } else { INFO };
                 (level, format!("role {role} stopped on this node: {why}"))
             }
+            Self::RoleCleanupFailed { role, why } => (WARN, format!("role {role} failed while it was stopping: {why}")),
+            Self::HandoverTimedOut { role, after } => {
+                let text = format!(
+                    "role {role} is stopping although its successor is not up after {after:.1?}; set `leave_timeout` \
+                     to more than twice its start time"
+                );
+                (WARN, text)
+            }
             Self::RoleAborted { role, after } => {
                 (WARN, format!("role {role} was aborted on this node, because it did not end within {after:.1?}"))
             }
@@ -462,6 +470,8 @@ impl Event {
             | Self::RoleStays { role }
             | Self::RoleStopped { role, .. }
             | Self::RoleAborted { role, .. }
+            | Self::RoleCleanupFailed { role, .. }
+            | Self::HandoverTimedOut { role, .. }
             | Self::RoleStartSlow { role, .. }
             | Self::RoleSpecDiffers { role, .. }
             | Self::RoleRemoved { role, .. }

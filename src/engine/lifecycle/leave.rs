@@ -230,6 +230,10 @@ impl LeaveState {
     ) -> Option<LeaveStep> {
         match &self.progress.as_ref()?.stage {
             LeaveStage::Draining => {
+                let after = net.cx.now.instant.since(self.progress.as_ref()?.since);
+                for role in roles.yielding_roles() {
+                    net.cx.emit_event(Event::HandoverTimedOut { role: role.clone(), after });
+                }
                 self.stop_roles(net.cx, roles);
                 return None;
             }

@@ -100,6 +100,9 @@ impl Features {
     /// A setting of the member: `Balance::Rendezvous`. Earlier releases cannot decode that, so it declares `Even`.
     pub(in crate::engine) const PLACES_BY_HASH: Self = Self(1 << 26);
 
+    /// The member counts a move for balance until the new instance is up, while all members of the view do.
+    pub const AWAITS_STARTS: Self = Self(1 << 27);
+
     /// The features of a node of release 0.1.1.
     pub const RELEASE_0_1_1: Self = Self(63);
 
@@ -108,6 +111,9 @@ impl Features {
 
     /// The features of a node of release 0.1.3.
     pub const RELEASE_0_1_3: Self = Self(32_767);
+
+    /// The features of a node of release 0.1.4.
+    pub const RELEASE_0_1_4: Self = Self(0xcf_ffff);
 
     /// The features of this build.
     pub const OURS: Self = Self(
@@ -132,7 +138,8 @@ impl Features {
             | Self::JOB_SURVIVAL.0
             | Self::NON_VOTERS.0
             | Self::CONFIGURED_ROLES.0
-            | Self::HEADROOM.0,
+            | Self::HEADROOM.0
+            | Self::AWAITS_STARTS.0,
     );
 
     /// Whether this set has all features of the other one.

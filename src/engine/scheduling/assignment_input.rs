@@ -53,6 +53,8 @@ pub(in crate::engine) struct RoleAssignmentInput {
     pub(in crate::engine) queue_hosts: Arc<[QueueHost]>,
     pub(in crate::engine) balance: Balance,
     pub(in crate::engine) allows_rebalance: bool,
+    /// Whether all members of the view have [`Features::AWAITS_STARTS`].
+    pub(in crate::engine) awaits_starts: bool,
     /// Whether all members of the view have [`Features::ROLE_AGREEMENT`].
     pub(in crate::engine) has_role_agreement: bool,
     /// Whether all members of the view have [`Features::DISK_LIST`].
@@ -67,7 +69,15 @@ pub(in crate::engine) struct RoleAssignmentInput {
 impl RoleAssignmentInput {
     pub(in crate::engine) fn placement_input(&self) -> PlacementInput<'_> {
         let Self { candidates, roles, holdings, roster_size: roster, balance, allows_rebalance: calm, .. } = self;
-        PlacementInput { candidates, roles, holdings, roster: *roster, balance: *balance, calm: *calm }
+        PlacementInput {
+            candidates,
+            roles,
+            holdings,
+            roster: *roster,
+            balance: *balance,
+            calm: *calm,
+            awaits_starts: self.awaits_starts,
+        }
     }
 
     pub(in crate::engine) fn assignment(&self) -> &Assignment {
@@ -110,8 +120,15 @@ impl RoleAssignmentInput {
             fingerprints: placement_fingerprints,
             ..
         } = self;
-        let placement_input =
-            PlacementInput { candidates, roles, holdings, roster: *roster, balance: *balance, calm: *calm };
+        let placement_input = PlacementInput {
+            candidates,
+            roles,
+            holdings,
+            roster: *roster,
+            balance: *balance,
+            calm: *calm,
+            awaits_starts: self.awaits_starts,
+        };
         placement_fingerprints.update_input(&placement_input, specs, affected);
         let moved = match sabotaged_assignment(&placement_input, own, placement_fingerprints) {
             Some((assignment, notes)) => kept.replace(assignment, notes),
@@ -279,7 +296,9 @@ impl RoleManager {
             in_view.iter().map(|member| (*member, self.system.protocol_features_of(*member))).collect();
         self.input.queue_hosts = candidates.iter().filter_map(|candidate| self.queue_host(candidate)).collect();
         let input = &mut self.input;
+        let awaits_starts = common.contains(Features::AWAITS_STARTS);
         let is_same = (input.roster_size, input.balance, input.allows_rebalance) == (roster, balance, calm)
+            && input.awaits_starts == awaits_starts
             && input.live_outside_view == outside
             && input.has_majority_only_with_newcomers == has_majority_only_with_newcomers
             && input.candidates.len() == candidates.len()
@@ -289,6 +308,7 @@ impl RoleManager {
         (input.roster_size, input.balance, input.allows_rebalance) = (roster, balance, calm);
         (input.candidates, input.live_outside_view) = (candidates, outside);
         input.has_majority_only_with_newcomers = has_majority_only_with_newcomers;
+        input.awaits_starts = awaits_starts;
         let before = std::mem::replace(&mut input.in_view, in_view);
         input.stalled.retain(|replica| input.in_view.contains(replica));
         let system = &self.system;

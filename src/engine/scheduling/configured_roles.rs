@@ -2,7 +2,8 @@
 //!
 //! Each member publishes a hash of each spec in its configuration. A row from a configuration is *undeclared* if no
 //! member of the roster has its hash. That is reported. If all members have `declarative_roles`, a node that declares
-//! the name puts its own spec in its place, or else the role ends.
+//! the name puts its own spec in its place, or else the role ends. The same holds for a *stranded* spec, which only Down
+//! members declare and can host.
 //!
 //! Rows are deleted for that, because a removal would outrank the configuration of a rollback. A node writes its spec
 //! again whenever the table has neither that nor a higher one. So a deletion that was wrong, as in a long split, mends.
@@ -165,16 +166,33 @@ impl RoleManager {
         // Most members have the same configuration.
         let lists: BTreeSet<&[u8]> = rows.iter().map(|(_, hashes)| &hashes[..]).collect();
         let declared: BTreeSet<&SpecHash> = lists.iter().flat_map(|hashes| hashes.as_chunks().0).collect();
+        let is_live = |member| self.is_in_view(member) || self.input.live_outside_view.contains(&member);
+        let is_declared_by_live_member =
+            |hash| rows.iter().any(|(owner, hashes)| is_live(*owner) && hashes.as_chunks().0.contains(&hash));
         let mut undeclared = SortedMap::new();
         for RoleSpec { name, .. } in self.system.role_rows().effective_specs() {
-            let Some(hash) = self.configured_spec_in_force(name).map(hash_of) else { continue };
-            if !declared.contains(&hash) {
+            let Some(spec) = self.configured_spec_in_force(name) else { continue };
+            let hash = hash_of(spec);
+            if !declared.contains(&hash) || (self.can_run_only_own_spec(spec) && !is_declared_by_live_member(hash)) {
                 let known = before.remove(name).filter(|known| known.hash == hash);
                 let new = Undeclared { hash, since: cx.now.instant, is_reported: false };
                 undeclared.insert(name.clone(), known.unwrap_or(new));
             }
         }
         self.configured.undeclared = undeclared;
+    }
+
+    /// Whether a majority can host a role as this node declares it, but not as it is. Ignoring Down members in any other
+    /// case would roll working roles back in each partition.
+    fn can_run_only_own_spec(&self, effective: &RoleSpec) -> bool {
+        let Some(own) = self.configured.own.get(&effective.name).filter(|own| *own != effective) else { return false };
+        // A candidate withholds its kinds for a while if it is stalled, so the registered ones count.
+        let mut members = self.view().filter_map(|member| self.member_info(member));
+        let voters = self.view().filter(|member| self.is_voter(*member)).count();
+        !members.any(|info| info.kinds.contains(&effective.kind) && effective.accepts_labels(&info.labels))
+            && self.input.eligible_host_count(own) > 0
+            && 2 * voters > self.input.roster_size
+            && self.have_all_members(Features::HAS_DECLARATIVE_ROLES)
     }
 
     /// Those that are Down count too.

@@ -181,8 +181,15 @@ mod tests {
                   roles: &[RoleSpec],
                   holdings: &[ClaimWithHolder],
                   affected: &AffectedRoles| {
-            let input =
-                PlacementInput { candidates: &[], roles, holdings, roster: 1, balance: Balance::Even, calm: false };
+            let input = PlacementInput {
+                candidates: &[],
+                roles,
+                holdings,
+                roster: 1,
+                balance: Balance::Even,
+                calm: false,
+                awaits_starts: true,
+            };
             fingerprints.update_input(&input, affected, affected);
             fingerprints.fingerprint()
         };

@@ -177,6 +177,11 @@ impl RoleManager {
         self.supervisor.stop_all(now);
     }
 
+    /// The roles that run here until their successors are up.
+    pub(in crate::engine) fn yielding_roles(&self) -> impl Iterator<Item = &String> {
+        self.supervisor.yielding_roles()
+    }
+
     /// Whether no role runs here.
     pub(in crate::engine) fn has_no_local_roles(&self) -> bool {
         self.supervisor.is_idle()

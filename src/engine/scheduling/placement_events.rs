@@ -8,9 +8,7 @@ use crate::engine::context::Context;
 use crate::engine::scheduling::RoleManager;
 use crate::engine::scheduling::assignment_input::RoleAssignmentInput;
 use crate::id::{NodeId, ReplicaId};
-use crate::roles::{
-    self, AffectedRoles, Balance, Candidate, ClaimState, ClaimWithHolder, InstanceId, PartitionPolicy, RoleSpec,
-};
+use crate::roles::{self, AffectedRoles, Balance, ClaimState, ClaimWithHolder, InstanceId, PartitionPolicy, RoleSpec};
 use crate::util::sorted_map::SortedMap;
 use crate::util::suggest::closest_name;
 
@@ -21,12 +19,6 @@ pub(in crate::engine) struct PlacementNotifier {
     unplaced: SortedMap<String, Unplaced>,
     /// The instance that was given up, by role and member.
     gave_up: SortedMap<(String, ReplicaId), InstanceId>,
-}
-
-/// Whether a member can host a role at all: it can build it and has the labels that it asks for.
-fn is_eligible_to_host_role(candidate: &Candidate, spec: &RoleSpec) -> bool {
-    let may_host = candidate.is_voter || spec.partition != PartitionPolicy::Majority;
-    may_host && candidate.kinds.contains(&spec.kind) && spec.accepts_labels(&candidate.labels)
 }
 
 impl RoleAssignmentInput {
@@ -42,7 +34,7 @@ impl RoleAssignmentInput {
 
     /// How many members of the view can host a role at all.
     pub(in crate::engine) fn eligible_host_count(&self, spec: &RoleSpec) -> usize {
-        self.candidates.iter().filter(|candidate| is_eligible_to_host_role(candidate, spec)).count()
+        self.candidates.iter().filter(|candidate| candidate.can_host(spec)).count()
     }
 
     /// The kind with the most similar name among those that members of the view registered, if one is similar.
@@ -54,7 +46,7 @@ impl RoleAssignmentInput {
 
     /// Why a role has no host, or `None` if it has one.
     pub(in crate::engine) fn unplaced_reason(&self, spec: &RoleSpec) -> Option<Unplaced> {
-        let mut able = self.candidates.iter().filter(|candidate| is_eligible_to_host_role(candidate, spec)).peekable();
+        let mut able = self.candidates.iter().filter(|candidate| candidate.can_host(spec)).peekable();
         if able.peek().is_none() {
             let mut builders = self.candidates.iter().filter(|candidate| candidate.kinds.contains(&spec.kind));
             let has_builder = builders.clone().next().is_some();
@@ -165,7 +157,7 @@ impl RoleManager {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::roles::{Claim, FencingToken, RoleAssignmentCache};
+    use crate::roles::{Candidate, Claim, FencingToken, RoleAssignmentCache};
     use crate::time::Stamp;
 
     fn member(replica: u64, kinds: &[&str], zone: &str) -> Candidate {

@@ -100,7 +100,7 @@ impl RoleManager {
             }
         };
         cx.emit_event(told);
-        self.supervisor.on_task_report(cx.now, &report);
+        self.supervisor.on_task_report(cx.now, &report, &self.input.placement_input());
     }
 
     /// If something changed: updates the assignment input, reports its fingerprint, and lets

@@ -4,24 +4,32 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::finding::{Check, Finding, Severity};
 use crate::cluster::role::SLOW_ROLE_START;
-use crate::engine::{Event, RoleHost, RoleStatus, Status, Unplaced, describe_spec_differences};
+use crate::engine::{Event, Liveness, RoleHost, RoleStatus, Status, Unplaced, describe_spec_differences};
 use crate::roles::{ClaimState, RoleOrigin, ShardName};
 use crate::time::{Timeline, WallTime};
 
 /// `problems` are those that last, and `now` is the time of the cluster.
 pub(crate) fn diagnose_roles(status: &Status, problems: &[Event], now: WallTime, timeline: &Timeline) -> Vec<Finding> {
+    let has_down_member = status.members.iter().any(|member| member.liveness == Liveness::Down);
     let of_status = status.roles.iter().flat_map(|role| {
         let name = role.spec.name.as_str();
         let of_hosts = role.hosts.iter().filter_map(move |host| diagnose_instance(name, host, now, timeline));
-        diagnose_placement(role).into_iter().chain(of_hosts).map(move |finding| (name, finding))
+        diagnose_placement(role, has_down_member).into_iter().chain(of_hosts).map(move |finding| (name, finding))
     });
     let of_problems = problems.iter().filter_map(|event| Some((event.role()?, diagnose_role_problem(status, event)?)));
     merge_shards(of_status.chain(of_problems))
 }
 
-fn diagnose_placement(role: &RoleStatus) -> Option<Finding> {
+fn diagnose_placement(role: &RoleStatus, has_down_member: bool) -> Option<Finding> {
     let (why, spec) = (role.unplaced?, &role.spec);
+    let is_configured = role.origin == RoleOrigin::Configuration && ShardName::parse(&spec.name).is_none();
     let remedy = match (why, &role.meant) {
+        // A removal would outrank the configurations of the live members too.
+        (Unplaced::NoKind | Unplaced::NoLabels, _) if is_configured && has_down_member => format!(
+            "start a node with this kind and the role's labels; if only a Down node declared this spec, run `unisono \
+             reset-role {}`, or `unisono forget NAME` for that node",
+            spec.name
+        ),
         (Unplaced::NoKind, Some(meant)) => format!("correct the kind, probably to {meant}"),
         (Unplaced::NoKind, None) if ShardName::parse(&spec.name).is_some() => {
             "start a node that registers this type, or remove it with `unisono remove-entity-type`".to_owned()

@@ -31,15 +31,19 @@ pub(super) async fn run_distr_server_without_restart<S: DistrServer>(
     let ended =
         catch_future_panic(run_distr_server_lifecycle(context, build, &mut receiver)).await.and_then(|ended| ended);
     let table = context.table().name();
+    // The task of a role reports its own failures.
+    let is_role = matches!(context.stop, DistrServerStopSignal::Role(_));
     if let Err(why) = &ended
-        && !matches!(context.stop, DistrServerStopSignal::Role(_))
+        && !is_role
     {
         context.cluster().node.router.failures.note("server", table, why);
     }
     match &ended {
         Ok(()) => receiver.close(ServerState::Stopped, ""),
         Err(why) if context.stop.is_requested() => {
-            tracing::warn!(table, why, "a server failed while it stopped");
+            if !is_role {
+                tracing::warn!(table, why, "a server failed while it stopped");
+            }
             receiver.close(ServerState::Stopped, why);
         }
         // The caller logs this failure, or the event about the end of the role reports it.

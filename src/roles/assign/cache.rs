@@ -168,13 +168,15 @@ impl Assignment {
 /// there are too many instances, or if one is being handed over.
 fn hash_relevant_claims(input: &PlacementInput<'_>, role: &str, by_age: bool) -> u128 {
     let claims = input.claims_on_role(role);
-    let count = input.spec(role).map_or(0, |spec| spec.count as usize);
+    let spec = input.spec(role);
+    let count = spec.map_or(0, |spec| spec.count as usize);
     let by_age = by_age
         || claims.iter().any(|holding| holding.claim.successor().is_some())
         || claims.iter().filter(|holding| holding.claim.intends_to_keep_role()).count() > count;
     let mut hash = Xxh3::new();
     for holding in claims {
         hash.update(&holding.fingerprint_bytes());
+        hash.update(&[u8::from(spec.is_some_and(|spec| input.is_start_awaited(spec, &holding.claim)))]);
         if by_age {
             let started = holding.claim.started;
             hash.update(&started.stamp.0.to_be_bytes());

@@ -3,12 +3,13 @@
 //! A role is *settled* if its claims are exactly the instances that it wants, and it is not spread over zones. If no
 //! roles exclude each other, only a move for balance changes a settled role, and other roles see only how many
 //! instances it adds to each node. So the planner gets these numbers instead of the settled roles. If it then looks for
-//! a role to move for balance, its result is discarded. A role that may move to a higher hash is not settled.
+//! a role to move for balance, its result is discarded. A role that may move to a higher hash is not settled, and
+//! neither is one with a move in flight.
 
 use std::collections::BTreeSet;
 
 use super::planner::{PlacementPlanner, fair_share};
-use super::role_plan::{PlacedInstance, RolePlacementPlan};
+use super::role_plan::RolePlacementPlan;
 use super::{Assignment, AssignmentComputationInfo, Candidate, PlacementInput, RoleSpec, run_placement_steps};
 
 /// What the next run of the planner has to know about the last one.
@@ -85,5 +86,7 @@ impl SummarizedPlan {
 }
 
 fn is_settled(row: &RolePlacementPlan<'_>) -> bool {
-    row.hosts.len() == row.wanted && row.spread_label.is_none() && row.hosts.values().all(PlacedInstance::is_incumbent)
+    row.hosts.len() == row.wanted
+        && row.spread_label.is_none()
+        && row.hosts.values().all(|it| it.is_incumbent() && !it.is_move_in_flight())
 }

@@ -37,7 +37,8 @@
 //! 5. [`Balance::Even`]: while the cluster is **calm** and nothing else changes, the node with the most instances gives
 //!    one to the node with the fewest. The new host must have at least two fewer, and must not become busier than the
 //!    old host was. This repeats, but at most a tenth of all instances moves at a time, including those that are on
-//!    their way. Each move lowers the sum of the squares of the loads, so changing loads cannot move roles in circles.
+//!    their way or still starting, and one instance of each role.
+//!    Each move lowers the sum of the squares of the loads, so changing loads cannot move roles in circles.
 //! 6. [`Balance::Sticky`]: **nodes above the cap** of ⌈1.25 · mean⌉ give up the roles that suit them least, if the new
 //!    host then has a quarter less than the old one had. Above the cap plus one, they give roles up whenever that evens
 //!    the loads. Orphans go to nodes below the cap first. A stalled node (load 255) never counts as below the cap.

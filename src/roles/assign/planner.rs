@@ -37,6 +37,7 @@ pub(super) struct PlacementPlanner<'a> {
     /// The nodes that can host at least one role.
     pub(super) eligible_nodes: BTreeSet<usize>,
     pub(super) balance: Balance,
+    pub(super) awaits_starts: bool,
     /// See [`AssignmentComputationInfo`].
     pub(super) uneven: bool,
     uses_loads: Cell<bool>,
@@ -67,11 +68,10 @@ impl<'a> PlacementPlanner<'a> {
         for (spec, (suited, base)) in roles.iter().zip(eligibility::eligible_candidates(roles, candidates)) {
             let spread = spec.spread_over.as_deref().and_then(|own| labels.iter().position(|label| *label == own));
             let policy_block = !eligibility::is_allowed_by_partition_policy(spec.partition, voters, input.roster);
-            let claims = input.claims_on_role(&spec.name);
             rows.push(RolePlacementPlan {
                 spread_label: spread,
                 lowest_load: base,
-                ..role_plan_from_claims(spec, suited, claims, &seat_of, &node_of, policy_block)
+                ..role_plan_from_claims(spec, suited, input, &seat_of, &node_of, policy_block)
             });
         }
         // The mean covers only nodes that can host a role, because no role can move to a member without a factory.
@@ -93,6 +93,7 @@ impl<'a> PlacementPlanner<'a> {
             voters,
             eligible_nodes: useful,
             balance: input.balance,
+            awaits_starts: input.awaits_starts,
             uneven: false,
             uses_loads: Cell::new(false),
             has_searched_for_move: Cell::new(false),
@@ -157,7 +158,9 @@ impl<'a> PlacementPlanner<'a> {
         // An instance that returns to the candidate that it had to leave is an incumbent again.
         let back = self.rows[row].given_up.remove(&candidate_index).is_some();
         let why = if back { PlacementReason::Incumbent } else { why };
-        self.rows[row].hosts.insert(candidate_index, PlacedInstance { started, why, pinned: false });
+        self.rows[row]
+            .hosts
+            .insert(candidate_index, PlacedInstance { started, why, pinned: false, is_starting: false });
         self.increment_node_instance_count(row, candidate_index);
     }
 

@@ -74,7 +74,7 @@ impl PlacementPlanner<'_> {
             return;
         }
         let hosts = self.rows.iter().flat_map(|row| row.hosts.values());
-        let on_the_way = hosts.filter(|host| host.why == PlacementReason::Reserved).count();
+        let on_the_way = hosts.filter(|host| host.is_move_in_flight()).count();
         let at_once = Balance::at_once(self.instance_counts.iter().sum()).saturating_sub(on_the_way);
         if self.balance == Balance::Rendezvous {
             return self.move_to_higher_hashes(calm, at_once);
@@ -161,8 +161,15 @@ impl PlacementPlanner<'_> {
         let target =
             self.candidates_of_node(to).find(|candidate_index| own.eligible.binary_search(candidate_index).is_ok())?;
         let may = self.allows_move(row, candidate_index, target)
+            && self.are_other_instances_up(row, candidate_index)
             && self.effective_load_of_node(row, target) + 2 <= self.effective_load_of_node(row, candidate_index);
         may.then_some((row, candidate_index, target))
+    }
+
+    /// Balancing takes one instance of a role down at a time.
+    pub(super) fn are_other_instances_up(&self, row: usize, moving: CandidateIndex) -> bool {
+        let mut others = self.rows[row].hosts.iter().filter(|(candidate, _)| **candidate != moving);
+        !self.awaits_starts || others.all(|(_, instance)| instance.is_incumbent() && !instance.is_starting)
     }
 
     /// Whether the zones stay as even, and no role that must be kept apart is in the way.

@@ -42,7 +42,10 @@ impl PlacementPlanner<'_> {
         self.candidates_with_higher_hash(row).into_iter().find_map(|to| {
             let hosts = self.rows[row].hosts.iter().filter(|(from, _)| self.allows_move(row, **from, to));
             let (&from, instance) = hosts.max_by_key(|(from, _)| rank(**from))?;
-            let may_move = rank(to) < rank(from) && instance.can_rebalance() && !self.is_candidate_stalled(to);
+            let may_move = rank(to) < rank(from)
+                && instance.can_rebalance()
+                && self.are_other_instances_up(row, from)
+                && !self.is_candidate_stalled(to);
             may_move.then_some((from, to))
         })
     }

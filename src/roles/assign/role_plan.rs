@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::eligibility::{self, CandidateIndex};
 use super::reasons::{PlacementReason, RemovalReason};
-use super::{ClaimWithHolder, InstanceId, RoleSpec, has_successor_taken_over};
+use super::{InstanceId, PlacementInput, RoleSpec, has_successor_taken_over};
 use crate::id::ReplicaId;
 use crate::util::sorted_map::SortedMap;
 
@@ -15,6 +15,8 @@ pub(super) struct PlacedInstance {
     pub(super) started: InstanceId,
     pub(super) why: PlacementReason,
     pub(super) pinned: bool,
+    /// See [`PlacementInput::is_start_awaited`].
+    pub(super) is_starting: bool,
 }
 
 impl PlacedInstance {
@@ -25,6 +27,11 @@ impl PlacedInstance {
     /// Whether the instance runs or is being handed over. Newly placed and moved instances are not settled.
     pub(super) fn is_running_or_handing_over(&self) -> bool {
         matches!(self.why, PlacementReason::Incumbent | PlacementReason::Reserved)
+    }
+
+    /// Whether a move to this candidate is under way. The pin expires, so a start that hangs frees its place.
+    pub(super) fn is_move_in_flight(&self) -> bool {
+        self.why == PlacementReason::Reserved || (self.pinned && self.is_starting)
     }
 
     /// Whether the instance may be moved for balance: it is neither pinned nor being handed over.
@@ -76,11 +83,12 @@ pub(super) fn count_distinct_nodes(able: &[CandidateIndex], node_of: &[usize]) -
 pub(super) fn role_plan_from_claims<'a>(
     spec: &'a RoleSpec,
     suited: Vec<CandidateIndex>,
-    claims: &[ClaimWithHolder],
+    input: &PlacementInput<'_>,
     seat_of: &SortedMap<ReplicaId, CandidateIndex>,
     node_of: &[usize],
     policy_block: bool,
 ) -> RolePlacementPlan<'a> {
+    let claims = input.claims_on_role(&spec.name);
     let excluded: BTreeSet<CandidateIndex> = eligibility::replicas_that_gave_up_role(claims)
         .iter()
         .filter_map(|holder| seat_of.get(holder).copied())
@@ -98,7 +106,15 @@ pub(super) fn role_plan_from_claims<'a>(
     for holding in claims.iter().filter(|h| h.claim.intends_to_keep_role()) {
         if let Some(candidate_index) = candidate_index(&holding.holder) {
             let (started, pinned) = (holding.claim.started, holding.claim.pinned);
-            hosts.insert(candidate_index, PlacedInstance { started, why: PlacementReason::Incumbent, pinned });
+            hosts.insert(
+                candidate_index,
+                PlacedInstance {
+                    started,
+                    why: PlacementReason::Incumbent,
+                    pinned,
+                    is_starting: input.is_start_awaited(spec, &holding.claim),
+                },
+            );
         }
     }
     for holding in claims {
@@ -113,6 +129,7 @@ pub(super) fn role_plan_from_claims<'a>(
                 started,
                 why: PlacementReason::Reserved,
                 pinned: false,
+                is_starting: false,
             });
             reserved.started = reserved.started.min(started);
         }

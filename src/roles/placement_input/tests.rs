@@ -42,7 +42,15 @@ impl InputFixture {
     fn fingerprint_pieces(&self) -> Vec<(bool, Vec<u8>)> {
         let mut pieces = Vec::new();
         let Self { candidates, roles, holdings, roster, balance, calm } = self;
-        let input = PlacementInput { candidates, roles, holdings, roster: *roster, balance: *balance, calm: *calm };
+        let input = PlacementInput {
+            candidates,
+            roles,
+            holdings,
+            roster: *roster,
+            balance: *balance,
+            calm: *calm,
+            awaits_starts: true,
+        };
         let mut piece = |section, piece: &[u8]| pieces.push((section, piece.to_vec()));
         input.fingerprint_view(&mut piece);
         for role in input.role_names() {
@@ -126,8 +134,15 @@ fn an_instance_is_surplus_only_if_each_assigned_host_keeps_one() {
         let InputFixture { candidates, roles, mut holdings, roster, balance, calm } = InputFixture::new();
         let claim = Claim { state: other, ..holdings[0].claim.clone() };
         holdings.push(ClaimWithHolder { role: "r".into(), holder: gary, claim });
-        let input =
-            PlacementInput { candidates: &candidates, roles: &roles, holdings: &holdings, roster, balance, calm };
+        let input = PlacementInput {
+            candidates: &candidates,
+            roles: &roles,
+            holdings: &holdings,
+            roster,
+            balance,
+            calm,
+            awaits_starts: true,
+        };
         (input.has_surplus_instances("r"), input.is_surplus_instance("r", larry, hosts))
     };
     assert_eq!(is_surplus(ClaimState::Running, &[gary]), (true, true));

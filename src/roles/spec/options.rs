@@ -49,7 +49,8 @@ pub enum Handover {
     /// The old instance ends before the new one starts: never two instances, and none for a moment.
     #[default]
     BreakBeforeMake,
-    /// The new instance runs before the old one ends: always an instance, and one too many for a moment.
+    /// The new instance runs before the old one ends: always an instance, and one too many for a moment. A node
+    /// that leaves waits for at most half its `leave_timeout`.
     MakeBeforeBreak,
 }
 
@@ -57,6 +58,8 @@ pub enum Handover {
 ///
 /// The pauses double from the first to the longest. Each is shortened by up to a quarter at random, so that tasks that
 /// failed together do not restart together.
+///
+/// The default value has [further rules](crate::role#failures), for slow failures and for outages of all nodes.
 ///
 /// Nodes exchange these durations in whole milliseconds, rounded down.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
@@ -76,7 +79,7 @@ pub struct Restarts {
     #[serde(with = "crate::time::span")]
     pub backoff_max: Duration,
     /// How long the node does not get the role again after it gave up. If every node is excluded, the role runs nowhere
-    /// during this time.
+    /// during this time; with the default `Restarts`, only for `backoff_max`.
     #[serde(with = "crate::time::span")]
     pub exclusion: Duration,
 }

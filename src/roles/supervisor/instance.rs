@@ -6,10 +6,10 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::super::{Claim, ClaimState, FencingToken, InstanceId, Restarts, RoleSpec};
-use super::repeated_exclusions::MAX_DOUBLED_EXCLUSION;
+use super::failure_history::{AfterFailure, FailureHistory};
 use crate::id::ReplicaId;
 use crate::time::span::saturating_millis;
-use crate::time::{FailureWindow, Instant, Now, WallTime, exponential_backoff};
+use crate::time::{Instant, Now, WallTime, exponential_backoff};
 
 /// The maximum length of the reason in a claim, in bytes. Every member stores it.
 const MAX_FAILURE_REASON_BYTES: usize = 1024;
@@ -35,7 +35,7 @@ pub(super) enum RoleInstancePhase {
     /// The task ended; the claim stays until the successor has claimed the role.
     Stopped { to: ReplicaId },
     /// The task failed too often.
-    Excluded { until: Instant, until_wall_time: WallTime, why: String },
+    Excluded { until: Instant, until_wall_time: WallTime, why: String, is_shortened: bool },
 }
 
 #[derive(Clone, Debug)]
@@ -52,9 +52,8 @@ pub(super) struct RoleInstance {
     pub(super) pinned_until: Option<Instant>,
     /// While the instance starts: the data from the previous instance. When it has stopped: the data for the successor.
     pub(super) handed: Option<Bytes>,
-    failures: FailureWindow,
-    /// The length of the exclusion after which the hash has moved the role back here, or zero.
-    pub(super) last_exclusion: Duration,
+    pub(super) failures: FailureHistory,
+    pub(super) launched_at: Instant,
     /// The claim as last written.
     pub(super) published_claim: Option<Claim>,
     /// The entry of this instance in the supervisor's set of deadlines.
@@ -71,8 +70,8 @@ impl RoleInstance {
             phase: RoleInstancePhase::Starting,
             pinned_until: None,
             handed: None,
-            failures: FailureWindow::default(),
-            last_exclusion: Duration::ZERO,
+            failures: FailureHistory::default(),
+            launched_at: Instant::ZERO,
             published_claim: None,
             scheduled_deadline: None,
         }
@@ -112,32 +111,49 @@ impl RoleInstance {
         let other = !self.spec.builds_same_task(spec);
         self.spec = Arc::new(spec.clone());
         if other {
-            self.failures = FailureWindow::default();
+            self.failures = FailureHistory::default();
         }
         other
     }
 
-    /// For how long this node does not get the role if it gives up.
-    pub(super) fn exclusion(&self) -> Duration {
-        self.last_exclusion.saturating_mul(2).min(MAX_DOUBLED_EXCLUSION).max(self.spec.restarts.exclusion)
-    }
-
-    /// Handles a task that ended by itself: backs off, or gives up after too many failures in the window. `chance` is a
-    /// random number.
-    pub(super) fn on_task_failed(&mut self, now: Now, why: &str, chance: u8) {
+    /// Handles a task that ended by itself: backs off, or gives up. `chance` is a random number.
+    pub(super) fn on_task_failed(&mut self, now: Now, why: &str, chance: u8, has_free_host: impl FnOnce() -> bool) {
         let restarts = self.spec.restarts;
-        let failures = self.failures.record(now.instant, restarts.window);
-        self.phase = if failures > restarts.max_failures as usize {
-            self.pinned_until = None;
-            RoleInstancePhase::Excluded {
-                until: now.instant + self.exclusion(),
-                until_wall_time: WallTime::from_millis(now.wall_ms.saturating_add(saturating_millis(self.exclusion()))),
-                why: truncate_failure_reason(why),
+        let run_time = now.instant.since(self.launched_at);
+        self.phase = match self.failures.record(now.instant, run_time, restarts, has_free_host) {
+            AfterFailure::Restart { failures_in_window } => RoleInstancePhase::Backoff {
+                until: now.instant + restart_backoff(restarts, failures_in_window, chance),
+            },
+            AfterFailure::GiveUp => {
+                self.pinned_until = None;
+                let length = self.failures.exclusion(restarts);
+                RoleInstancePhase::Excluded {
+                    until: now.instant + length,
+                    until_wall_time: wall_time_after(now, length),
+                    why: truncate_failure_reason(why),
+                    is_shortened: false,
+                }
             }
-        } else {
-            RoleInstancePhase::Backoff { until: now.instant + restart_backoff(restarts, failures, chance) }
         };
     }
+
+    /// For a role that lacks an instance: ends an exclusion after the longest backoff. That stands even if another node
+    /// tries first, or the same broken node could be the first each time.
+    pub(super) fn shorten_exclusion(&mut self, now: Now) {
+        let restarts = self.spec.restarts;
+        if let RoleInstancePhase::Excluded { until, until_wall_time, is_shortened, .. } = &mut self.phase
+            && restarts == Restarts::default()
+            && *until > now.instant + restarts.backoff_max
+        {
+            *until = now.instant + restarts.backoff_max;
+            *until_wall_time = wall_time_after(now, restarts.backoff_max);
+            *is_shortened = true;
+        }
+    }
+}
+
+fn wall_time_after(now: Now, span: Duration) -> WallTime {
+    WallTime::from_millis(now.wall_ms.saturating_add(saturating_millis(span)))
 }
 
 /// Shortens a reason to the size that a claim allows, at a character boundary.

@@ -1,9 +1,9 @@
 //! The roles of one node: which it claims, starts, stops and restarts.
 
 mod declined_moves;
+mod failure_history;
 mod instance;
 mod own_specs;
-mod repeated_exclusions;
 mod replica_id_change;
 mod required_permit;
 mod token_issuing;
@@ -16,17 +16,17 @@ use token_issuing::HighestSeenRoleStamps;
 
 pub(crate) use token_issuing::FENCING_TOKEN_RETENTION;
 
+use failure_history::{PastExclusion, PastExclusions};
 use instance::{MOVED_INSTANCE_PIN_DURATION, RoleInstance, RoleInstancePhase};
 use own_specs::OwnSpecs;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
-use repeated_exclusions::RepeatedExclusions;
 
 pub use types::{AllowedRoleActions, RoleReport, RoleStart, SupervisorInput, SupervisorOutput};
 
 use super::handover_plan::HandoverPlan;
 use super::placement_input::has_successor_taken_over;
-use super::{Balance, FencingToken, Handover, InstanceId, RoleSpec};
+use super::{FencingToken, Handover, InstanceId, PlacementInput, RoleSpec};
 use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};
 use crate::time::{Instant, Now, Stamp};
@@ -47,7 +47,7 @@ use crate::util::sorted_map::SortedMap;
 ///         │          backoff│  │ └─ fails ──┤      make before break: until   │                       │ claimed it, or
 ///         │                 └──┴────────────┤      the successor's task runs  ▼ task ended            │ left the view
 ///         │                                 │                             (no claim) ◀────────────────┘
-///         │  exclusion over                 ▼ too many failures in the window
+///         │  exclusion over                 ▼ too many failures
 ///         └───────────────────────────── Failed{why, until}
 /// ```
 ///
@@ -62,7 +62,7 @@ pub struct RoleSupervisor {
     own: ReplicaId,
     instances: SortedMap<String, RoleInstance>,
     own_specs: OwnSpecs,
-    exclusions: RepeatedExclusions,
+    exclusions: PastExclusions,
     /// The highest stamps seen of each role, as long as the clock may be below them.
     highest_stamps: SortedMap<String, HighestSeenRoleStamps>,
     /// The size of `highest_stamps` at which old entries are removed.
@@ -82,7 +82,7 @@ impl RoleSupervisor {
             own,
             instances: SortedMap::new(),
             own_specs: OwnSpecs::default(),
-            exclusions: RepeatedExclusions::default(),
+            exclusions: PastExclusions::default(),
             highest_stamps: SortedMap::new(),
             prune_threshold: token_issuing::MIN_ROLES_BEFORE_STAMP_PRUNING,
             outputs: VecDeque::new(),
@@ -103,6 +103,12 @@ impl RoleSupervisor {
         for role in affected.matching_keys(&self.instances) {
             self.reconcile_role(&role, supervisor_input);
             self.raise_fencing_token(&role, supervisor_input, stamps);
+            if supervisor_input.assignment.missing_of(&role) > 0
+                && let Some(instance) = self.instances.get_mut(&role)
+            {
+                instance.shorten_exclusion(now);
+                self.publish_claim(&role);
+            }
         }
         if permit >= AllowedRoleActions::Start {
             self.start_missing_roles(now, supervisor_input, stamps);
@@ -121,13 +127,11 @@ impl RoleSupervisor {
             if let Some(moved) = self.should_start(&spec.name, supervisor_input) {
                 let (started, token) = self.issue_instance_id(&spec.name, stamps());
                 let mut instance = RoleInstance::new(Arc::new(self.own_specs.instead_of(spec).clone()), started, token);
-                if moved && input.balance == Balance::Rendezvous {
-                    instance.last_exclusion = self.exclusions.last(now.instant, &spec.name);
-                }
+                instance.failures = self.exclusions.history_for(now.instant, &instance.spec, moved, input.balance);
                 instance.pinned_until = moved.then(|| now.instant + MOVED_INSTANCE_PIN_DURATION);
                 instance.handed = input.handover_data_for(&spec.name, self.own);
                 self.instances.insert(spec.name.clone(), instance);
-                self.launch_task(&spec.name, started, token);
+                self.launch_task(now, &spec.name, started, token);
             }
         }
     }
@@ -145,7 +149,7 @@ impl RoleSupervisor {
     }
 
     /// Handles the report of a task. Reports about earlier starts are ignored.
-    pub fn on_task_report(&mut self, now: Now, event: &RoleReport) {
+    pub fn on_task_report(&mut self, now: Now, event: &RoleReport, input: &PlacementInput<'_>) {
         let (role, started) = event.start();
         let chance = self.random.random();
         let Some(instance) = self.instances.get_mut(role).filter(|instance| instance.task == started) else {
@@ -159,10 +163,10 @@ impl RoleSupervisor {
             (_, RoleReport::Running { .. }) => return,
             (_, RoleReport::Stays { .. }) => return self.on_move_declined(now, role),
             (RoleInstancePhase::Starting | RoleInstancePhase::Running, RoleReport::Failed { why, .. }) => {
-                instance.on_task_failed(now, why, chance);
+                instance.on_task_failed(now, why, chance, || input.has_free_host(role));
             }
             (RoleInstancePhase::Starting | RoleInstancePhase::Running, RoleReport::Stopped { .. }) => {
-                instance.on_task_failed(now, "ended without being asked to", chance);
+                instance.on_task_failed(now, "ended without being asked to", chance, || input.has_free_host(role));
             }
             (RoleInstancePhase::Restarting, _) => instance.phase = RoleInstancePhase::Backoff { until: now.instant },
             // Whether the task stopped or failed, the successor takes over.
@@ -196,6 +200,12 @@ impl RoleSupervisor {
         }
     }
 
+    /// The roles that run here until their successors are up.
+    pub(crate) fn yielding_roles(&self) -> impl Iterator<Item = &String> {
+        let yielding = self.instances.iter().filter(|(_, it)| matches!(it.phase, RoleInstancePhase::Yielding { .. }));
+        yielding.map(|(role, _)| role)
+    }
+
     /// The roles whose tasks may be running, each with its instance id and spec.
     pub fn unfinished_tasks(&self) -> impl Iterator<Item = (&str, InstanceId, &RoleSpec)> {
         let runs = |i: &RoleInstance| {
@@ -221,10 +231,15 @@ impl RoleSupervisor {
             match instance.phase {
                 RoleInstancePhase::Backoff { until } if until <= now.instant => {
                     let (started, token) = self.issue_instance_id(&role, stamps());
-                    self.launch_task(&role, started, token);
+                    self.launch_task(now, &role, started, token);
                 }
-                RoleInstancePhase::Excluded { until, .. } if until <= now.instant => {
-                    self.exclusions.note_end(now.instant, &role, instance.exclusion());
+                RoleInstancePhase::Excluded { until, is_shortened, .. } if until <= now.instant => {
+                    self.exclusions.insert(PastExclusion {
+                        spec: Arc::clone(&instance.spec),
+                        history: std::mem::take(&mut instance.failures),
+                        ended: now.instant,
+                        was_shortened: is_shortened,
+                    });
                     self.remove_instance(&role);
                 }
                 _ => self.publish_claim(&role),
@@ -362,10 +377,11 @@ impl RoleSupervisor {
     }
 
     /// Writes the claim, then starts the task.
-    fn launch_task(&mut self, role: &str, started: InstanceId, token: FencingToken) {
+    fn launch_task(&mut self, now: Now, role: &str, started: InstanceId, token: FencingToken) {
         let Some(instance) = self.instances.get_mut(role) else { return };
         (instance.started, instance.task, instance.token) = (started, started, token);
         instance.phase = RoleInstancePhase::Starting;
+        instance.launched_at = now.instant;
         let (spec, handed) = (Arc::clone(&instance.spec), instance.handed.take());
         self.publish_claim(role);
         self.outputs.push_back(SupervisorOutput::PublishToken { role: role.to_owned(), token, started });

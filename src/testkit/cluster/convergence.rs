@@ -11,6 +11,7 @@ use super::health::{Health, lacks_instances};
 use super::node_snapshot::{NodeSnapshot, convergence_blockers};
 use super::state::ConvergedState;
 use super::state_error::StateError;
+use super::wait_limit::{WaitLimit, are_roles_moving};
 use crate::cluster::Cluster;
 use crate::engine::Status;
 use crate::roles::{Balance, Obstacle, WhatIf};
@@ -35,7 +36,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(13);
 pub struct Convergence {
     nodes: Vec<Cluster>,
     health: Health,
-    timeout: Duration,
+    limit: WaitLimit,
 }
 
 /// Waits for the converged state of these nodes: [real ones](super::LoopbackCluster), or one side of a simulated split.
@@ -46,7 +47,7 @@ pub fn converged_state<'a>(nodes: impl IntoIterator<Item = &'a Cluster>) -> Conv
     for node in &nodes {
         health.watch(node);
     }
-    Convergence { nodes, health, timeout: DEFAULT_TIMEOUT }
+    Convergence { nodes, health, limit: WaitLimit::extensible(DEFAULT_TIMEOUT) }
 }
 
 impl TestCluster {
@@ -56,7 +57,7 @@ impl TestCluster {
         self.shared.with_state(|stage| Convergence {
             nodes: stage.snapshot_nodes().into_iter().map(|snapshot| snapshot.node).collect(),
             health: stage.health.clone(),
-            timeout: DEFAULT_TIMEOUT,
+            limit: WaitLimit::extensible(DEFAULT_TIMEOUT),
         })
     }
 }
@@ -70,22 +71,27 @@ impl Convergence {
         self
     }
 
-    /// Sets the timeout. Default: three minutes.
+    /// Sets the timeout. Default: three minutes, and up to an hour while roles keep moving.
     pub fn within(mut self, timeout: Duration) -> Self {
-        self.timeout = timeout;
+        self.limit = WaitLimit::fixed(timeout);
         self
     }
 
-    async fn wait(self) -> Result<ConvergedState, StateError> {
+    async fn wait(mut self) -> Result<ConvergedState, StateError> {
         let began = Instant::now();
         loop {
             // Let the latest actions of the test reach the nodes first.
             sleep(POLL_INTERVAL).await;
             match self.check().await {
-                Err(StateError::Unsettled { .. }) if began.elapsed() < self.timeout => {}
+                Err(StateError::Unsettled { .. }) if began.elapsed() < self.limit.timeout() => {}
+                Err(StateError::Unsettled { .. }) if self.has_progress() && self.limit.extend() => {}
                 result => return result,
             }
         }
+    }
+
+    fn has_progress(&self) -> bool {
+        self.nodes.iter().any(|node| are_roles_moving(node, &self.health))
     }
 
     async fn check(&self) -> Result<ConvergedState, StateError> {
@@ -132,7 +138,7 @@ impl Convergence {
     }
 
     fn unsettled(&self, lags: Vec<String>) -> StateError {
-        StateError::Unsettled { within: self.timeout, lags }
+        StateError::Unsettled { within: self.limit.timeout(), lags }
     }
 }
 

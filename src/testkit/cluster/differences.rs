@@ -5,6 +5,8 @@ use std::fmt;
 
 use super::TestCluster;
 use super::node_snapshot::{NodeSnapshot, convergence_blockers, format_name_list};
+use super::settle::Unsettled;
+use super::wait_limit::WaitLimit;
 use crate::cluster::JsonTable;
 use crate::crdt::Value;
 use crate::engine::RoleStatus;
@@ -49,11 +51,9 @@ impl TestCluster {
     pub fn assert_converged(&self) -> impl Future<Output = ()> + '_ {
         let asked = std::panic::Location::caller();
         async move {
-            let together = self.wait_until_settled(Self::TIMEOUT, |stage| vec![stage.snapshot_nodes()]).await;
-            if together.is_ok() {
-                return;
-            }
-            let (seed, within) = (self.seed(), Self::TIMEOUT);
+            let limit = WaitLimit::extensible(Self::TIMEOUT);
+            let together = self.wait_until_settled(limit, |stage| vec![stage.snapshot_nodes()]).await;
+            let Err(Unsettled { seed, within, .. }) = together else { return };
             let differences =
                 self.differences().map_or_else(|| "nothing differs now".to_owned(), |all| all.to_string());
             panic!("{asked}: seed {seed}: not one converged cluster after {within:?} of virtual time\n{differences}");

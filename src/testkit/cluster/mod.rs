@@ -32,6 +32,7 @@ mod simulation_task;
 mod state;
 mod state_error;
 mod table_state;
+mod wait_limit;
 mod watchdog;
 
 use std::cell::RefCell;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::TestCluster;
 use super::node_snapshot::{NodeSnapshot, convergence_blockers};
 use super::shared_simulation::TestClusterState;
+use super::wait_limit::{WaitLimit, are_roles_moving};
 use crate::util::text::Escaped;
 
 /// The nodes of a [`TestCluster`] did not settle in time.
@@ -26,7 +27,7 @@ const SETTLE_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 impl TestCluster {
     /// The timeout of [`TestCluster::settle`] and [`TestCluster::assert_converged`]. It is longer than a cluster needs
-    /// to declare a vanished host Down, or to merge two sides.
+    /// to declare a vanished host Down, or to merge two sides. It is extended while slow roles keep moving.
     pub const TIMEOUT: Duration = Duration::from_secs(120);
 
     /// Waits until the nodes that can reach each other have converged. Returns the virtual time that this took.
@@ -47,7 +48,7 @@ impl TestCluster {
     /// [`Unsettled`] after [`TestCluster::TIMEOUT`], with the nodes that lag and the reasons.
     #[doc(alias = "wait_for_convergence")]
     pub async fn settle(&self) -> Result<Duration, Unsettled> {
-        self.settle_within(Self::TIMEOUT).await
+        self.wait_until_settled(WaitLimit::extensible(Self::TIMEOUT), sides).await
     }
 
     /// [`TestCluster::settle`] with another timeout.
@@ -56,8 +57,7 @@ impl TestCluster {
     ///
     /// [`Unsettled`] after that time.
     pub async fn settle_within(&self, within: Duration) -> Result<Duration, Unsettled> {
-        let all = |stage: &TestClusterState| stage.connected_components(stage.snapshot_nodes());
-        self.wait_until_settled(within, all).await.map_err(|lags| Unsettled { seed: self.seed(), within, lags })
+        self.wait_until_settled(WaitLimit::fixed(within), sides).await
     }
 
     #[expect(clippy::print_stderr, reason = "the output of the test")]
@@ -76,9 +76,9 @@ impl TestCluster {
     /// Waits until each of these groups is settled.
     pub(super) async fn wait_until_settled(
         &self,
-        within: Duration,
+        mut limit: WaitLimit,
         groups: impl Fn(&TestClusterState) -> Vec<Vec<NodeSnapshot>>,
-    ) -> Result<Duration, Vec<String>> {
+    ) -> Result<Duration, Unsettled> {
         let begin = tokio::time::Instant::now();
         loop {
             // Let the latest actions of the test reach the nodes first.
@@ -90,10 +90,18 @@ impl TestCluster {
                 self.print_problems(&groups);
                 return Ok(took);
             }
-            if took >= within {
-                return Err(lags);
+            if took >= limit.timeout() {
+                let health = self.shared.with_state(|stage| stage.health.clone());
+                let has_progress = groups.iter().flatten().any(|snapshot| are_roles_moving(&snapshot.node, &health));
+                if !has_progress || !limit.extend() {
+                    return Err(Unsettled { seed: self.seed(), within: limit.timeout(), lags });
+                }
             }
-            tokio::time::sleep(SETTLE_POLL_INTERVAL.min(within - took)).await;
+            tokio::time::sleep(SETTLE_POLL_INTERVAL.min(limit.timeout().saturating_sub(took))).await;
         }
     }
+}
+
+fn sides(stage: &TestClusterState) -> Vec<Vec<NodeSnapshot>> {
+    stage.connected_components(stage.snapshot_nodes())
 }

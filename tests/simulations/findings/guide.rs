@@ -70,6 +70,8 @@ fn only_events_that_are_over_when_they_are_reported_have_no_finding() {
         "HandoverIncomplete",
         "RoleAborted",
         "EntityAborted",
+        "RoleCleanupFailed",
+        "HandoverTimedOut",
         "JobsMayRepeat",
         "CastsDropped",
         "ReplicaChanged",

@@ -46,7 +46,15 @@ fn assign_with_balance(
     let there = |host: &ReplicaId| candidates.iter().any(|c| c.replica == *host);
     let claims = before.iter().filter(|(_, host)| there(host));
     let holdings: Vec<ClaimWithHolder> = claims.map(|(role, host)| running_claim(role, host.0, 1)).collect();
-    let assignment = assign_roles(&PlacementInput { candidates, roles, holdings: &holdings, roster: 0, balance, calm });
+    let assignment = assign_roles(&PlacementInput {
+        candidates,
+        roles,
+        holdings: &holdings,
+        roster: 0,
+        balance,
+        calm,
+        awaits_starts: true,
+    });
     roles.iter().map(|spec| (spec.name.clone(), assignment.hosts(&spec.name)[0])).collect()
 }
 

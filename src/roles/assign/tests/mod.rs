@@ -20,8 +20,15 @@ use crate::time::Stamp;
 use crate::time::WallTime;
 
 /// An empty input, with a balance that moves nothing gradually.
-const EMPTY_STICKY_INPUT: PlacementInput<'static> =
-    PlacementInput { candidates: &[], roles: &[], holdings: &[], roster: 0, balance: Balance::Sticky, calm: true };
+const EMPTY_STICKY_INPUT: PlacementInput<'static> = PlacementInput {
+    candidates: &[],
+    roles: &[],
+    holdings: &[],
+    roster: 0,
+    balance: Balance::Sticky,
+    calm: true,
+    awaits_starts: true,
+};
 
 fn candidate(n: u64, kinds: &[&str]) -> Candidate {
     Candidate {

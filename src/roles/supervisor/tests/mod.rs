@@ -87,6 +87,7 @@ impl SupervisorHarness {
             roster: 0,
             balance: Balance::Sticky,
             calm: true,
+            awaits_starts: true,
         };
         let (now, stamp) = (self.now(), &mut self.stamp);
         let mut draw = || {
@@ -174,7 +175,16 @@ impl SupervisorHarness {
     }
 
     fn report(&mut self, event: &RoleReport) -> Vec<String> {
-        self.supervisor.on_task_report(self.now(), event);
+        let without_free_host = PlacementInput {
+            candidates: &[],
+            roles: &[],
+            holdings: &[],
+            roster: 0,
+            balance: Balance::Sticky,
+            calm: true,
+            awaits_starts: true,
+        };
+        self.supervisor.on_task_report(self.now(), event, &without_free_host);
         self.drain_outputs()
     }
 
