@@ -216,8 +216,10 @@ const TESTKIT: &[&str] = &[
 
 /// Only `testkit/cluster/`, which runs whole nodes on the simulated network, may import the public
 /// interface and the driver.
-const WHOLE_NODES: (&str, &[&str]) =
-    ("testkit/cluster/", &["cluster", "configuration", "driver", "log_scope", "persistence", "start", "suggest"]);
+const WHOLE_NODES: (&str, &[&str]) = (
+    "testkit/cluster/",
+    &["cluster", "configuration", "driver", "log_scope", "patterns", "persistence", "start", "suggest"],
+);
 
 /// A mention of one layer in a file of another layer.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]

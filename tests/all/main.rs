@@ -59,6 +59,7 @@ mod servers;
 mod sick_members;
 mod starts;
 mod steady_writes;
+mod strict_state;
 #[path = "../support/mod.rs"]
 mod support;
 mod tables;

@@ -116,18 +116,27 @@ impl Cluster {
     pub async fn what_if(&self, change: WhatIf) -> Result<Vec<Move>, WhatIfError> {
         change.check_change_count()?;
         let turn = Arc::clone(&self.node.what_if_lock).lock_owned().await;
-        let hypothetical =
-            |reply| if let Reply::PlacementInput(hypothetical) = reply { Some(hypothetical) } else { None };
-        let asked = self.query_engine(Duration::MAX, |request| Command::WhatIf { request }, hypothetical).await;
-        let hypothetical = asked.map_err(|_| WhatIfError::Gone)?;
-        let compute = move || {
+        let input = self.placement_input().await?;
+        run_prediction(move || {
             let _turn = turn;
-            roles::predict_role_moves(*hypothetical, &change)
-        };
-        if is_tokio_clock_paused() {
-            // With another thread, a simulated run could not be repeated.
-            return compute();
-        }
-        tokio::task::spawn_blocking(compute).await.unwrap_or(Err(WhatIfError::Gone))
+            roles::predict_role_moves(input, &change)
+        })
+        .await
     }
+
+    pub(crate) async fn placement_input(&self) -> Result<roles::OwnedPlacementInput, WhatIfError> {
+        let input = |reply| if let Reply::PlacementInput(input) = reply { Some(*input) } else { None };
+        let asked = self.query_engine(Duration::MAX, |request| Command::WhatIf { request }, input).await;
+        asked.map_err(|_| WhatIfError::Gone)
+    }
+}
+
+pub(crate) async fn run_prediction(
+    predict: impl FnOnce() -> Result<Vec<Move>, WhatIfError> + Send + 'static,
+) -> Result<Vec<Move>, WhatIfError> {
+    if is_tokio_clock_paused() {
+        // With another thread, a simulated run could not be repeated.
+        return predict();
+    }
+    tokio::task::spawn_blocking(predict).await.unwrap_or(Err(WhatIfError::Gone))
 }

@@ -34,6 +34,8 @@ pub use cluster::Cluster;
 pub use error::{LeaveError, OperateError};
 pub use events::Events;
 pub use explain::ExplainError;
+#[cfg(feature = "testkit")]
+pub(crate) use explain::run_prediction;
 pub use keyring::{Keyring, KeyringError};
 pub use roles::{AddRoleError, RemoveRoleError};
 pub(crate) use round_trip::PROBE_REPLY_TIMEOUT;

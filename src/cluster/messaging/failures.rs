@@ -10,9 +10,16 @@ use crate::util::sync::IgnorePoison as _;
 
 const MAX_FAILED_TASKS: usize = 1_024;
 
-/// By the sort of the task, such as `role`, and its name. It stays empty without the feature `testkit`.
+/// The sort of a task, such as `role`, and its name.
+type TaskName = (&'static str, String);
+
+/// It stays empty without the feature `testkit`.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct FailureLog(Arc<Mutex<BTreeMap<(&'static str, String), Failure>>>);
+pub(crate) struct FailureLog {
+    failures: Arc<Mutex<BTreeMap<TaskName, Failure>>>,
+    /// For each task, the first time that it gave up, was aborted, or failed in its clean-up.
+    unclean_stops: Arc<Mutex<BTreeMap<TaskName, String>>>,
+}
 
 /// The first panic of a task, or else its last error.
 #[derive(Clone, Debug)]
@@ -30,7 +37,7 @@ impl FailureLog {
         if cfg!(not(feature = "testkit")) {
             return;
         }
-        let mut failures = self.0.lock().ignore_poison();
+        let mut failures = self.failures.lock().ignore_poison();
         let task = (sort, name.to_owned());
         if failures.get(&task).map_or(failures.len() < MAX_FAILED_TASKS, |first| !first.is_panic) {
             let interval = failures.get(&task).map_or(Duration::ZERO, |before| before.at.elapsed());
@@ -46,9 +53,25 @@ impl FailureLog {
         }
     }
 
+    pub(crate) fn note_unclean_stop(&self, sort: &'static str, name: &str, why: &str) {
+        let mut stops = self.unclean_stops.lock().ignore_poison();
+        if cfg!(feature = "testkit") && stops.len() < MAX_FAILED_TASKS {
+            stops.entry((sort, name.to_owned())).or_insert_with(|| why.to_owned());
+        }
+    }
+
+    pub(crate) fn note_abort(&self, sort: &'static str, name: &str) {
+        self.note_unclean_stop(sort, name, "it was aborted, because it did not stop within its `stop_grace`");
+    }
+
     #[cfg(feature = "testkit")]
-    pub(crate) fn all(&self) -> BTreeMap<(&'static str, String), Failure> {
-        self.0.lock().ignore_poison().clone()
+    pub(crate) fn unclean_stops(&self) -> BTreeMap<TaskName, String> {
+        self.unclean_stops.lock().ignore_poison().clone()
+    }
+
+    #[cfg(feature = "testkit")]
+    pub(crate) fn all(&self) -> BTreeMap<TaskName, Failure> {
+        self.failures.lock().ignore_poison().clone()
     }
 }
 

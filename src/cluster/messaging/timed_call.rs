@@ -43,7 +43,7 @@ impl TimedCall {
     }
 }
 
-/// Runs a function if a local caller is dropped before its answer. A remote caller sends `Cancel` then.
+/// Runs a function if its future is dropped early. For a local caller, that takes the place of the message `Cancel`.
 pub(crate) struct CancelGuard<F: FnOnce()>(Option<F>);
 
 impl<F: FnOnce()> CancelGuard<F> {

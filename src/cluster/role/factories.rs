@@ -13,6 +13,7 @@ use super::context::{RoleContext, RoleResult};
 use super::handler::CallHandlerFactories;
 use super::slow_start::watch_role_start;
 use crate::cluster::Cluster;
+use crate::cluster::messaging::CancelGuard;
 use crate::cluster::node::Node;
 use crate::configuration::ConfigError;
 use crate::driver::panic_guard::catch_future_panic;
@@ -121,6 +122,11 @@ impl RoleRunner for FactoryRoleRunner {
             }));
             let polled = poll_fn(|context| Poll::Ready(task.as_mut().poll(context))).await;
             drop(not_ready);
+            let on_abort = CancelGuard::new(|| {
+                if line.is_stop_requested() && !cluster.node.context.is_node_stopped() {
+                    cluster.node.router.failures.note_abort("role", &spec.name);
+                }
+            });
             let ended = match polled {
                 Poll::Ready(ended) => ended,
                 Poll::Pending => tokio::select! {
@@ -129,6 +135,7 @@ impl RoleRunner for FactoryRoleRunner {
                     why = watch_role_start(&cluster.node, &spec.name, &line, deadline) => Err(why),
                 },
             };
+            on_abort.disarm();
             let ended = ended.and_then(|ended| ended);
             report_end(&cluster.node, &spec.name, &ended, line.is_stop_requested());
             ended
@@ -144,6 +151,7 @@ fn report_end(node: &Node, role: &str, ended: &Result<(), String>, is_stop_reque
         (Err(why), false) => failures.note("role", role, why),
         (Err(why), true) => {
             failures.note_if_panic("role", role, why);
+            failures.note_unclean_stop("role", role, &format!("it failed while it was stopping: {why}"));
             node.emit_event(Event::RoleCleanupFailed { role: role.to_owned(), why: why.clone() });
         }
     }

@@ -326,6 +326,12 @@ pub enum Command {
         /// Its name.
         role: String,
     },
+    /// Return the specs that `declarative_roles` is about to replace or remove, as a problem.
+    #[doc(hidden)]
+    PendingRollbacks {
+        /// The number that the reply carries.
+        request: RequestId,
+    },
 }
 
 /// Which members must hold the writes.

@@ -31,6 +31,10 @@ impl Engine {
             }
             Command::Vitals { request } => self.cx.reply_to_command(request, Reply::Vitals(Box::new(self.vitals()))),
             Command::Problems { request } => self.cx.reply_to_command(request, Reply::Problems(self.problems())),
+            Command::PendingRollbacks { request } => {
+                let pending = self.roles.pending_rollbacks(&self.cx);
+                self.cx.reply_to_command(request, Reply::Problems(Vec::from_iter(pending)));
+            }
             Command::WhatIf { request } => {
                 self.place_changed_roles();
                 self.roles.on_placement_what_if_request(&mut self.cx, request);

@@ -40,7 +40,7 @@ pub(super) struct ConfiguredRoles {
     pub(super) is_stale: bool,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug)]
 struct Undeclared {
     hash: SpecHash,
     since: Instant,
@@ -99,7 +99,7 @@ impl RoleManager {
         self.refresh_system_tables(cx);
         if std::mem::take(&mut self.configured.is_stale) || self.has_unprocessed_changes() {
             self.declare_missing_specs(cx);
-            self.find_undeclared_specs(cx);
+            self.configured.undeclared = self.find_undeclared_specs(cx);
         }
         if self.configured.undeclared.is_empty() {
             return;
@@ -154,14 +154,22 @@ impl RoleManager {
         }
     }
 
-    fn find_undeclared_specs(&mut self, cx: &Context) {
-        let mut before = std::mem::take(&mut self.configured.undeclared);
+    /// It does not wait for the next comparison, so a test that asks just after a leave misses nothing.
+    pub(in crate::engine) fn pending_rollbacks(&self, cx: &Context) -> Option<Event> {
+        if !self.have_all_members(Features::HAS_DECLARATIVE_ROLES) {
+            return None;
+        }
+        let roles: Vec<_> = self.find_undeclared_specs(cx).keys().cloned().collect();
+        (!roles.is_empty()).then_some(Event::RolesUndeclared { roles, ends: true })
+    }
+
+    fn find_undeclared_specs(&self, cx: &Context) -> SortedMap<String, Undeclared> {
         let rows = cx.member_rows(CONFIGURED_ROLES_ROW_KEY);
         let has_row = |member| rows.binary_search_by_key(&member, |(owner, _)| *owner).is_ok();
         if !self.have_all_members(Features::CONFIGURED_ROLES)
             || !self.system.members_with(Features::HAS_CONFIGURED_ROLES).all(has_row)
         {
-            return;
+            return SortedMap::new();
         }
         // Most members have the same configuration.
         let lists: BTreeSet<&[u8]> = rows.iter().map(|(_, hashes)| &hashes[..]).collect();
@@ -174,12 +182,12 @@ impl RoleManager {
             let Some(spec) = self.configured_spec_in_force(name) else { continue };
             let hash = hash_of(spec);
             if !declared.contains(&hash) || (self.can_run_only_own_spec(spec) && !is_declared_by_live_member(hash)) {
-                let known = before.remove(name).filter(|known| known.hash == hash);
+                let known = self.configured.undeclared.get(name).copied().filter(|known| known.hash == hash);
                 let new = Undeclared { hash, since: cx.now.instant, is_reported: false };
                 undeclared.insert(name.clone(), known.unwrap_or(new));
             }
         }
-        self.configured.undeclared = undeclared;
+        undeclared
     }
 
     /// Whether a majority can host a role as this node declares it, but not as it is. Ignoring Down members in any other

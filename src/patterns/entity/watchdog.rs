@@ -47,6 +47,7 @@ impl Watchdog<'_> {
             return pending().await;
         }
         self.hosted.failures.fetch_add(1, Ordering::Relaxed);
+        self.context.cluster().node.router.failures.note_abort("entity", &self.spec.name);
         if self.hosted.abort_reports.is_due() {
             self.emit(Event::EntityAborted { entity: self.spec.name.clone(), after });
         }

@@ -14,6 +14,7 @@ use super::calls::{AttemptEnd, JobAssignment, JobCall, JobReply};
 use super::context::{HandlerRequest, JobContext};
 use super::deaths::SURVIVAL_TIME;
 use super::due_job::{DirectStart, DueJob};
+use super::error::WRONG_TYPE_ERROR;
 use super::hosted::Worker;
 use super::ids::new_number;
 use super::members::QueueMembers;
@@ -334,7 +335,7 @@ impl<'a> Attempt<'a> {
 
 fn job_not_understood(why: &RowError) -> String {
     let text = match why {
-        RowError::Decode { why, .. } => format!("the job is not of the handler's type: {why}"),
+        RowError::Decode { why, .. } => format!("{WRONG_TYPE_ERROR}: {why}"),
         other => other.to_string(),
     };
     elide_middle(&text, MAX_JOB_ERROR_BYTES)

@@ -52,3 +52,6 @@ pub enum JobError {
         queue: String,
     },
 }
+
+/// Begins the stored error of a job that no worker can decode.
+pub(super) const WRONG_TYPE_ERROR: &str = "the job is not of the handler's type";

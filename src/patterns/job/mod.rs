@@ -12,6 +12,8 @@ mod admission;
 mod attempt;
 mod backlog;
 mod calls;
+#[cfg(feature = "testkit")]
+mod checks;
 mod concurrency_limit;
 mod context;
 mod deaths;

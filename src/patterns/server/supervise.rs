@@ -134,6 +134,7 @@ async fn supervise_distr_server<S: DistrServer>(
             }
             Err(failures) => {
                 tracing::error!(table, failures, why, "a server failed too often and stays down");
+                node.router.failures.note_unclean_stop("server", table, &format!("it has given up: {why}"));
                 ServerState::GaveUp { failures, why: why.to_owned() }
             }
         };
@@ -163,6 +164,7 @@ async fn wait_for_stop_grace_expiry<S: DistrServer>(context: &ServerContext<S>) 
     let grace = aborted.map_or(node.timeouts.stop_grace, |_| asked.elapsed());
     let table = context.table().name();
     tracing::warn!(table, ?grace, "a server was dropped, because it did not end within its stop grace");
+    node.router.failures.note_abort("server", table);
     context.shared.record_stop_grace_exceeded(grace);
     if node.is_leaving.get() {
         DistrServerRegistry::of(node).record_aborted(table.to_owned(), grace);

@@ -1,5 +1,6 @@
 //! [`Convergence`]: the wait for a converged state, of simulated or real nodes.
 
+use std::collections::BTreeSet;
 use std::future::IntoFuture;
 use std::pin::Pin;
 use std::time::Duration;
@@ -7,14 +8,16 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::TestCluster;
-use super::health::{Health, lacks_instances};
+use super::health::{Health, lacks_instances, unfinished_jobs};
+use super::move_forecast::MoveForecast;
 use super::node_snapshot::{NodeSnapshot, convergence_blockers};
 use super::state::ConvergedState;
 use super::state_error::StateError;
 use super::wait_limit::{WaitLimit, are_roles_moving};
 use crate::cluster::Cluster;
-use crate::engine::Status;
-use crate::roles::{Balance, Obstacle, WhatIf};
+use crate::engine::{Command, Reply, Status};
+use crate::roles::{Balance, Obstacle};
+use crate::util::text::Escaped;
 
 /// It covers a failover, the calm before roles move, and a role that has just moved and must wait to move again.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(180);
@@ -31,12 +34,15 @@ const POLL_INTERVAL: Duration = Duration::from_millis(13);
 ///
 /// It fails with [`StateError::Broken`] if instances are missing, except those that their partition policy holds back.
 /// It also does if a role, server, handler, entity or job has ever panicked. It does not see tasks of `tokio::spawn`.
+/// Add [`strict`](Self::strict) to fail for every other broken part too.
 #[derive(Debug)]
 #[must_use = "it does nothing until it is awaited"]
 pub struct Convergence {
     nodes: Vec<Cluster>,
     health: Health,
     limit: WaitLimit,
+    is_strict: bool,
+    waits_for_jobs: bool,
 }
 
 /// Waits for the converged state of these nodes: [real ones](super::LoopbackCluster), or one side of a simulated split.
@@ -47,22 +53,54 @@ pub fn converged_state<'a>(nodes: impl IntoIterator<Item = &'a Cluster>) -> Conv
     for node in &nodes {
         health.watch(node);
     }
-    Convergence { nodes, health, limit: WaitLimit::extensible(DEFAULT_TIMEOUT) }
+    Convergence::new(nodes, health)
 }
 
 impl TestCluster {
     /// Waits for the converged state of all nodes that run and are not paused, and fails if the application is broken.
     /// Panics in processes that have ended count too. See [`Convergence`].
     pub fn converged_state(&self) -> Convergence {
-        self.shared.with_state(|stage| Convergence {
-            nodes: stage.snapshot_nodes().into_iter().map(|snapshot| snapshot.node).collect(),
-            health: stage.health.clone(),
-            limit: WaitLimit::extensible(DEFAULT_TIMEOUT),
+        self.shared.with_state(|stage| {
+            let nodes = stage.snapshot_nodes().into_iter().map(|snapshot| snapshot.node).collect();
+            Convergence::new(nodes, stage.health.clone())
         })
     }
 }
 
 impl Convergence {
+    fn new(nodes: Vec<Cluster>, health: Health) -> Self {
+        Self { nodes, health, limit: WaitLimit::extensible(DEFAULT_TIMEOUT), is_strict: false, waits_for_jobs: false }
+    }
+
+    /// Also fails for these, which are otherwise only printed to stderr:
+    ///
+    /// - a server from [`serve`](Cluster::serve) that has given up;
+    /// - a job that has failed permanently, or that no worker can decode;
+    /// - an alarm or an outbox whose last attempt has failed;
+    /// - a role, server or entity that was aborted, and a role that failed while it was stopping.
+    ///
+    /// With [`declarative_roles`](crate::role#deployments), it also waits until the specs that no member declares are
+    /// rolled back or removed.
+    pub fn strict(mut self) -> Self {
+        self.is_strict = true;
+        self
+    }
+
+    /// Also waits, within the timeout, until no job is due, running or in an outbox. It does not wait for delayed jobs,
+    /// later attempts or paused queues.
+    #[doc(alias = "drain")]
+    pub fn wait_for_jobs(mut self) -> Self {
+        self.waits_for_jobs = true;
+        self
+    }
+
+    /// Accepts that too few nodes can host the role, entity type or queue with this name. Its panics and errors still
+    /// count.
+    pub fn allow_shortfall(mut self, name: impl Into<String>) -> Self {
+        self.health.allowed_shortfalls.insert(name.into());
+        self
+    }
+
     /// Accepts the panics, errors and missing instances of the role, server, handler, entity type or queue with this
     /// name.
     #[doc(alias = "expect_failure")]
@@ -79,39 +117,48 @@ impl Convergence {
 
     async fn wait(mut self) -> Result<ConvergedState, StateError> {
         let began = Instant::now();
+        let mut forecast = MoveForecast::default();
         loop {
             // Let the latest actions of the test reach the nodes first.
             sleep(POLL_INTERVAL).await;
-            match self.check().await {
+            match self.check(&mut forecast).await {
                 Err(StateError::Unsettled { .. }) if began.elapsed() < self.limit.timeout() => {}
-                Err(StateError::Unsettled { .. }) if self.has_progress() && self.limit.extend() => {}
+                Err(StateError::Unsettled { .. }) if self.has_progress().await && self.limit.extend() => {}
                 result => return result,
             }
         }
     }
 
-    fn has_progress(&self) -> bool {
-        self.nodes.iter().any(|node| are_roles_moving(node, &self.health))
+    async fn has_progress(&self) -> bool {
+        self.nodes.iter().any(|node| are_roles_moving(node, &self.health)) || !self.pending_rollbacks().await.is_empty()
     }
 
-    async fn check(&self) -> Result<ConvergedState, StateError> {
+    async fn check(&self, forecast: &mut MoveForecast) -> Result<ConvergedState, StateError> {
         let before = self.settled_nodes()?;
         let NodeSnapshot { node, status, .. } = &before[0];
+        let rollbacks = self.pending_rollbacks().await;
+        if !rollbacks.is_empty() {
+            return Err(self.unsettled(rollbacks));
+        }
         let problems = self.health.missing_instances(status);
         if !problems.is_empty() {
             let is_passing = awaits_unready_node(node, status).await;
             return Err(if is_passing { self.unsettled(problems) } else { StateError::Broken { problems } });
         }
-        let moves = node.what_if(WhatIf::new()).await.map_err(|why| self.unsettled(vec![why.to_string()]))?;
+        let input = node.placement_input().await.map_err(|why| self.unsettled(vec![why.to_string()]))?;
+        let is_placed_by_hash = input.as_input().balance == Balance::Rendezvous;
+        let mut moving: Vec<_> = status.roles.iter().filter(|it| !it.is_settled()).map(|it| &it.spec.name).collect();
+        if moving.is_empty() {
+            let moves = forecast.moves(input).await.map_err(|why| self.unsettled(vec![why.to_string()]))?;
+            moving.extend(moves.iter().map(|planned| &planned.role));
+        }
         let mut lags = self.health.recent_errors();
-        let moving = status.roles.iter().filter(|role| !role.is_settled()).map(|role| &role.spec.name);
-        for role in moving.chain(moves.iter().map(|planned| &planned.role)) {
+        for role in moving {
             lags.push(format!("the role {role:?} is yet to move"));
         }
-        let is_placed_by_hash = match status.roles.first() {
-            Some(role) => node.explain(&role.spec.name).await.is_ok_and(|it| it.balance == Balance::Rendezvous),
-            None => false,
-        };
+        if self.waits_for_jobs {
+            lags.extend(self.nodes.iter().flat_map(unfinished_jobs).collect::<BTreeSet<_>>());
+        }
         if is_placed_by_hash {
             lags.extend(self.health.exclusions(status));
         }
@@ -124,7 +171,36 @@ impl Convergence {
         if after[0].digest != before[0].digest || after[0].status != *status {
             return Err(self.unsettled(vec!["the nodes keep writing".to_owned()]));
         }
+        self.check_strictly()?;
         Ok(state)
+    }
+
+    #[expect(clippy::print_stderr, reason = "the output of the test")]
+    fn check_strictly(&self) -> Result<(), StateError> {
+        let problems = self.health.strict_problems(&self.nodes);
+        if self.is_strict && !problems.is_empty() {
+            return Err(StateError::Broken { problems });
+        }
+        for problem in problems {
+            eprintln!("unisono: the cluster has converged, but `.strict()` would fail: {}", Escaped(problem));
+        }
+        Ok(())
+    }
+
+    async fn pending_rollbacks(&self) -> Vec<String> {
+        if !self.is_strict {
+            return Vec::new();
+        }
+        for node in &self.nodes {
+            let problems = |reply| if let Reply::Problems(problems) = reply { Some(problems) } else { None };
+            let command = |request| Command::PendingRollbacks { request };
+            // A node that is gone or paused fails another check.
+            let pending = node.query_engine(self.limit.timeout(), command, problems).await.unwrap_or_default();
+            if !pending.is_empty() {
+                return pending.iter().map(ToString::to_string).collect();
+            }
+        }
+        Vec::new()
     }
 
     fn settled_nodes(&self) -> Result<Vec<NodeSnapshot>, StateError> {

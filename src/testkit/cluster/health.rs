@@ -5,8 +5,11 @@ use std::time::Duration;
 
 use crate::cluster::Cluster;
 use crate::cluster::messaging::{Failure, FailureLog};
+use crate::cluster::table::agenda_index::WorkKind;
 use crate::engine::{RoleStatus, Status};
 use crate::id::NodeId;
+use crate::patterns::entity::saved::SavedTypes;
+use crate::patterns::job::HostedQueues;
 use crate::roles::{ClaimState, PartitionPolicy, QUEUE_PREFIX, ShardName};
 
 /// A role that has failed within this time may only be between two failures.
@@ -21,6 +24,8 @@ pub(super) struct Health {
     logs: Vec<(NodeId, FailureLog)>,
     /// The names whose failures the test expects.
     pub(super) allowed: BTreeSet<String>,
+    /// The names for which the test expects too few nodes.
+    pub(super) allowed_shortfalls: BTreeSet<String>,
 }
 
 impl Health {
@@ -29,8 +34,39 @@ impl Health {
     }
 
     fn is_allowed(&self, name: &str) -> bool {
-        let entity = ShardName::parse(name).map_or(name, |shard| shard.entity);
-        self.allowed.contains(entity.strip_prefix(QUEUE_PREFIX).unwrap_or(entity))
+        self.allowed.contains(name_in_tests(name))
+    }
+
+    /// A node that has given the role up is a failure, and no shortfall.
+    fn may_lack_instances(&self, role: &RoleStatus) -> bool {
+        let has_failed = role.hosts.iter().any(|host| matches!(host.state, ClaimState::Failed { .. }));
+        let name = &role.spec.name;
+        self.is_allowed(name) || (!has_failed && self.allowed_shortfalls.contains(name_in_tests(name)))
+    }
+
+    /// What only a strict check fails for.
+    pub(super) fn strict_problems(&self, nodes: &[Cluster]) -> Vec<String> {
+        // All nodes report the same jobs and alarms.
+        let mut problems = BTreeSet::new();
+        for (node, log) in &self.logs {
+            for ((sort, name), why) in log.unclean_stops() {
+                if !self.is_allowed(&name) {
+                    problems.insert(format!("{sort} {:?} on {node}: {why}", name_in_tests(&name)));
+                }
+            }
+        }
+        for node in nodes {
+            for queue in HostedQueues::of(&node.node).all().iter().filter(|queue| !self.is_allowed(queue.name())) {
+                problems.extend(queue.describe_broken_jobs().map(|why| format!("queue {:?}: {why}", queue.name())));
+            }
+            for saved in SavedTypes::of(&node.node).all().iter().filter(|saved| !self.is_allowed(&saved.name)) {
+                for (key, why) in saved.failures(1) {
+                    let key = (saved.describe_key)(&key);
+                    problems.insert(format!("entity {:?}: the alarm or outbox of {key} is failing: {why}", saved.name));
+                }
+            }
+        }
+        problems.into_iter().collect()
     }
 
     pub(super) fn panics(&self) -> Vec<String> {
@@ -46,7 +82,7 @@ impl Health {
         for (node, log) in &self.logs {
             for ((sort, name), failure) in log.all() {
                 if is_wanted(&failure) && !self.is_allowed(&name) {
-                    found.push(format!("{sort} {name:?} on {node}: {}", failure.why));
+                    found.push(format!("{sort} {name:?} on {node}: {}{}", failure.why, socket_hint(&failure.why)));
                 }
             }
         }
@@ -60,12 +96,41 @@ impl Health {
     }
 
     pub(super) fn missing_instances(&self, status: &Status) -> Vec<String> {
-        let roles = status.roles.iter().filter(|role| lacks_instances(role) && !self.is_allowed(&role.spec.name));
+        let roles = status.roles.iter().filter(|role| lacks_instances(role) && !self.may_lack_instances(role));
         let mut roles = Vec::from_iter(roles);
         // One shard stands for its type.
         roles.dedup_by_key(|role| ShardName::parse(&role.spec.name).map_or(&*role.spec.name, |shard| shard.kind));
         roles.into_iter().map(|role| describe_gap(role)).collect()
     }
+}
+
+/// The name of a role, or of the entity type or queue of a shard.
+fn name_in_tests(role: &str) -> &str {
+    let entity = ShardName::parse(role).map_or(role, |shard| shard.entity);
+    entity.strip_prefix(QUEUE_PREFIX).unwrap_or(entity)
+}
+
+/// tokio's panic advises `enable_io`, but virtual time would not wait for the socket.
+fn socket_hint(why: &str) -> &'static str {
+    if why.contains("`enable_io`") {
+        " (A `TestCluster` has no real sockets: use `LoopbackCluster` instead.)"
+    } else {
+        ""
+    }
+}
+
+/// The queues with jobs that are due or running, and the entity types that are yet to enqueue some.
+pub(super) fn unfinished_jobs(node: &Cluster) -> Vec<String> {
+    let mut lags = Vec::new();
+    for queue in HostedQueues::of(&node.node).all().iter().filter(|queue| queue.has_work(node.now())) {
+        lags.push(format!("the queue {:?} has jobs that are due or running", queue.name()));
+    }
+    for saved in SavedTypes::of(&node.node).all() {
+        if saved.states.count_keys_with(WorkKind::Delivery) > 0 {
+            lags.push(format!("an entity {:?} has jobs in its outbox", saved.name));
+        }
+    }
+    lags
 }
 
 /// A role that its partition policy holds back wants no instance. Nor does a role on every node that fits none.

@@ -23,6 +23,7 @@ mod health;
 mod loopback;
 #[cfg(test)]
 mod monitor_tests;
+mod move_forecast;
 mod node_snapshot;
 mod partition;
 mod run;

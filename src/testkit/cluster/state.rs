@@ -31,6 +31,7 @@ pub struct ConvergedState {
     members: Vec<String>,
     hosts: BTreeMap<String, Vec<String>>,
     is_placed_by_hash: bool,
+    counts_shards: bool,
     tables: BTreeMap<String, TableState>,
 }
 
@@ -58,7 +59,15 @@ impl ConvergedState {
             hosts.insert(role.spec.name.clone(), role.running().map(|host| host.node.to_string()).collect());
         }
         let members = nodes[0].view().into_iter().map(str::to_owned).collect();
-        Self { members, hosts, is_placed_by_hash, tables: capture_tables(nodes) }
+        Self { members, hosts, is_placed_by_hash, counts_shards: false, tables: capture_tables(nodes) }
+    }
+
+    /// The short form: `==`, `Display` and `Serialize` have only the number of shards of each entity type and queue, even
+    /// with [`Balance::Rendezvous`](crate::role::Balance::Rendezvous). Other roles keep their nodes.
+    #[must_use]
+    pub fn collapse_shards(mut self) -> Self {
+        self.counts_shards = true;
+        self
     }
 
     /// The names of the members, in order.
@@ -117,11 +126,17 @@ impl ConvergedState {
     }
 
     fn summary(&self) -> Summary<'_> {
-        let roles = if self.is_placed_by_hash {
-            self.hosts.iter().map(|(role, nodes)| (role.as_str(), Placement::Nodes(nodes))).collect()
-        } else {
-            self.instances().into_iter().map(|(role, count)| (role, Placement::Count(count))).collect()
-        };
+        let instances = self.instances();
+        let mut roles = BTreeMap::new();
+        for (role, nodes) in &self.hosts {
+            let shard_kind = ShardName::parse(role).map(|shard| shard.kind);
+            if self.is_placed_by_hash && !(self.counts_shards && shard_kind.is_some()) {
+                roles.insert(role.as_str(), Placement::Nodes(nodes));
+            } else {
+                let name = shard_kind.unwrap_or(role);
+                roles.insert(name, Placement::Count(instances[name]));
+            }
+        }
         let tables = self.tables.iter().filter(|(_, table)| !table.is_empty()).collect();
         Summary { members: &self.members, roles, tables }
     }
