@@ -31,8 +31,9 @@
 //!
 //! **Load shedding.** The mailbox of a role, server, entity or handler sheds load once its callers keep giving up on
 //! calls that it has already started. It then refuses, as `Full`, the calls that it would answer too late. A burst or a
-//! stall alone causes no refusal, casts are never shed, and messages keep their order. For calls that take up to a tenth
-//! of their timeout, at least 90 % of the capacity goes into timely answers. The doctor reports a lasting overload.
+//! stall alone causes no refusal, casts are never shed, and messages keep their order. For calls that take up to a
+//! tenth of their timeout, at least 90 % of the capacity goes into timely answers. The doctor reports a lasting
+//! overload.
 //!
 //! **Outer timeouts.** If callers wrap their calls in `tokio::time::timeout`, the mailbox infers that limit from their
 //! cancellations. That needs callers with equal timeouts, and other callers with the same inner timeout may be refused
@@ -43,7 +44,8 @@
 //! recent calls go first. The limit ends when no call has reached it for 10 s.
 //!
 //! **Retries.** A retry loop without a delay does not block its thread: a full server or handler reports `Full` after
-//! 10 ms, and other errors of calls spend tokio's cooperative budget. A backoff still saves CPU time.
+//! 10 ms, and other errors of calls spend tokio's cooperative budget. Still use a backoff: it saves CPU time, and the
+//! virtual time of a test passes only while all tasks sleep.
 
 #[cfg(doc)]
 use crate::{

@@ -45,9 +45,9 @@
 //!
 //! # What is promised of roles
 //!
-//! - **Only balancing waits for other roles.** A role starts, stops and fails over even while other roles change or keep
-//!   failing. Moves for balance wait while an instance is yet to be placed, or a tenth of all are moving.
-//!   A removed role stops as soon as its host learns of the removal.
+//! - **Only balancing waits for other roles.** A role starts, stops and fails over even while other roles change or
+//!   keep failing. Moves for balance wait while an instance is yet to be placed, or a tenth of all are moving. A
+//!   removed role stops as soon as its host learns of the removal.
 //! - **A new instance sees what the previous one wrote.** After a crash, this covers the writes that reached another
 //!   member. With [`MakeBeforeBreak`](Handover::MakeBeforeBreak), it covers the writes before the handover began. If
 //!   the writes do not arrive within 3 s (12 s with `wan`), the instance starts anyway, and its node reports

@@ -107,13 +107,13 @@
 //! To shard a cache or work by the same hash, use [`Cluster::rendezvous_ranking`] or [`rendezvous_ranking`].
 //!
 //! Both modes move at most a tenth of all instances at a time, and one instance of each role. Hold
-//! [`RoleContext::starting`] while a role connects or warms a cache: its move then counts until it is up, for at most a
-//! minute. Failovers, leaves and moves between zones are not limited.
+//! [`RoleContext::starting`] while a role connects or warms a cache: its move then counts towards the tenth until it is
+//! up, for at most a minute. Failovers, leaves and moves between zones are not limited.
 //!
 //! # Failures
 //!
-//! A failed task restarts on its node after a backoff. A node that gives the role up is *excluded* from it for a minute,
-//! and another node takes it. With the default [`Restarts`]:
+//! A failed task restarts on its node after a backoff. A node that gives the role up is *excluded* from it for a
+//! minute, and another node takes it. With the default [`Restarts`]:
 //!
 //! | What happens | Result |
 //! |---|---|

@@ -33,8 +33,8 @@ pub enum Balance {
     ///
     /// Roles move only while the cluster is calm: for [`Balance::CALM`], no node in view has joined, disappeared, left
     /// or changed what it can run. At most a tenth of all instances move at a time ([`Balance::at_once`]), each at most
-    /// once a minute, and one of each role. A move lasts until the new instance is up, or has been starting for a
-    /// minute.
+    /// once a minute, and one of each role. A move counts towards the tenth until the new instance is up, or has been
+    /// starting for a minute.
     #[default]
     Even,
     /// A role runs on the first eligible nodes in the [`rendezvous_ranking`](crate::role::rendezvous_ranking) of its

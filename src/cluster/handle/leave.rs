@@ -66,7 +66,8 @@ impl Cluster {
     /// during or after a successful `unisono drain`, this returns the result of that drain.
     ///
     /// Once this was polled, the leave runs as a task on the current runtime, and completes even if the future is
-    /// dropped. The next call then gets its result. Dropping the last handle still stops the node at once.
+    /// dropped, as long as that runtime runs. The next call then gets its result. Dropping the last handle still stops
+    /// the node at once.
     ///
     /// A role, a server or a job should spawn this call. If it awaits it, the leave waits for that task until its stop
     /// grace has expired.

@@ -247,8 +247,8 @@ impl Event {
             Self::RoleCleanupFailed { role, why } => (WARN, format!("role {role} failed while it was stopping: {why}")),
             Self::HandoverTimedOut { role, after } => {
                 let text = format!(
-                    "role {role} is stopping although its successor is not up after {after:.1?}; set `leave_timeout` \
-                     to more than twice its start time"
+                    "role {role} is stopping although its successor is not up after {after:.1?}; set `leave_timeout`, \
+                     and any deadline of the leave, to more than twice its start time"
                 );
                 (WARN, text)
             }

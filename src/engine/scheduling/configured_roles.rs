@@ -2,8 +2,8 @@
 //!
 //! Each member publishes a hash of each spec in its configuration. A row from a configuration is *undeclared* if no
 //! member of the roster has its hash. That is reported. If all members have `declarative_roles`, a node that declares
-//! the name puts its own spec in its place, or else the role ends. The same holds for a *stranded* spec, which only Down
-//! members declare and can host.
+//! the name puts its own spec in its place, or else the role ends. The same holds for a *stranded* spec, which only
+//! Down members declare and can host.
 //!
 //! Rows are deleted for that, because a removal would outrank the configuration of a rollback. A node writes its spec
 //! again whenever the table has neither that nor a higher one. So a deletion that was wrong, as in a long split, mends.
@@ -190,8 +190,8 @@ impl RoleManager {
         undeclared
     }
 
-    /// Whether a majority can host a role as this node declares it, but not as it is. Ignoring Down members in any other
-    /// case would roll working roles back in each partition.
+    /// Whether a majority can host a role as this node declares it, but not as it is. Ignoring Down members in any
+    /// other case would roll working roles back in each partition.
     fn can_run_only_own_spec(&self, effective: &RoleSpec) -> bool {
         let Some(own) = self.configured.own.get(&effective.name).filter(|own| *own != effective) else { return false };
         // A candidate withholds its kinds for a while if it is stalled, so the registered ones count.

@@ -23,17 +23,14 @@ pub(crate) fn diagnose_roles(status: &Status, problems: &[Event], now: WallTime,
 fn diagnose_placement(role: &RoleStatus, has_down_member: bool) -> Option<Finding> {
     let (why, spec) = (role.unplaced?, &role.spec);
     let is_configured = role.origin == RoleOrigin::Configuration && ShardName::parse(&spec.name).is_none();
-    let remedy = match (why, &role.meant) {
-        // A removal would outrank the configurations of the live members too.
-        (Unplaced::NoKind | Unplaced::NoLabels, _) if is_configured && has_down_member => format!(
-            "start a node with this kind and the role's labels; if only a Down node declared this spec, run `unisono \
-             reset-role {}`, or `unisono forget NAME` for that node",
-            spec.name
-        ),
+    let may_be_stranded = is_configured && has_down_member && matches!(why, Unplaced::NoKind | Unplaced::NoLabels);
+    let mut remedy = match (why, &role.meant) {
         (Unplaced::NoKind, Some(meant)) => format!("correct the kind, probably to {meant}"),
         (Unplaced::NoKind, None) if ShardName::parse(&spec.name).is_some() => {
             "start a node that registers this type, or remove it with `unisono remove-entity-type`".to_owned()
         }
+        // A removal would outrank the configurations of the live members too.
+        (Unplaced::NoKind, None) if may_be_stranded => "start a node that registers this kind".to_owned(),
         (Unplaced::NoKind, None) => "start a node that registers this kind, or remove the role".to_owned(),
         (Unplaced::NoLabels, _) => {
             let labels: Vec<_> = spec.requires.iter().map(|(label, value)| format!("{label}={value}")).collect();
@@ -43,6 +40,10 @@ fn diagnose_placement(role: &RoleStatus, has_down_member: bool) -> Option<Findin
         (Unplaced::Partition, _) => "start the missing nodes, or repair the network".to_owned(),
         (Unplaced::Apart, _) => "add a node, or shorten `apart_from`".to_owned(),
     };
+    if may_be_stranded {
+        let name = &spec.name;
+        remedy += &format!("; if only a Down node declared it so, run `unisono reset-role {name}` or `unisono forget`");
+    }
     let problem = format!("role {} of kind {} runs nowhere: {why}", spec.name, spec.kind);
     Some(Check::RoleUnplaced.finding(Severity::Error, problem, remedy))
 }

@@ -95,6 +95,11 @@ impl ConcurrencyLimit {
         if patience.duration() < fastest * 3 / 2 || patience.duration() < answer.latency {
             return;
         }
+        // Answers get slow before a backlog makes calls fail. In an outage, hanging calls would use up a limit.
+        let has_backlog = answer.latency >= (patience.duration() / 4).max(fastest * 5 / 4);
+        if self.active.is_none() && !has_backlog {
+            return;
+        }
         self.answers_in_a_row = 0;
         self.late_failures += 1;
         if self.late_failures >= FAILURES_UNTIL_LIMIT {
@@ -122,5 +127,41 @@ impl LatencySample {
         let target = (patience.duration() / 2).max(fastest * 5 / 4);
         let calls = (self.in_flight as u128 * target.as_micros()).div_ceil(self.latency.as_micros().max(1));
         (u32::try_from(calls).unwrap_or(u32::MAX / 2) as usize).max(MIN_CALLS)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TIMEOUT: Patience = Patience::Timeout(Duration::from_secs(5));
+
+    fn after(latencies_ms: [u64; 2], failures: u32, patience: Patience, now: Instant) -> ConcurrencyLimit {
+        let mut limit = ConcurrencyLimit::default();
+        for latency in latencies_ms.map(Duration::from_millis) {
+            limit.on_answer(LatencySample { latency, in_flight: 100 });
+        }
+        for _ in 0..failures {
+            limit.on_failure(patience, now);
+        }
+        limit
+    }
+
+    #[test]
+    fn timeouts_after_a_late_answer_set_a_limit_that_expires() {
+        let now = Instant::now();
+        assert!(after([10, 5_000], 2, TIMEOUT, now).admits(1_000, now));
+        let mut limit = after([10, 5_000], 3, TIMEOUT, now);
+        assert!(limit.admits(49, now) && !limit.admits(50, now));
+        assert!(limit.admits(1_000, now + 2 * LIMIT_LIFETIME));
+    }
+
+    #[test]
+    fn an_outage_and_impatient_callers_set_none() {
+        let now = Instant::now();
+        let impatient = Patience::Cancelled(Duration::from_millis(510));
+        for (latencies, patience) in [([10, 20], TIMEOUT), ([350, 500], impatient), ([10, 900], impatient)] {
+            assert!(after(latencies, 100, patience, now).admits(1_000, now));
+        }
     }
 }

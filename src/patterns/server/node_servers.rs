@@ -59,15 +59,18 @@ impl DistrServerRegistry {
     async fn wait_for_all(&self, grace: Duration) -> Vec<Aborted> {
         let running = self.running.subscribe();
         let ended = || running.wait_for(|running| *running == 0);
+        let mut stuck = Vec::new();
         if tokio::time::timeout(grace, ended()).await.is_err() {
             self.abort.set(true);
             if tokio::time::timeout(SERVER_TASK_ABORT_TIMEOUT, ended()).await.is_err() {
                 // These tasks never reach an `await`, at which they could be dropped.
-                let stuck = self.tables.lock().ignore_poison().values().cloned().collect::<Vec<_>>();
-                stuck.into_iter().for_each(|table| self.record_aborted(table, grace));
+                for table in self.tables.lock().ignore_poison().values() {
+                    stuck.push(Aborted::Server { table: table.clone(), after: grace });
+                }
             }
         }
-        std::mem::take(&mut *self.aborted.lock().ignore_poison())
+        // Any of several concurrent leaves may be the one that gives the result.
+        [self.aborted.lock().ignore_poison().clone(), stuck].concat()
     }
 
     /// Notes a server that did not end in time when all were asked to end.

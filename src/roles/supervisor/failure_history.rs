@@ -91,7 +91,9 @@ impl PastExclusions {
         let Some(past) = self.0.get(&spec.name).filter(is_relevant) else { return FailureHistory::default() };
         let last_exclusion = Some(past.history.exclusion(past.spec.restarts));
         if past.was_shortened {
-            past.history.clone()
+            // The node may not have been needed for the next attempt. The outage says nothing about a later start.
+            let is_next_attempt = now.since(past.ended) < MIN_HEALTHY_RUN;
+            if is_next_attempt { past.history.clone() } else { FailureHistory::default() }
         } else if is_moved && spec.restarts == Restarts::default() {
             // Each return stops a healthy instance, so returns must get short and rare.
             FailureHistory { last_exclusion, ..past.history.clone() }

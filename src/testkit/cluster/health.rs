@@ -11,6 +11,7 @@ use crate::id::NodeId;
 use crate::patterns::entity::saved::SavedTypes;
 use crate::patterns::job::HostedQueues;
 use crate::roles::{ClaimState, PartitionPolicy, QUEUE_PREFIX, ShardName};
+use crate::time::WallTime;
 
 /// A role that has failed within this time may only be between two failures.
 const PROBATION: Duration = Duration::from_secs(10);
@@ -126,7 +127,9 @@ pub(super) fn unfinished_jobs(node: &Cluster) -> Vec<String> {
         lags.push(format!("the queue {:?} has jobs that are due or running", queue.name()));
     }
     for saved in SavedTypes::of(&node.node).all() {
-        if saved.states.count_keys_with(WorkKind::Delivery) > 0 {
+        let next =
+            saved.states.with_agenda(|agenda| agenda.first_keys(WorkKind::Delivery, WallTime::default(), 1).pop());
+        if next.is_some_and(|(due, _)| due <= node.now()) {
             lags.push(format!("an entity {:?} has jobs in its outbox", saved.name));
         }
     }

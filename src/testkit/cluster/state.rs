@@ -62,8 +62,8 @@ impl ConvergedState {
         Self { members, hosts, is_placed_by_hash, counts_shards: false, tables: capture_tables(nodes) }
     }
 
-    /// The short form: `==`, `Display` and `Serialize` have only the number of shards of each entity type and queue, even
-    /// with [`Balance::Rendezvous`](crate::role::Balance::Rendezvous). Other roles keep their nodes.
+    /// The short form: `==`, `Display` and `Serialize` have only the number of shards of each entity type and queue,
+    /// even with [`Balance::Rendezvous`](crate::role::Balance::Rendezvous). Other roles keep their nodes.
     #[must_use]
     pub fn collapse_shards(mut self) -> Self {
         self.counts_shards = true;

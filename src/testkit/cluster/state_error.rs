@@ -10,7 +10,8 @@ use crate::util::text::Escaped;
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StateError {
-    /// A task has panicked, instances of a role are missing, or a [strict](super::Convergence::strict) check has failed.
+    /// A task has panicked, instances of a role are missing, or a [strict](super::Convergence::strict) check has
+    /// failed.
     #[error("the application is broken:{}\nif the test expects that, add `.allow_failure(NAME)`", lines(problems))]
     #[non_exhaustive]
     Broken {

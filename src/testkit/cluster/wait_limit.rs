@@ -7,7 +7,7 @@ use crate::cluster::Cluster;
 
 /// A default timeout grows to at most this multiple.
 const MAX_PERIODS: u32 = 20;
-/// While balancing goes on, an instance comes up at least this often: a start holds up the next move for a minute.
+/// While balancing goes on, an instance starts at least this often: a start holds up the next move for a minute.
 const MAX_TIME_BETWEEN_MOVES: Duration = Duration::from_secs(100);
 
 /// Roles that start slowly move one after the other, which can take longer than any fixed time. So a default timeout is
@@ -42,10 +42,10 @@ impl WaitLimit {
     }
 }
 
-/// Whether an instance has come up lately, and not because one has failed.
+/// Whether an instance was started lately, and not because one has failed.
 pub(super) fn are_roles_moving(node: &Cluster, health: &Health) -> bool {
     let status = node.status();
-    let newest = status.roles.iter().flat_map(|role| role.running()).map(|host| host.started.stamp).max();
+    let newest = status.roles.iter().flat_map(|role| &role.hosts).map(|host| host.started.stamp).max();
     let Some(newest) = newest else { return false };
     let age = Duration::from_millis(node.node.stamp_time().as_millis().saturating_sub(newest.as_millis()));
     age < MAX_TIME_BETWEEN_MOVES && health.recent_errors().is_empty()

@@ -137,7 +137,7 @@ fn balancing_takes_down_a_tenth_of_the_instances_and_one_of_each_role() {
 
 #[test]
 fn the_default_timeouts_of_tests_cover_serial_moves() {
-    let service = Service { start_time: 40 * SECOND, ..Service::new(12, 1) };
+    let service = Service { start_time: 70 * SECOND, ..Service::new(12, 1) };
     with_service(&service, 1, async |cluster| {
         service.start(cluster, &["b"]).await;
         assert_eq!(cluster.converged_state().await.unwrap().instances_by_member(), [6, 6]);
