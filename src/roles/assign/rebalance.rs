@@ -118,14 +118,28 @@ impl PlacementPlanner<'_> {
                 if !bases.iter().any(|base| self.is_source_as_busy_after_move(from, to, *base)) {
                     continue;
                 }
-                let moves =
-                    self.roles_on_node[from].iter().filter_map(|row| self.rebalance_move_for_role(*row, from, to));
-                if let Some(best) = moves.min_by_key(|(row, _, to)| (self.rendezvous_rank(*row, *to), *row)) {
+                if let Some(best) = self.best_move_between(from, to) {
                     return Some(best);
                 }
             }
         }
         None
+    }
+
+    /// The hash is compared first, because it costs less than the constraints.
+    fn best_move_between(&self, from: usize, to: usize) -> Option<(usize, CandidateIndex, CandidateIndex)> {
+        // All candidates of a node have the same hash.
+        let target = self.candidates_of_node(to).start;
+        let mut best = None;
+        for &row in &self.roles_on_node[from] {
+            let rank = self.rendezvous_rank(row, target);
+            if best.is_none_or(|(best_rank, _)| rank < best_rank)
+                && let Some(allowed) = self.rebalance_move_for_role(row, from, to)
+            {
+                best = Some((rank, allowed));
+            }
+        }
+        best.map(|(_, allowed)| allowed)
     }
 
     /// Whether `one` would still be at least as busy as `other` after a role moved from `one` to `other`. This holds

@@ -16,7 +16,7 @@ use super::state_error::StateError;
 use super::wait_limit::{WaitLimit, are_roles_moving};
 use crate::cluster::Cluster;
 use crate::engine::{Command, Reply, Status};
-use crate::roles::{Balance, Obstacle};
+use crate::roles::Obstacle;
 use crate::util::text::Escaped;
 
 /// It covers a failover, the calm before roles move, and a role that has just moved and must wait to move again.
@@ -28,9 +28,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(13);
 /// A wait for the [`ConvergedState`]; from [`TestCluster::converged_state`] or [`converged_state`].
 ///
 /// Awaiting it returns when the nodes see exactly each other and hold equal tables, no role is left to move, and no
-/// role has failed lately: for 10 s, or twice the time between its failures. Roles move only after [`Balance::CALM`],
-/// also on real nodes. It lets no more time pass than that needs. So first let the time pass after which your task
-/// would fail, or a [dropped role](crate::role#deployments) ends.
+/// role has failed lately: for 10 s, or twice the time between its failures. Roles move only after
+/// [`Balance::CALM`](crate::role::Balance::CALM), also on real nodes. It lets no more time pass than that needs. So
+/// first let the time pass after which your task would fail, or a [dropped role](crate::role#deployments) ends.
 ///
 /// It fails with [`StateError::Broken`] if instances are missing, except those that their partition policy holds back.
 /// It also does if a role, server, handler, entity or job has ever panicked. It does not see tasks of `tokio::spawn`.
@@ -145,11 +145,11 @@ impl Convergence {
             let is_passing = awaits_unready_node(node, status).await;
             return Err(if is_passing { self.unsettled(problems) } else { StateError::Broken { problems } });
         }
-        let input = node.placement_input().await.map_err(|why| self.unsettled(vec![why.to_string()]))?;
-        let is_placed_by_hash = input.as_input().balance == Balance::Rendezvous;
+        forecast.refresh(&before[0]).await.map_err(|why| self.unsettled(vec![why.to_string()]))?;
+        let is_placed_by_hash = forecast.is_placed_by_hash();
         let mut moving: Vec<_> = status.roles.iter().filter(|it| !it.is_settled()).map(|it| &it.spec.name).collect();
         if moving.is_empty() {
-            let moves = forecast.moves(input).await.map_err(|why| self.unsettled(vec![why.to_string()]))?;
+            let moves = forecast.moves().await.map_err(|why| self.unsettled(vec![why.to_string()]))?;
             moving.extend(moves.iter().map(|planned| &planned.role));
         }
         let mut lags = self.health.recent_errors();

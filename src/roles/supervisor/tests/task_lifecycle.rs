@@ -137,8 +137,9 @@ fn failures_back_off_and_then_exclude() {
     let failed = format!("claim r Failed {{ why: \"boom\", until: WallTime({until_ms}) }}");
     assert_eq!(bench.report_failed("r", "boom"), [failed]);
     assert!(bench.supervisor.is_idle());
-    assert!(bench.reconcile(AllowedRoleActions::Move).is_empty(), "excluded, though no other node can");
-    bench.ms += 60_000;
+    let shortened = format!("claim r Failed {{ why: \"boom\", until: WallTime({}) }}", bench.now().wall_ms + 10_000);
+    assert_eq!(bench.reconcile(AllowedRoleActions::Move), [shortened], "no other node can run it");
+    bench.ms += 10_000;
     assert_eq!(bench.fire_deadline(), ["claim r none"]);
     assert_eq!(bench.reconcile(AllowedRoleActions::Start), ["claim r Starting", "start r "]);
 }
