@@ -37,7 +37,7 @@
 //!
 //! **Outer timeouts.** If callers wrap their calls in `tokio::time::timeout`, the mailbox infers that limit from their
 //! cancellations. That needs callers with equal timeouts, and other callers with the same inner timeout may be refused
-//! too. So prefer `call_within`, which tells the mailbox each deadline.
+//! too. So prefer `call_within`, which tells the mailbox each deadline. Handlers infer no such limit.
 //!
 //! **Backpressure.** Once calls of `enqueue` keep timing out, their node limits how many are in flight to that queue.
 //! The others wait up to 5 s before their own timeout starts, and otherwise fail as `Full`. Under an outer timeout,

@@ -64,6 +64,9 @@ pub(crate) fn spawn_handler(
     HandlerError::check_name(name)?;
     let runtime = Runtime::try_current().map_err(|_| HandlerError::NoRuntime)?;
     let inbox = router.add_handler(name)?;
+    // A full inbox holds four rounds of calls. So only slow calls outwait an outer timeout, and refusals seldom help
+    // them.
+    inbox.ignore_outer_timeouts();
     let handler = NamedHandler { router: Arc::clone(router), name: name.to_owned(), function: handler };
     runtime.spawn(run_handler_loop(inbox, Arc::new(handler)));
     Ok(())

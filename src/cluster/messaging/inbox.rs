@@ -278,6 +278,10 @@ impl Inbox {
         self.lock().capacity = messages.max(1);
     }
 
+    pub(super) fn ignore_outer_timeouts(&self) {
+        self.lock().shedder.ignores_outer_timeouts = true;
+    }
+
     pub(super) fn is_open(&self) -> bool {
         self.lock().open
     }

@@ -50,9 +50,13 @@ pub(crate) async fn delay_before_full(timeout: Duration) {
     Box::pin(tokio::time::sleep(DELAY_BEFORE_FULL.min(timeout))).await;
 }
 
-/// The state of one mailbox. It is boxed because each entity has one, and few have a backlog.
+/// The state of one mailbox.
 #[derive(Default)]
-pub(crate) struct Shedder(Option<Box<WasteTracker>>);
+pub(crate) struct Shedder {
+    /// Boxed because each entity has one, and few have a backlog.
+    tracker: Option<Box<WasteTracker>>,
+    pub(super) ignores_outer_timeouts: bool,
+}
 
 struct WasteTracker {
     /// Oldest first. A call stays after its reply, because a cancellation may cross that on the network.
@@ -82,26 +86,30 @@ struct StartedCall {
 impl Shedder {
     /// The caller has timed out or was dropped.
     pub(crate) fn on_cancel(&mut self, tag: CallTag, now: Instant) {
-        let Some(tracker) = &mut self.0 else { return };
+        let Some(tracker) = &mut self.tracker else { return };
         let Some(started) = tracker.started.iter().rfind(|started| started.call.tag == tag) else { return };
+        let unused = started.call.left(now);
+        if self.ignores_outer_timeouts && unused > started.call.timeout / TOLERANCE_DIVISOR {
+            return;
+        }
         tracker.wasted_since_sample += 1;
         // Concurrent calls waste the same span of time, and a batch that is cancelled together is one event.
         if started.at >= tracker.sample_from {
-            tracker.next_sample.get_or_insert((*started, started.call.left(now)));
+            tracker.next_sample.get_or_insert((*started, unused));
         }
     }
 
     pub(crate) fn on_empty(&mut self) {
-        self.0 = None;
+        self.tracker = None;
     }
 
     /// Whether to refuse the first message; otherwise it is started now. Casts are never refused.
     pub(crate) fn refuses(&mut self, call: Option<TimedCall>, now: Instant) -> bool {
-        if let Some(tracker) = &mut self.0 {
+        if let Some(tracker) = &mut self.tracker {
             tracker.take_sample(now);
         }
         let Some(call) = call.filter(|call| call.waited(now) >= MIN_BACKLOG_WAIT) else { return false };
-        let tracker = self.0.get_or_insert_with(|| Box::new(WasteTracker::new(now)));
+        let tracker = self.tracker.get_or_insert_with(|| Box::new(WasteTracker::new(now)));
         tracker.longest_wait = tracker.longest_wait.max(call.waited(now));
         if tracker.is_too_late(call, now) && is_shedding_enabled() {
             return true;
@@ -147,7 +155,8 @@ impl WasteTracker {
             return;
         }
         // A new value of `unused` counts only while many calls are wasted.
-        if unused.abs_diff(self.unused) > tolerance && !are_many_wasted {
+        let is_new = unused.abs_diff(self.unused) > tolerance;
+        if is_new && !are_many_wasted {
             self.samples.clear();
         }
         self.samples.push_front(unused);
@@ -157,7 +166,7 @@ impl WasteTracker {
         self.wasted_since_sample = 0;
         // Refusals would hit patient callers too, and cost up to `unused` of the backlog that these can wait for.
         let has_patient_callers = self.longest_wait > started.call.timeout - unused + tolerance;
-        if has_patient_callers && unused > tolerance && self.tolerated_waste < MAX_TOLERATED_WASTE {
+        if is_new && has_patient_callers && unused > tolerance && self.tolerated_waste < MAX_TOLERATED_WASTE {
             self.tolerated_waste += wasted;
             return;
         }

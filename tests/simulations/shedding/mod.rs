@@ -166,3 +166,13 @@ fn a_lasting_overload_is_a_finding_and_sheds_no_cast() {
         });
     }
 }
+
+#[test]
+fn a_handler_that_is_too_slow_for_an_outer_timeout_still_answers_patient_callers() {
+    let patient = Caller::new(1_500 * MILLISECOND);
+    let impatient = Caller { outer_timeout: Some(2 * SECOND), ..patient };
+    let mut traffic = Traffic::steady(Target::Handler, impatient, 200, 15 * SECOND);
+    traffic.callers.extend(patient.stream(150, SECOND / 10));
+    let tally = traffic.run(1);
+    assert!(tally.refused == 0 && tally.answered >= 150, "{tally:?}");
+}
