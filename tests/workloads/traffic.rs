@@ -309,7 +309,7 @@ impl Traffic {
     /// 840 jobs of 2 kB, 120 at a time.
     pub(crate) fn bulk_enqueue() -> Self {
         let callers = vec![Caller { calls: 7, ..Caller::new(20 * MILLISECOND) }; 120];
-        Self { link_delay: 25 * MILLISECOND, ..Self::new(Target::Queue, callers) }
+        Self { link_delay: 40 * MILLISECOND, ..Self::new(Target::Queue, callers) }
     }
 
     pub(crate) fn run(&self, seed: u64) -> Tally {
