@@ -18,6 +18,7 @@ mod change;
 mod claim;
 mod handover_plan;
 mod issued_tokens;
+mod majority;
 mod placement_input;
 #[cfg(feature = "sabotage")]
 mod sabotaged_assignment;
@@ -43,6 +44,7 @@ pub(crate) use issued_tokens::{
     ENDED_INSTANCE_MARKER, fencing_token_row_key, is_plausible_fencing_token, parse_fencing_token_row_key,
     raises_fencing_tokens,
 };
+pub(crate) use majority::{Electorate, VotingRule};
 pub(crate) use placement_input::claims_for_role;
 pub use placement_input::{Candidate, ClaimWithHolder, PlacementInput};
 #[cfg(feature = "sabotage")]

@@ -21,7 +21,6 @@ use crate::engine::scheduling::RoleManager;
 use crate::engine::scheduling::system_table_cache::KNOWS_NON_VOTERS;
 use crate::engine::{Event, Features};
 use crate::id::{NodeId, ReplicaId};
-use crate::roles::PartitionPolicy;
 use crate::store::RowKey;
 use crate::time::{Instant, Stopwatch};
 use crate::wire::MAX_MEMBERS;
@@ -32,7 +31,7 @@ const MAX_MAJORITY_GAP: Duration = Duration::from_secs(30);
 /// The absent nodes that count.
 #[derive(Debug, Default)]
 pub(super) struct EvictedNodesInQuorum {
-    counted: Vec<NodeId>,
+    pub(super) counted: Vec<NodeId>,
     /// The nodes that the last [`Event::EvictedStillCount`] named.
     reported: Vec<NodeId>,
     /// Runs while the view is a majority, even with the absent nodes counted.
@@ -61,14 +60,6 @@ impl EvictedNodesInQuorum {
             self.majority.get_or_insert(Stopwatch::start(now));
         }
     }
-
-    pub(super) fn len(&self) -> usize {
-        self.counted.len()
-    }
-
-    pub(super) fn nodes(&self) -> &[NodeId] {
-        &self.counted
-    }
 }
 
 fn is_name_admitted(members: &Members, node: &NodeId) -> bool {
@@ -91,14 +82,10 @@ fn recently_alive<'a>(cx: &Context, members: &'a Members) -> BTreeSet<&'a NodeId
 }
 
 impl RoleManager {
-    /// Updates which absent nodes count. Returns the number of nodes of which a majority needs more than half.
-    pub(super) fn update_quorum_denominator(&mut self, members: &Members, voters_in_view: usize) -> usize {
-        let mut counted = self.nodes_counted_beside_roster(members, self.input.has_disk_list);
+    pub(super) fn update_absent_nodes(&mut self, members: &Members) {
+        let mut counted = self.nodes_counted_beside_roster(members, self.disks.census.is_kept_by_view);
         counted.retain(|_| self.input.has_role_agreement);
         self.absent.counted = counted.into_iter().take(MAX_MEMBERS).cloned().collect();
-        let nodes = self.voters(members).count() + self.absent.len();
-        // No number of other members makes up for the missing disks.
-        if self.lacks_disk_quorum() { nodes.max(2 * voters_in_view) } else { nodes }
     }
 
     fn nodes_counted_beside_roster(&self, members: &Members, with_disks: bool) -> BTreeSet<&NodeId> {
@@ -109,7 +96,7 @@ impl RoleManager {
     /// The absent nodes that count, without those whose disks are missing since a stop of all.
     pub(super) fn evicted_nodes_in_quorum(&self) -> Vec<NodeId> {
         let missing = self.disks.census.missing_nodes();
-        let is_evicted = |node: &&NodeId| !self.lacks_disk_quorum() || missing.binary_search(node).is_err();
+        let is_evicted = |node: &&NodeId| self.disks.census.has_quorum() || missing.binary_search(node).is_err();
         self.absent.counted.iter().filter(is_evicted).cloned().collect()
     }
 
@@ -132,7 +119,7 @@ impl RoleManager {
         let peers = members.live_roster_peers().iter().filter(|member| self.is_in_view(**member) && counts(**member));
         let present = peers.chain([&cx.own_id]).filter(|member| self.is_voter(**member)).count();
         let absent = self.nodes_counted_beside_roster(members, true).len();
-        2 * present > self.voters(members).count() + absent && !self.lacks_disk_quorum()
+        self.electorate(members, absent, present).is_majority(present)
     }
 
     /// Lets a Down member count after its eviction, if this side has no majority. Call this before the eviction.
@@ -144,8 +131,7 @@ impl RoleManager {
     ) {
         let applies = cx.is_ready() && self.input.has_role_agreement && self.is_voter(replica);
         // Non-voters keep it Down through a stop of all. A disk that is missing then gets all of `evict_after` anew.
-        let may_have_stopped = self.system.members_with(Features::HAS_MET_NON_VOTER).next().is_some()
-            && !self.has_lasting_majority(cx, members);
+        let may_have_stopped = self.has_met_non_voter() && !self.has_lasting_majority(cx, members);
         if !applies
             || (self.has_majority(cx, members) && !may_have_stopped)
             || self.system.absent_nodes().len() >= MAX_MEMBERS
@@ -204,11 +190,9 @@ impl RoleManager {
             return;
         }
         let counted = &self.evicted_nodes_in_quorum();
-        let told = &mut self.absent.reported;
-        let needs_majority = || self.input.roles.iter().any(|spec| spec.partition == PartitionPolicy::Majority);
-        told.retain(|node| counted.contains(node));
-        if !has_majority && told.len() < counted.len() && needs_majority() {
-            told.clone_from(counted);
+        self.absent.reported.retain(|node| counted.contains(node));
+        if !has_majority && self.absent.reported.len() < counted.len() && self.has_majority_roles() {
+            self.absent.reported.clone_from(counted);
             cx.emit_event(Event::EvictedStillCount { nodes: counted.clone() });
         }
         let is_over = self.has_lasting_majority(cx, members);

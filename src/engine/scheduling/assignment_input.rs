@@ -17,8 +17,8 @@ use crate::engine::{Event, MemberSets};
 use crate::id::{MemberSetId, NodeId, ReplicaId};
 use crate::membership::SwimState;
 use crate::roles::{
-    self, AffectedRoles, Assignment, AssignmentComputationInfo, Balance, Candidate, Claim, ClaimWithHolder,
-    PlacementInput, RoleAssignmentCache, RoleSpec, is_worker_kind, queue_of_shard,
+    self, AffectedRoles, Assignment, AssignmentComputationInfo, Balance, Candidate, Claim, ClaimWithHolder, Electorate,
+    PlacementInput, RoleAssignmentCache, RoleSpec, VotingRule, is_worker_kind, queue_of_shard,
 };
 use crate::time::Instant;
 use crate::util::sorted_map::SortedMap;
@@ -35,8 +35,8 @@ pub(in crate::engine) struct RoleAssignmentInput {
     pub(in crate::engine) stalled: BTreeSet<ReplicaId>,
     pub(in crate::engine) roles: Vec<RoleSpec>,
     pub(in crate::engine) holdings: Vec<ClaimWithHolder>,
-    /// The number of voters, of which a majority needs more than half.
-    pub(in crate::engine) roster_size: usize,
+    pub(in crate::engine) electorate: Electorate,
+    pub(in crate::engine) voting_rule: VotingRule,
     /// The members of the roster that do not vote.
     pub(in crate::engine) non_voters: BTreeSet<ReplicaId>,
     /// The voters whose absence costs this side the majority.
@@ -57,10 +57,8 @@ pub(in crate::engine) struct RoleAssignmentInput {
     pub(in crate::engine) awaits_starts: bool,
     /// Whether all members of the view have [`Features::ROLE_AGREEMENT`].
     pub(in crate::engine) has_role_agreement: bool,
-    /// Whether all members of the view have [`Features::DISK_LIST`].
-    pub(in crate::engine) has_disk_list: bool,
-    /// Whether the members that are Down have it too.
-    pub(in crate::engine) is_disk_list_complete: bool,
+    /// The features that all declared members have, Down ones included.
+    pub(in crate::engine) roster_features: Features,
     pub(in crate::engine) fingerprint: Fingerprint,
     pub(in crate::engine) cached_assignment: RoleAssignmentCache,
     pub(in crate::engine) fingerprints: PlacementFingerprints,
@@ -68,16 +66,9 @@ pub(in crate::engine) struct RoleAssignmentInput {
 
 impl RoleAssignmentInput {
     pub(in crate::engine) fn placement_input(&self) -> PlacementInput<'_> {
-        let Self { candidates, roles, holdings, roster_size: roster, balance, allows_rebalance: calm, .. } = self;
-        PlacementInput {
-            candidates,
-            roles,
-            holdings,
-            roster: *roster,
-            balance: *balance,
-            calm: *calm,
-            awaits_starts: self.awaits_starts,
-        }
+        let Self { ref candidates, ref roles, ref holdings, balance, allows_rebalance, awaits_starts, .. } = *self;
+        let roster = self.electorate.protocol_size();
+        PlacementInput { candidates, roles, holdings, roster, balance, calm: allows_rebalance, awaits_starts }
     }
 
     pub(in crate::engine) fn assignment(&self) -> &Assignment {
@@ -109,28 +100,11 @@ impl RoleAssignmentInput {
 
     /// Updates the assignment, and returns the roles whose hosts changed.
     fn update_assignment(&mut self, own: ReplicaId, specs: &AffectedRoles, affected: &AffectedRoles) -> AffectedRoles {
-        let Self {
-            candidates,
-            roles,
-            holdings,
-            roster_size: roster,
-            balance,
-            allows_rebalance: calm,
-            cached_assignment: kept,
-            fingerprints: placement_fingerprints,
-            ..
-        } = self;
-        let placement_input = PlacementInput {
-            candidates,
-            roles,
-            holdings,
-            roster: *roster,
-            balance: *balance,
-            calm: *calm,
-            awaits_starts: self.awaits_starts,
-        };
+        let mut kept = std::mem::take(&mut self.cached_assignment);
+        let mut placement_fingerprints = std::mem::take(&mut self.fingerprints);
+        let placement_input = self.placement_input();
         placement_fingerprints.update_input(&placement_input, specs, affected);
-        let moved = match sabotaged_assignment(&placement_input, own, placement_fingerprints) {
+        let moved = match sabotaged_assignment(&placement_input, own, &mut placement_fingerprints) {
             Some((assignment, notes)) => kept.replace(assignment, notes),
             None => {
                 let moved = kept.update(&placement_input, specs, affected);
@@ -141,6 +115,8 @@ impl RoleAssignmentInput {
             }
         };
         self.fingerprint = placement_fingerprints.fingerprint();
+        self.fingerprints = placement_fingerprints;
+        self.cached_assignment = kept;
         moved
     }
 }
@@ -217,10 +193,6 @@ impl RoleManager {
         admitted.filter(|member| self.is_voter(**member) && !self.stays_apart(cx, **member)).count()
     }
 
-    fn do_newcomers_make_majority(&self, in_view: usize, newcomers: usize, roster: usize) -> bool {
-        2 * in_view <= roster && 2 * (in_view + newcomers) > roster && !self.lacks_disk_quorum()
-    }
-
     /// A member that leaves or is unready may still keep jobs, but is no candidate for running them. One whose disk
     /// fails may only run them.
     fn queue_host(&self, candidate: &Candidate) -> Option<QueueHost> {
@@ -237,7 +209,8 @@ impl RoleManager {
     /// Builds the list of candidates from membership and from what the
     /// members declare. Returns whether a change concerns every role.
     fn update_candidates(&mut self, cx: &mut Context, members: &mut Members) -> bool {
-        self.update_non_voters();
+        self.input.roster_features = self.system.common_protocol_features(self.system.members().keys());
+        self.update_non_voters(members);
         let system = &self.system;
         let alive = |replica: ReplicaId| {
             replica == cx.own_id
@@ -277,16 +250,15 @@ impl RoleManager {
         let outside = members.live_members_outside_view(&in_view);
         let common = self.system.common_protocol_features(&in_view);
         self.input.has_role_agreement = common.contains(Features::ROLE_AGREEMENT);
-        self.input.has_disk_list = common.contains(Features::DISK_LIST);
-        self.input.is_disk_list_complete =
-            self.system.common_protocol_features(self.system.members().keys()).contains(Features::DISK_LIST);
         members.common_features = common;
         self.take_disk_census(cx, members, &in_view);
         let voters = candidates.iter().filter(|candidate| candidate.is_voter).count();
-        let roster = self.update_quorum_denominator(members, voters);
+        self.update_absent_nodes(members);
+        let electorate = self.electorate(members, self.absent.counted.len(), voters);
         self.input.islanders.retain(|member, _| outside.contains(member));
         let newcomers = self.count_newcomers(cx, members, &outside);
-        let has_majority_only_with_newcomers = self.do_newcomers_make_majority(voters, newcomers, roster);
+        let has_majority_only_with_newcomers =
+            !electorate.is_majority(voters) && electorate.is_majority(voters + newcomers);
         if in_view != self.input.in_view {
             self.absent_hosts.on_view_changed();
         }
@@ -297,15 +269,15 @@ impl RoleManager {
         self.input.queue_hosts = candidates.iter().filter_map(|candidate| self.queue_host(candidate)).collect();
         let input = &mut self.input;
         let awaits_starts = common.contains(Features::AWAITS_STARTS);
-        let is_same = (input.roster_size, input.balance, input.allows_rebalance) == (roster, balance, calm)
-            && input.awaits_starts == awaits_starts
+        let is_same = input.electorate.protocol_size() == electorate.protocol_size()
+            && (input.awaits_starts, input.balance, input.allows_rebalance) == (awaits_starts, balance, calm)
             && input.live_outside_view == outside
             && input.has_majority_only_with_newcomers == has_majority_only_with_newcomers
             && input.candidates.len() == candidates.len()
             && input.candidates.iter().zip(&candidates).all(|(one, other)| {
                 one.is_equal_for_placement(other, input.cached_assignment.computation_info().uses_loads)
             });
-        (input.roster_size, input.balance, input.allows_rebalance) = (roster, balance, calm);
+        (input.electorate, input.balance, input.allows_rebalance) = (electorate, balance, calm);
         (input.candidates, input.live_outside_view) = (candidates, outside);
         input.has_majority_only_with_newcomers = has_majority_only_with_newcomers;
         input.awaits_starts = awaits_starts;
@@ -334,7 +306,7 @@ impl RoleManager {
     fn member_sets(&self, members: &Members, in_view: &BTreeSet<ReplicaId>) -> MemberSets {
         let view = in_view.iter().copied().fold(MemberSetId::default(), MemberSetId::with);
         let mut roster = self.voters(members).fold(MemberSetId::empty_roster(), MemberSetId::with);
-        for node in self.absent.nodes() {
+        for node in &self.absent.counted {
             roster = roster.with_named(node.as_str().as_bytes());
         }
         MemberSets { view, roster }

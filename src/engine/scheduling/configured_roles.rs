@@ -199,7 +199,7 @@ impl RoleManager {
         let voters = self.view().filter(|member| self.is_voter(*member)).count();
         !members.any(|info| info.kinds.contains(&effective.kind) && effective.accepts_labels(&info.labels))
             && self.input.eligible_host_count(own) > 0
-            && 2 * voters > self.input.roster_size
+            && self.input.electorate.is_majority(voters)
             && self.have_all_members(Features::HAS_DECLARATIVE_ROLES)
     }
 

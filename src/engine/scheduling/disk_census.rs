@@ -9,6 +9,7 @@ use crate::engine::Features;
 use crate::engine::protocol::listed_disk::{DiskStanding, ListedDisk};
 use crate::engine::scheduling::system_table_cache::SystemTableCache;
 use crate::id::{NodeId, ReplicaId};
+use crate::roles::Electorate;
 use crate::sabotage::{Rule, is_broken};
 use crate::util::sorted_map::SortedMap;
 use crate::wire::MAX_MEMBERS;
@@ -30,6 +31,8 @@ pub(super) enum Whereabouts {
 pub(super) struct CensusEntry {
     pub(super) directory: u64,
     pub(super) disk: ListedDisk,
+    /// The replica that has the name of its node.
+    pub(super) name_holder: Option<ReplicaId>,
     pub(super) whereabouts: Whereabouts,
     /// Whether its row was written since the last stop of all.
     pub(super) is_current: bool,
@@ -59,6 +62,7 @@ impl CensusEntry {
         };
         let is_here = self.whereabouts == Whereabouts::Present
             || (self.whereabouts == Whereabouts::Replaced && is_broken(Rule::EmptyDiskVotes));
+        debug_assert!(!(may_vote && is_here) || self.counts(), "a vote from outside the electorate");
         may_vote && is_here
     }
 }
@@ -67,6 +71,8 @@ impl CensusEntry {
 #[derive(Debug, Default)]
 pub(super) struct DiskCensus {
     pub(super) entries: Vec<CensusEntry>,
+    /// Whether all members of the view have [`Features::DISK_LIST`]. Otherwise placement ignores the list.
+    pub(super) is_kept_by_view: bool,
 }
 
 impl DiskCensus {
@@ -93,7 +99,8 @@ impl DiskCensus {
         }
         let mut entries = Vec::new();
         for (directory, disk) in system.listed_disks().iter().take(MAX_MEMBERS) {
-            let by_name = match roster.replica_holding_node_name(&disk.node) {
+            let name_holder = roster.replica_holding_node_name(&disk.node);
+            let by_name = match name_holder {
                 // This node may lack the writer's other rows. It would answer each removal with a new row.
                 _ if view.contains(&disk.writer) => Whereabouts::Present,
                 Some(holder) if view.contains(&holder) => Whereabouts::Replaced,
@@ -105,11 +112,12 @@ impl DiskCensus {
             entries.push(CensusEntry {
                 directory: *directory,
                 disk: disk.clone(),
+                name_holder,
                 whereabouts: holders.get(directory).copied().unwrap_or(by_name),
                 is_current: if has_stopped { view.contains(&disk.writer) } else { is_known },
             });
         }
-        Self { entries }
+        Self { entries, is_kept_by_view: system.common_protocol_features(view).contains(Features::DISK_LIST) }
     }
 
     pub(super) fn current_rows(&self) -> impl Iterator<Item = &ListedDisk> {
@@ -134,8 +142,9 @@ impl DiskCensus {
     /// Whether no disk that counts is missing, or most of them are here.
     pub(super) fn has_quorum(&self) -> bool {
         let counted = || self.entries.iter().filter(|entry| entry.counts());
-        !counted().any(CensusEntry::is_missing)
-            || 2 * counted().filter(|entry| entry.votes()).count() > counted().count()
+        !self.is_kept_by_view
+            || !counted().any(CensusEntry::is_missing)
+            || Electorate::Voters(counted().count()).is_majority(counted().filter(|entry| entry.votes()).count())
             || is_broken(Rule::MajorityIgnoresDisks)
     }
 

@@ -4,7 +4,7 @@
 //! [waits](super::disk_wait) changes nothing: a second restart must wait for the same disks.
 
 use super::disk_census::{CensusEntry, Whereabouts};
-use super::disk_wait::WaitStage;
+use super::disk_wait::DiskWait;
 use crate::engine::Features;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
@@ -18,10 +18,10 @@ use crate::wire;
 impl RoleManager {
     /// Returns whether a row was written. Call this after the agreement was updated.
     pub(super) fn maintain_disk_list(&mut self, cx: &mut Context, members: &Members) -> bool {
-        let mut has_written = self.disks.stage > WaitStage::Waiting && self.list_own_disk(cx, members);
+        let mut has_written = !matches!(self.disks.wait, DiskWait::Waiting(_)) && self.list_own_disk(cx, members);
         if self.may_remove_disks(cx) {
             let has_majority = self.has_majority(cx, members);
-            let has_quorum = !self.lacks_disk_quorum();
+            let has_quorum = self.disks.census.has_quorum();
             let is_obsolete = |entry: &CensusEntry| match entry.whereabouts {
                 Whereabouts::Present | Whereabouts::InRoster => false,
                 _ if entry.disk.standing == DiskStanding::NonVoter => true,
@@ -41,7 +41,7 @@ impl RoleManager {
 
     /// Removes the disks whose nodes are not in the roster. Call this when a majority has lasted for `evict_after`.
     pub(super) fn unlist_absent_disks(&mut self, cx: &mut Context) {
-        if self.disks.stage == WaitStage::Over || is_broken(Rule::WaitingNodeUnlists) {
+        if self.disks.wait == DiskWait::Over || is_broken(Rule::WaitingNodeUnlists) {
             let absent = self.directories_where(|entry| entry.whereabouts == Whereabouts::Away);
             self.unlist(cx, &absent);
         }
@@ -57,13 +57,14 @@ impl RoleManager {
 
     fn list_own_disk(&mut self, cx: &mut Context, members: &Members) -> bool {
         let Some(directory) = self.disks.own_directory else { return false };
+        debug_assert!(!self.disks.is_waiting(), "the row of this node would end the wait of the others");
         let listed = self.system.listed_disks().get(&directory);
         // Two islands may have copies of one directory. Each would answer the write of the other.
         let has_copy = |member| member != cx.own_id && self.system.directories().get(&member) == Some(&directory);
         if listed.is_some_and(|disk| has_copy(disk.writer) && self.is_in_view(disk.writer)) {
             return false;
         }
-        let has_quorum = !self.lacks_disk_quorum();
+        let has_quorum = self.disks.census.has_quorum();
         let standing = match listed.map(|disk| disk.standing) {
             Some(DiskStanding::Voter) if has_quorum && cx.is_leaving() => DiskStanding::Left,
             // A member that has just come may have a longer list. Then it does not agree.
@@ -75,8 +76,8 @@ impl RoleManager {
             None => DiskStanding::NonVoter,
         };
         let node = &members.swim.identity().node;
-        let is_list_complete = self.input.is_disk_list_complete;
-        let is_wait_over = self.disks.stage == WaitStage::Over;
+        let is_list_complete = self.input.roster_features.contains(Features::DISK_LIST);
+        let is_wait_over = self.disks.wait == DiskWait::Over;
         let disk = ListedDisk { node: node.clone(), writer: cx.own_id, standing, is_list_complete, is_wait_over };
         if listed == Some(&disk) || !self.write_disk_row(cx, directory, Some(&disk)) {
             return false;
@@ -94,7 +95,7 @@ impl RoleManager {
                 && self.is_voter(*member)
                 && self.member_info(*member).is_some_and(|info| !info.is_leaving)
         };
-        self.disks.stage > WaitStage::Waiting
+        !matches!(self.disks.wait, DiskWait::Waiting(_))
             && self.disks.census.entries.iter().any(|entry| entry.whereabouts != Whereabouts::Present)
             && self.agreement.is_agreed()
             && self.view().find(keeps_list) == Some(cx.own_id)

@@ -14,7 +14,7 @@ use crate::engine::scheduling::absent_nodes::EvictedNodesInQuorum;
 use crate::engine::scheduling::assignment_input::RoleAssignmentInput;
 use crate::engine::scheduling::availability::RoleAvailabilityTracker;
 use crate::engine::scheduling::configured_roles::ConfiguredRoles;
-use crate::engine::scheduling::disk_wait::DiskWait;
+use crate::engine::scheduling::disks::Disks;
 use crate::engine::scheduling::failing_disk::FailingDisk;
 use crate::engine::scheduling::flapping::FlapDetector;
 use crate::engine::scheduling::pending_checks::PendingRoleChecks;
@@ -66,7 +66,7 @@ impl RoleManager {
             predecessors: AwaitedPreviousRoleHosts::default(),
             absent_hosts: AwaitedAbsentHosts::default(),
             supervisor: RoleSupervisor::new(own, seed),
-            disks: DiskWait::default(),
+            disks: Disks::default(),
             input: RoleAssignmentInput::default(),
             system: SystemTableCache::new(),
             rebalance_delay: RebalanceDelay::default(),
@@ -161,8 +161,8 @@ impl RoleManager {
 
     pub(in crate::engine) fn poll_timeout(&self) -> Option<Instant> {
         let permits = [self.agreement.poll_timeout(), self.proposals.due, self.majority_loss.poll_timeout()];
-        let starts =
-            [self.predecessors.due, self.absent_hosts.deadline, self.disks.wake_at, self.supervisor.poll_timeout()];
+        let disks = self.disks.wait.progress().and_then(|wait| wait.wake_at);
+        let starts = [self.predecessors.due, self.absent_hosts.deadline, disks, self.supervisor.poll_timeout()];
         permits.into_iter().chain(starts).flatten().min()
     }
 

@@ -9,6 +9,7 @@ mod configured_roles;
 mod disk_census;
 mod disk_list;
 mod disk_wait;
+mod disks;
 mod explain;
 mod failing_disk;
 pub(super) mod fencing_tokens;
@@ -59,7 +60,7 @@ pub(in crate::engine) struct RoleManager {
     predecessors: predecessors::AwaitedPreviousRoleHosts,
     absent_hosts: absent_hosts::AwaitedAbsentHosts,
     supervisor: RoleSupervisor,
-    pub(in crate::engine) disks: disk_wait::DiskWait,
+    pub(in crate::engine) disks: disks::Disks,
     pub(in crate::engine) input: assignment_input::RoleAssignmentInput,
     pub(in crate::engine) system: system_table_cache::SystemTableCache,
     pub(in crate::engine) rebalance_delay: rebalance_delay::RebalanceDelay,

@@ -176,9 +176,9 @@ impl RoleManager {
                 && self.is_voter(**member)
                 && !self.member_info(**member).is_some_and(|info| info.is_leaving)
         };
-        let lost = members.down_or_unknown_roster_peers().iter().filter(is_down).count() + self.absent.len();
+        let lost = members.down_or_unknown_roster_peers().iter().filter(is_down).count() + self.absent.counted.len();
         self.majority_loss = match self.majority_loss {
-            _ if lost == 0 || 2 * lost < self.input.roster_size || !uses_per_role_agreement(cx) => MajorityLoss::None,
+            _ if !self.input.electorate.is_blocked_by(lost) || !uses_per_role_agreement(cx) => MajorityLoss::None,
             MajorityLoss::None => MajorityLoss::Settling(cx.now.instant + cx.config.timing.settle),
             lasting => lasting,
         };

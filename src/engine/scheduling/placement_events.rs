@@ -189,7 +189,7 @@ mod tests {
     fn input(candidates: Vec<Candidate>, spec: RoleSpec, holdings: Vec<ClaimWithHolder>) -> RoleAssignmentInput {
         let mut input =
             RoleAssignmentInput { candidates, roles: vec![spec], holdings, ..RoleAssignmentInput::default() };
-        input.roster_size = 1;
+        input.electorate = crate::roles::Electorate::Voters(1);
         let mut kept = RoleAssignmentCache::default();
         kept.update(&input.placement_input(), &AffectedRoles::All, &AffectedRoles::All);
         input.cached_assignment = kept;

@@ -33,7 +33,7 @@ impl RoleManager {
             candidates: self.input.candidates.clone(),
             roles: effective.into_iter().map(|(spec, _)| spec.clone()).collect(),
             holdings: self.input.claims_of(role).to_vec(),
-            roster_size: self.input.roster_size,
+            electorate: self.input.electorate,
             balance: Balance::Off,
             ..RoleAssignmentInput::default()
         };

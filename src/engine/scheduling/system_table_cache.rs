@@ -203,6 +203,11 @@ impl SystemTableCache {
         self.decoded.features.get(&member).copied().unwrap_or_default()
     }
 
+    /// `None` without the member's row of features.
+    pub(super) fn is_non_voting(&self, member: ReplicaId) -> Option<bool> {
+        Some(self.decoded.features.get(&member)?.contains(Features::IS_NON_VOTER))
+    }
+
     /// The protocol features that all of these members announce.
     pub(in crate::engine) fn common_protocol_features<'a>(
         &self,

@@ -1,8 +1,4 @@
-//! Which members vote, and what keeps them from having a majority.
-//!
-//! A member counts as a voter until its row of features says otherwise. All members vote while the roster has a node
-//! that knows no non-voters. If only the view decided that, such a host and two web nodes would be three of five, and
-//! the other two hosts two of three.
+//! Counts the voters for [`Electorate`], and reports what keeps them from having a majority.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +7,7 @@ use crate::engine::members::Members;
 use crate::engine::scheduling::RoleManager;
 use crate::engine::{Event, Features};
 use crate::id::{NodeId, ReplicaId};
-use crate::roles::{PartitionPolicy, first_shard_role_name};
+use crate::roles::{Electorate, PartitionPolicy, VotingRule, first_shard_role_name};
 
 impl RoleManager {
     pub(in crate::engine) fn is_voter(&self, member: ReplicaId) -> bool {
@@ -23,16 +19,30 @@ impl RoleManager {
         members.roster.members().filter(|member| self.is_voter(*member))
     }
 
-    pub(super) fn update_non_voters(&mut self) {
-        let mut non_voters: BTreeSet<_> = self.system.members_with(Features::IS_NON_VOTER).collect();
-        if !non_voters.is_empty() && !self.nodes_that_count_all().is_empty() {
-            non_voters.clear();
-        }
-        self.input.non_voters = non_voters;
+    pub(super) fn update_non_voters(&mut self, members: &Members) {
+        let rule = if self.nodes_that_count_all().is_empty() { VotingRule::ByFeatures } else { VotingRule::AllVote };
+        let known = members.roster.members().chain(self.system.members_with(Features::IS_NON_VOTER));
+        self.input.non_voters = known.filter(|member| !rule.is_voter(self.system.is_non_voting(*member))).collect();
+        self.input.voting_rule = rule;
+    }
+
+    /// `absent`: the number of nodes that count beside the roster.
+    pub(super) fn electorate(&self, members: &Members, absent: usize, in_view: usize) -> Electorate {
+        let voters = self.voters(members).count() + absent;
+        let has_disks = self.disks.census.has_quorum();
+        if has_disks { Electorate::Voters(voters) } else { Electorate::WithoutDiskQuorum { voters, in_view } }
+    }
+
+    pub(super) fn has_met_non_voter(&self) -> bool {
+        self.system.members_with(Features::HAS_MET_NON_VOTER).next().is_some()
+    }
+
+    pub(super) fn has_majority_roles(&self) -> bool {
+        self.input.roles.iter().any(|role| role.partition == PartitionPolicy::Majority)
     }
 
     /// The nodes of earlier releases, also those that a minority has evicted.
-    pub(super) fn nodes_that_count_all(&self) -> BTreeSet<&NodeId> {
+    fn nodes_that_count_all(&self) -> BTreeSet<&NodeId> {
         let mut nodes = BTreeSet::from_iter(self.system.absent_nodes_that_count_all());
         for (member, info) in self.system.members() {
             if !self.system.protocol_features_of(*member).contains(Features::NON_VOTERS) {
@@ -44,11 +54,11 @@ impl RoleManager {
 
     /// The voters that are Down or absent, if the others are no majority. Missing disks have their own reports.
     pub(super) fn voters_missing_for_majority(&self, members: &Members) -> Vec<NodeId> {
-        let mut missing = BTreeSet::from_iter(self.absent.nodes());
+        let mut missing = BTreeSet::from_iter(&self.absent.counted);
         for member in members.down_or_unknown_roster_peers().iter().filter(|member| self.is_voter(**member)) {
             missing.extend(members.roster.get(*member).map(|admission| &admission.node));
         }
-        if 2 * missing.len() < self.input.roster_size || self.lacks_disk_quorum() {
+        if !self.input.electorate.is_blocked_by(missing.len()) || !self.disks.census.has_quorum() {
             return Vec::new();
         }
         missing.into_iter().cloned().collect()
@@ -57,9 +67,7 @@ impl RoleManager {
     /// Once evicted nodes count, [`Event::EvictedStillCount`] says the same.
     pub(super) fn lost_majority_problem(&self) -> Option<Event> {
         let nodes = &self.input.missing_voters;
-        let is_problem = !nodes.is_empty()
-            && self.evicted_nodes_in_quorum().is_empty()
-            && self.input.roles.iter().any(|spec| spec.partition == PartitionPolicy::Majority);
+        let is_problem = !nodes.is_empty() && self.evicted_nodes_in_quorum().is_empty() && self.has_majority_roles();
         is_problem.then(|| Event::MajorityLost { nodes: nodes.clone() })
     }
 

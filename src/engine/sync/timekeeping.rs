@@ -18,6 +18,7 @@ use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::{Event, Features};
 use crate::id::ReplicaId;
+use crate::roles::Electorate;
 use crate::sabotage::{Rule, is_broken};
 use crate::store::MIN_SKIP_MS;
 use crate::time::span::saturating_millis;
@@ -257,7 +258,7 @@ fn agreed_clock_error_ms(cx: &Context, members: &Members) -> Option<i64> {
     }
     errors.sort_unstable();
     let voters = members.roster.members().filter(|member| !members.known_dead.contains(member)).count();
-    let majority = voters / 2 + 1;
+    let majority = Electorate::Voters(voters).quorum();
     let agreeing =
         errors.windows(majority).find(|votes| votes[0].abs_diff(votes[majority - 1]) <= MAX_VOTE_SPREAD_MS)?;
     Some(agreeing[majority / 2])

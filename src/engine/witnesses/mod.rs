@@ -282,9 +282,10 @@ impl Witnesses {
 
     /// Tells the roles what the wait for the listed disks holds up.
     fn note_held_takeovers(&self, roles: &mut RoleManager) {
-        roles.disks.has_held_takeover |= roles.disks.is_waiting() && self.held.has_query_for_takeover();
         let is_held = self.rounds.iter().any(|round| round.is_takeover() && round.awaits_listed_disks(roles));
-        roles.disks.has_held_takeover |= is_held;
+        if is_held || (roles.disks.is_waiting() && self.held.has_query_for_takeover()) {
+            roles.disks.on_takeover_held();
+        }
     }
 
     /// Ends the rounds that have a verdict. Returns whether one was a takeover or a fetch.

@@ -296,11 +296,12 @@ fn may_confirm(roles: &RoleManager, quorum: Quorum, member: ReplicaId) -> bool {
 
 fn needed_answers(roles: &RoleManager, quorum: Quorum) -> usize {
     let input = roles.assignment_input();
+    let other_voters = input.electorate.quorum() - 1;
     match quorum {
         Quorum::OneUnlessAlone => usize::from(input.in_view.len() > 1),
         Quorum::One => 1,
-        Quorum::Majority => input.roster_size / 2,
-        Quorum::MajorityAndOne => (input.roster_size / 2).max(1),
+        Quorum::Majority => other_voters,
+        Quorum::MajorityAndOne => other_voters.max(1),
     }
 }
 

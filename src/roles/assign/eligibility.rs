@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Candidate, ClaimState, ClaimWithHolder, PartitionPolicy, PlacementInput, RoleSpec};
 use crate::id::ReplicaId;
+use crate::roles::majority::Electorate;
 use crate::time::WallTime;
 use crate::util::sorted_map::SortedMap;
 
@@ -111,7 +112,7 @@ pub(super) fn replicas_that_gave_up_role(claims: &[ClaimWithHolder]) -> BTreeSet
 pub(super) fn is_allowed_by_partition_policy(policy: PartitionPolicy, nodes: usize, roster: usize) -> bool {
     match policy {
         PartitionPolicy::Overlap => true,
-        PartitionPolicy::Majority => 2 * nodes > roster,
+        PartitionPolicy::Majority => Electorate::Voters(roster).is_majority(nodes),
         PartitionPolicy::Quorum(least) => nodes >= least as usize,
     }
 }

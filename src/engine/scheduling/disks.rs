@@ -1,0 +1,198 @@
+//! What this node knows of the disks of its cluster. It feeds the [wait](super::disk_wait), and reports it.
+
+use std::collections::BTreeSet;
+
+use super::disk_census::{DiskCensus, Whereabouts};
+use super::disk_wait::{DiskWait, ListFetch, Observation, WaitStage};
+use crate::engine::context::Context;
+use crate::engine::members::Members;
+use crate::engine::scheduling::RoleManager;
+use crate::engine::{AwaitedDisks, Event, Features};
+use crate::id::{NodeId, ReplicaId};
+use crate::roles::VotingRule;
+use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
+
+#[derive(Debug, Default)]
+pub(in crate::engine) struct Disks {
+    /// The id of this node's data directory, if it has one and keeps the list.
+    pub(in crate::engine) own_directory: Option<u64>,
+    /// The same, also if it is not to be listed.
+    pub(in crate::engine) announced_directory: Option<u64>,
+    /// The number of own writes up to the first row of this process in the list.
+    pub(in crate::engine) writes_until_listed: u64,
+    pub(super) census: DiskCensus,
+    pub(super) wait: DiskWait,
+    /// The awaited disks in whose place another one or none has come, and when.
+    replaced: SortedMap<u64, (NodeId, Instant)>,
+    /// The wait at the last housekeeping, and whether it was reported.
+    last_seen: Option<(Event, bool)>,
+}
+
+impl Disks {
+    /// Whether all saved entities and jobs wait.
+    pub(in crate::engine) fn is_waiting(&self) -> bool {
+        matches!(self.wait, DiskWait::Waiting(_)) && self.is_majority_waiting()
+    }
+
+    /// Whether those wait that need a majority. A cluster that has never had a disk has nothing to wait for.
+    pub(in crate::engine) fn is_majority_waiting(&self) -> bool {
+        self.wait != DiskWait::Over && (self.own_directory.is_some() || !self.census.entries.is_empty())
+    }
+
+    /// Whether only a fetch is needed to end the wait.
+    pub(in crate::engine) fn needs_fetch(&self) -> bool {
+        match self.wait.progress().map(|progress| progress.lists) {
+            Some(ListFetch::AwaitsDisks) => self.is_majority_waiting() && !self.has_missing(),
+            lists => lists == Some(ListFetch::ChecksOthers),
+        }
+    }
+
+    pub(in crate::engine) fn on_takeover_held(&mut self) {
+        debug_assert!(self.is_majority_waiting());
+        if let Some(progress) = self.wait.progress_mut() {
+            progress.has_held_takeover = true;
+        }
+    }
+
+    pub(in crate::engine) fn has_missing(&self) -> bool {
+        self.census.has_missing()
+    }
+
+    /// Such a disk is a problem for as long as a Down member would be awaited.
+    pub(super) fn replaced_disk_problems(&self, cx: &Context) -> impl Iterator<Item = Event> {
+        let recent = self.replaced.values().filter(|(_, at)| cx.now.instant.since(*at) < cx.config.timing.evict_after);
+        recent.map(|(node, _)| Event::DiskReplaced { node: node.clone() })
+    }
+
+    /// The stage that another member has reached.
+    fn stage_of_others(&self, members: &Members) -> WaitStage {
+        let mut stage = WaitStage::Waiting(());
+        // A node may also have been evicted while it waited. Its row is then that of a process before the stop.
+        for row in self.census.current_rows().filter(|row| members.roster.get(row.writer).is_some()) {
+            stage = stage.max(if row.is_wait_over { WaitStage::Over } else { WaitStage::MajorityWaits(()) });
+        }
+        stage
+    }
+}
+
+impl RoleManager {
+    /// Call this when the members or the list have changed, before the majority is counted.
+    pub(super) fn take_disk_census(&mut self, cx: &mut Context, members: &Members, view: &BTreeSet<ReplicaId>) {
+        if !cx.config.features.contains(Features::DISK_LIST) {
+            return;
+        }
+        let has_stopped = self.has_outlived_last_voter(cx, view);
+        self.disks.census = DiskCensus::take(&self.system, &members.roster, view, &self.input.non_voters, has_stopped);
+        self.note_replaced_disks(cx);
+        let Some(progress) = self.disks.wait.progress_mut() else { return };
+        progress.wake_at = None;
+        if *view != self.input.in_view {
+            progress.lists = ListFetch::AwaitsDisks;
+        }
+        if self.disks.is_majority_waiting() {
+            self.advance_disk_wait(cx, members, view);
+        }
+        if let Some(progress) = self.disks.wait.progress_mut() {
+            progress.has_taken_census |= progress.lists != ListFetch::ChecksOthers;
+        }
+    }
+
+    /// Whether the cluster has had non-voting members, and no voter in the view has finished its wait.
+    fn has_outlived_last_voter(&self, cx: &Context, view: &BTreeSet<ReplicaId>) -> bool {
+        let system = &self.system;
+        if !self.has_met_non_voter() || self.input.voting_rule == VotingRule::AllVote {
+            return false;
+        }
+        let has_finished = |member: ReplicaId| {
+            !system.directories().contains_key(&member)
+                || (member == cx.own_id && self.disks.wait == DiskWait::Over)
+                || system.listed_disks().values().any(|disk| disk.writer == member && disk.is_wait_over)
+        };
+        !view.iter().any(|member| self.is_voter(*member) && has_finished(*member))
+    }
+
+    fn note_replaced_disks(&mut self, cx: &mut Context) {
+        let Disks { census, replaced, .. } = &mut self.disks;
+        replaced.retain(|directory, _| !self.system.directories().values().any(|held| held == directory));
+        for entry in census.entries.iter().filter(|it| it.whereabouts == Whereabouts::Replaced && !it.is_current) {
+            let node = &entry.disk.node;
+            let Some(holder) = entry.name_holder else { continue };
+            let has_other_disk = self.system.protocol_features_of(holder).contains(Features::DISK_LIST)
+                && self.system.directories().get(&holder) != Some(&entry.directory);
+            if has_other_disk && replaced.insert(entry.directory, (node.clone(), cx.now.instant)).is_none() {
+                cx.emit_event(Event::DiskReplaced { node: node.clone() });
+            }
+        }
+    }
+
+    fn advance_disk_wait(&mut self, cx: &mut Context, members: &Members, view: &BTreeSet<ReplicaId>) {
+        if self.has_met_non_voter() && cx.inherit_non_voter_flag() {
+            self.publish_features(cx);
+        }
+        let bound = cx.config.founding.wait_for_disks;
+        let disks = &mut self.disks;
+        let needs_answers = disks.own_directory.is_some() && cx.config.features.contains(Features::HAS_MET_NON_VOTER);
+        let is_here_or_gone = |writer| view.contains(&writer) || members.proof_of_departure(cx, writer).is_some();
+        let seen = Observation {
+            census: &disks.census,
+            others: disks.stage_of_others(members),
+            is_view_complete: disks.census.current_rows().all(|row| is_here_or_gone(row.writer)),
+            roster_beside_non_voters: needs_answers.then(|| members.roster.members().collect()),
+        };
+        if disks.wait.advance(cx.now.instant, bound, &seen) {
+            cx.emit_event(Event::DisksGivenUp { nodes: disks.census.missing_nodes(), waited: bound });
+        }
+    }
+
+    /// This node holds all that the members of the present view have brought from their disks.
+    pub(in crate::engine) fn on_disk_lists_fetched(&mut self) {
+        if self.disks.needs_fetch()
+            && let Some(progress) = self.disks.wait.progress_mut()
+        {
+            progress.lists = ListFetch::Done;
+            self.invalidate_members();
+        }
+    }
+
+    pub(super) fn on_disk_wait_timeout(&mut self, now: Instant) {
+        if self.disks.wait.progress_mut().and_then(|wait| wait.wake_at.take_if(|at| *at <= now)).is_some() {
+            self.invalidate_members();
+        }
+    }
+
+    /// For the errors of calls.
+    pub(in crate::engine) fn awaited_disks(&self) -> AwaitedDisks {
+        let holds_majority = !self.disks.census.has_quorum();
+        let holds_saved = self.disks.is_waiting() || (self.disks.is_majority_waiting() && !holds_majority);
+        let nodes = if holds_saved || holds_majority { self.disks.census.missing_nodes() } else { Vec::new() };
+        AwaitedDisks { nodes, holds_saved, holds_majority }
+    }
+
+    /// The wait as an event, if it holds anything up.
+    pub(super) fn disk_wait_problem(&self, cx: &Context) -> Option<Event> {
+        let AwaitedDisks { nodes, holds_saved, holds_majority } = self.awaited_disks();
+        if nodes.is_empty() {
+            None
+        } else if holds_majority && self.has_majority_roles() {
+            Some(Event::DisksAwaited { nodes, within: None })
+        } else if holds_saved && self.disks.wait.progress().is_some_and(|wait| wait.has_held_takeover) {
+            Some(Event::DisksAwaited { nodes, within: Some(cx.config.founding.wait_for_disks) })
+        } else {
+            None
+        }
+    }
+
+    /// Reports a wait for disks or voters that is the same as a second ago. Nodes that start together report none.
+    pub(in crate::engine) fn report_lasting_wait(&mut self, cx: &mut Context) {
+        let problem = self.disk_wait_problem(cx).or_else(|| self.lost_majority_problem()).filter(|_| !cx.is_leaving());
+        match &mut self.disks.last_seen {
+            Some((seen, is_reported)) if problem.as_ref() == Some(seen) => {
+                if !std::mem::replace(is_reported, true) {
+                    cx.emit_event(seen.clone());
+                }
+            }
+            last_seen => *last_seen = problem.map(|event| (event, false)),
+        }
+    }
+}
