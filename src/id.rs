@@ -155,6 +155,30 @@ impl std::str::FromStr for NodeId {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ReplicaId(#[serde(with = "word")] pub u64);
 
+impl ReplicaId {
+    /// Begins the id of a non-voter. An admission has a fixed layout, so nothing else arrives together with it through
+    /// all releases. No voter with a data directory has ever drawn this prefix.
+    const NON_VOTER_PREFIX: u64 = 0x7ff0 << 48;
+    /// 52 bits stay random.
+    const PREFIX_MASK: u64 = 0xfff0 << 48;
+
+    /// Makes a random id say whether its node votes.
+    pub(crate) fn marked(self, is_non_voting: bool) -> Self {
+        if is_non_voting {
+            Self((self.0 & !Self::PREFIX_MASK) | Self::NON_VOTER_PREFIX)
+        } else if self.has_non_voter_prefix() {
+            Self(self.0 | Self::PREFIX_MASK)
+        } else {
+            self
+        }
+    }
+
+    /// A voter of release 0.1.4 or earlier may have it by chance.
+    pub(crate) fn has_non_voter_prefix(self) -> bool {
+        self.0 & Self::PREFIX_MASK == Self::NON_VOTER_PREFIX
+    }
+}
+
 impl fmt::Display for ReplicaId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:016x}", self.0)

@@ -13,16 +13,23 @@ use std::time::Duration;
 
 use account::{Account, Call, MAX_BALANCE, transfer};
 use unisono::Cluster;
+use unisono::config::FoundingConfig;
 use unisono::entity::EntitySpec;
 use unisono::job::QueueSpec;
 use unisono::role::PartitionPolicy::Majority;
 
+/// The size of the deployment.
+const HOSTS: usize = 1;
+
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
+    let mut founding = FoundingConfig::default();
+    founding.min_nodes = HOSTS / 2 + 1; // so that no smaller group bootstraps a cluster of its own
     // With a data directory, add `wait_for_disk` to both.
     let cluster = Cluster::builder()
         .name("transfers")
         .port(0) // any free port
+        .founding(founding)
         .saved_entity::<Account>(EntitySpec::new("account").partition(Majority))
         .job_queue(QueueSpec::new("transfers").partition(Majority).max_attempts(u32::MAX), transfer)
         .start()

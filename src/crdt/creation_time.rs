@@ -9,6 +9,9 @@ use crate::time::{MAX_ACCEPTED_PEER_TIME_MS, Stamp, is_clock_set};
 /// The time in the rank of each initial row.
 pub(crate) const INITIAL_RANK_TIME: Stamp = Stamp(1);
 
+/// The time in the rank of a creation record that several members share. It outranks a lone one in every release.
+pub(crate) const SHARED_RANK_TIME: Stamp = Stamp(2);
+
 /// When a server created its table, by the clock of its host.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub(crate) struct CreationTime(u64);

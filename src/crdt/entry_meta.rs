@@ -1,7 +1,7 @@
 //! The metadata of an entry, and the [`Rank`] by which one entry of a key wins.
 
 use super::Dot;
-use super::creation_time::{CreationTime, INITIAL_RANK_TIME};
+use super::creation_time::{CreationTime, INITIAL_RANK_TIME, SHARED_RANK_TIME};
 use crate::id::ReplicaId;
 use crate::time::{Stamp, Timeline};
 
@@ -74,7 +74,7 @@ impl EntryMeta {
 
     /// The time of the rank that the put had before any import; for an initial row, its stamp.
     pub(crate) fn written_at(&self) -> Stamp {
-        if self.creation_time().is_some() {
+        if self.is_ranked_by_creation() {
             return self.stamp;
         }
         if self.is_imported() { Stamp(self.rank_author.0) } else { self.rank_time }
@@ -82,7 +82,11 @@ impl EntryMeta {
 
     /// The author of the put, or of the dot if the rank has a time in that place.
     pub(crate) fn written_by(&self) -> ReplicaId {
-        if self.is_imported() || self.creation_time().is_some() { self.dot.replica } else { self.rank_author }
+        if self.is_imported() || self.is_ranked_by_creation() { self.dot.replica } else { self.rank_author }
+    }
+
+    fn is_ranked_by_creation(&self) -> bool {
+        [INITIAL_RANK_TIME, SHARED_RANK_TIME].contains(&self.rank_time)
     }
 
     /// `Some` for an initial row, and for its removal.

@@ -13,7 +13,7 @@ mod record;
 mod roster;
 
 pub use context::{CausalContext, InfallibleMergeError};
-pub(crate) use creation_time::{CreationTime, INITIAL_RANK_TIME};
+pub(crate) use creation_time::{CreationTime, INITIAL_RANK_TIME, SHARED_RANK_TIME};
 pub use dot::Dot;
 pub(crate) use entry::EncodedEntry;
 pub use entry::Entry;

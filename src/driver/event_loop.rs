@@ -35,7 +35,7 @@ use super::tasks::discovery_tasks::DiscoveryTasks;
 use super::tasks::role_task::RoleTasks;
 use super::ticks::Ticker;
 use super::{Clock, StateMachine};
-use crate::discovery::{NodeUdpSocket, StrategyContext, is_beacon};
+use crate::discovery::{NodeUdpSocket, StrategyContext, is_beacon, list_interface_addresses};
 use crate::engine::{Command, Event, Input, MessageEvent, Output, Reply, RequestId, Status};
 
 /// Maximum number of inputs from one source before the others get their turn.
@@ -196,6 +196,9 @@ impl<M: StateMachine> EventLoop<M> {
                     None
                 }
                 Output::Event(event) => {
+                    if matches!(event, Event::Ready) {
+                        self.warn_without_carrier();
+                    }
                     self.channels.emit_event(event);
                     None
                 }
@@ -217,6 +220,18 @@ impl<M: StateMachine> EventLoop<M> {
                 }
             };
             self.pending.extend(brought_about);
+        }
+    }
+
+    /// The node does not wait for a carrier, because a single host must start offline.
+    fn warn_without_carrier(&self) {
+        let own = self.address.own.ip();
+        if own.is_loopback() {
+            return;
+        }
+        let link = list_interface_addresses().into_iter().filter(|link| link.ip == own).max_by_key(|link| link.is_up);
+        if let Some(link) = link.filter(|link| !link.is_up) {
+            self.channels.emit_event(Event::FoundedWithoutCarrier { interface: link.name });
         }
     }
 

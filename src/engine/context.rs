@@ -20,6 +20,7 @@ use crate::engine::api::stats::EngineStats;
 use crate::engine::api::status::StatusPublisher;
 use crate::engine::coalescer::ChangeCoalescer;
 use crate::engine::founding::FoundingState;
+use crate::engine::protocol::features::Features;
 use crate::engine::timers::Timers;
 use crate::id::ReplicaId;
 use crate::store::Store;
@@ -68,6 +69,9 @@ impl Context {
     pub(in crate::engine) fn new(now: Now, mut config: EngineConfig, store: Arc<Store>) -> Self {
         config.add_flags();
         config.withhold_kinds_if_non_voting();
+        if config.features.contains(Features::SHARED_CREATIONS) {
+            store.prefer_shared_creations();
+        }
         Self {
             now,
             own_id: config.identity.replica,

@@ -158,8 +158,8 @@
 //! from the payee, and then checks that the transfer is still pending. Step 3 makes the ticket invalid.
 //!
 //! The sum stays the same as long as no answered change is lost, so give the accounts and the queue `Majority` and
-//! [`wait_for_disk`]. Retry a failed transfer, and never discard it. Take or restore a backup only while no transfer is
-//! under way. The example `transfers` runs this code:
+//! [`wait_for_disk`], and set `founding.min_nodes` to a majority of the hosts. Retry a failed transfer, and never
+//! discard it. Take or restore a backup only while no transfer is under way. The example `transfers` runs this code:
 //!
 //! ```
 //! # mod account {

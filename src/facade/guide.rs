@@ -56,6 +56,8 @@
 //!   tasks have ended, both sides may run them.
 //! - **A minority does not become a majority by waiting.** It counts the missing nodes until they return, other
 //!   processes take their names, or you call [`Cluster::forget`].
+//! - **With `Majority`, set [`founding.min_nodes`](FoundingConfig::min_nodes) to a majority of the voters.** Otherwise
+//!   a host that boots without its network or a data directory bootstraps a cluster, in which it is the majority.
 //!
 //! Each side counts only the nodes that it knows. So two sides can both have a majority if you add nodes to a minority,
 //! call `forget` there for nodes that still run, or restart all its nodes at once without disks. This can also happen
@@ -71,8 +73,8 @@
 //! - It hosts no `Majority` role, and no shard of a type with `Majority` or `wait_for_disk`.
 //! - It founds no cluster, and no start waits for its disk. The end of the last voter is a stop of all.
 //!
-//! The others learn the setting when the node is ready. Until then it counts as a missing voter, also if it crashes. So
-//! saves pause while as many web nodes fetch their first rows as there are hosts.
+//! That holds from its admission on. While any node runs release 0.1.4, a non-voter counts as a missing voter until it
+//! is ready, also if it crashes before that.
 //!
 //! Upgrade all nodes to 0.1.4 first, and then give the setting to one at a time. While a member has an earlier release,
 //! all vote, and the doctor says so. So do not start the first such node, or end the last, during a split: the two
@@ -98,6 +100,8 @@
 //! 4. **Set [`founding.join_only`](FoundingConfig::join_only) on a host with an empty disk**, except at the very first
 //!    start. Otherwise it founds a new cluster if it finds no other. If it has the name of an awaited disk, it ends the
 //!    wait for that one, and all members report [`Event::DiskReplaced`].
+//! 5. **Set `founding.min_nodes` to a majority of the hosts**, so that no host bootstraps a cluster alone if it has
+//!    lost its disk unnoticed. That many must then run before any is ready.
 
 #[cfg(doc)]
 use crate::{

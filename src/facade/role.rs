@@ -159,7 +159,8 @@
 //!
 //! - **When the network splits, each side runs the role.** With [`PartitionPolicy::Majority`], at most one side does,
 //!   once the nodes have noticed the split. After a restart of the whole cluster, such a role also [waits until most
-//!   data directories are back](crate::guide).
+//!   data directories are back](crate::guide). Set [`founding.min_nodes`](crate::config::FoundingConfig::min_nodes)
+//!   to a majority of the voters, or a host that boots without its network runs the role too.
 //! - **A role is not a lock.** If two instances would harm a resource, such as a database, send [`RoleContext::token`]
 //!   with each request. Let the resource refuse a token that is lower than one it has seen. See [`FencingToken`].
 //! - **A task that ends by itself has failed**, even if it returns `Ok(())`. The cluster starts it again after a pause,

@@ -199,6 +199,8 @@
 //! change, but the name of the cluster may not. To replace a disk while other nodes run, start the node with an empty
 //! directory.
 //!
+//! If the node had crashed, it replaces its former name as a voter once its side is a majority with both names counted.
+//!
 //! To experiment with a copy, start it with [`detach`](Builder::detach), at an address that no member has had, and
 //! without peers or broadcast. **Otherwise the copy joins the real cluster.** It is refused only while its original is
 //! running and reachable.

@@ -164,6 +164,7 @@
 //! | A task failed, and is restarted (`RoleStopped`). | Read its error in the event. |
 //! | The cluster's time jumped (`TimeCorrected`, `TimerRewound`). | Check the clocks. |
 //! | A node ended because its data directory is a copy (`DirectoryCopied`). | Empty the copy, or set `storage.detach`. |
+//! | A node bootstrapped a cluster while its link was down (`FoundedWithoutCarrier`). | If other hosts run, set `founding.min_nodes` to a majority of the voters. |
 //! | The cluster stopped waiting for some disks (`DisksGivenUp`). | When they return, look for conflicts and repeated jobs. Raise `wait_for_disks`. |
 //! | A disk was slow to record a new member (`DiskListLags`). | Check the load of that disk. |
 //!

@@ -3,6 +3,8 @@
 //! Callers count different things on purpose: names in placement, replicas among witnesses, directories in the list of
 //! disks.
 
+use crate::id::ReplicaId;
+
 /// Which members vote. Each release knows one rule, and the lowest of all nodes applies, Down ones included.
 /// If only the view decided, an old host and two web nodes would be three of five, and two other hosts two of three.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
@@ -11,12 +13,18 @@ pub(crate) enum VotingRule {
     AllVote,
     /// A member votes until its row of features says otherwise.
     ByFeatures,
+    /// Until that row arrives, its replica id decides.
+    ByFeaturesOrId,
 }
 
 impl VotingRule {
     /// `is_non_voting` is `None` while the member's row of features has not arrived.
-    pub(crate) fn is_voter(self, is_non_voting: Option<bool>) -> bool {
-        self == Self::AllVote || is_non_voting != Some(true)
+    pub(crate) fn is_voter(self, member: ReplicaId, is_non_voting: Option<bool>) -> bool {
+        match (self, is_non_voting) {
+            (Self::AllVote, _) | (Self::ByFeatures, None) => true,
+            (_, Some(is_non_voting)) => !is_non_voting,
+            (Self::ByFeaturesOrId, None) => !member.has_non_voter_prefix(),
+        }
     }
 }
 
@@ -77,6 +85,19 @@ mod tests {
             for one in majorities(voters) {
                 assert!(majorities(voters).chain(majorities(voters + 1)).all(|other| one & other != 0), "{one:b}");
             }
+        }
+    }
+
+    #[test]
+    fn no_rule_leaves_out_a_voter_and_the_latest_counts_no_non_voter() {
+        let rules = [VotingRule::AllVote, VotingRule::ByFeatures, VotingRule::ByFeaturesOrId];
+        let votes = |member, is_non_voting| rules.map(|rule| rule.is_voter(member, is_non_voting));
+        for prefix in 0..1_u64 << 13 {
+            let drawn = ReplicaId((prefix << 51) | 7);
+            assert_eq!(votes(drawn, Some(false)), [true; 3]);
+            assert_eq!(votes(drawn, Some(true)), [true, false, false]);
+            assert_eq!(votes(drawn.marked(false), None), [true; 3]);
+            assert_eq!(votes(drawn.marked(true), None), [true, true, false]);
         }
     }
 

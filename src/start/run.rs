@@ -71,6 +71,7 @@ pub(super) fn start_node(
     let now = clock.now();
     #[cfg(feature = "storage")]
     let replica = plan.volume.as_ref().map_or(replica, |volume| volume.replica_id(replica, now));
+    let replica = replica.marked(plan.founding.non_voting);
     let address = bound.advertised_address();
     let node = plan.node.clone().unwrap_or_else(|| default_node_name(address));
     plan.create_recording_file(&node)?;

@@ -363,6 +363,8 @@ impl SimulatedHost {
         self.end_process();
         self.generation += 1;
         let replica = self.options.next_replica.take().unwrap_or(replica);
+        let is_marked = self.options.features.contains(Features::NON_VOTER_IDS);
+        let replica = if is_marked { replica.marked(self.options.founding.non_voting) } else { replica };
         let replica = if is_broken(Rule::ReuseId) && self.generation > 1 { self.store.replica() } else { replica };
         self.store = Arc::new(Store::new(StoreConfig::new(replica, seed)));
         let identity =

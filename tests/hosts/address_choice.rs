@@ -242,3 +242,25 @@ fn a_node_whose_streams_are_dropped_says_so_and_its_doctor_says_the_same() {
         Ok(())
     });
 }
+
+#[test]
+fn a_node_without_a_carrier_warns_unless_min_nodes_holds_it_back() {
+    run_plain_and_keyed(async |hosts| {
+        for host in 1..=2 {
+            hosts.lab.ip(host, "link add cable up type veth peer name unplugged")?;
+            hosts.lab.ip(host, &format!("address add 10.78.0.{host}/24 dev cable"))?;
+        }
+        hosts.wait_for_link_state("eth0", "UP").await;
+        hosts.start("bela", "10.78.0.0/24", &[("UNISONO_FOUNDING_MIN_NODES", "2")])?;
+        hosts.start("anna", "10.78.0.0/24", &[])?;
+        hosts.start_on(1, "cora", NET, &[])?;
+        for node in ["anna", "cora"] {
+            hosts.stage.wait_settled("it runs alone", TIMEOUT, &[node], 1).await?;
+        }
+        let warning = "while cable had no carrier; if other hosts run, set `founding.min_nodes`";
+        assert!(hosts.logs.contains_text("anna", warning));
+        assert!(!hosts.logs.contains_text("cora", "carrier"));
+        assert!(!hosts.logs.contains_text("bela", "carrier") && hosts.stage.observed()["bela"].gates.is_empty());
+        Ok(())
+    });
+}

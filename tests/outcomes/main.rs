@@ -15,6 +15,7 @@ mod outcome;
 mod roles;
 #[path = "../workloads/slow_roles.rs"]
 mod slow_roles;
+mod starts;
 #[path = "../workloads/traffic.rs"]
 mod traffic;
 
@@ -24,6 +25,7 @@ fn main() -> Result<ExitCode, &'static str> {
     let mut workloads = calls::workloads();
     workloads.extend(faults::workloads());
     workloads.extend(roles::workloads());
+    workloads.extend(starts::workloads());
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["run", name, seed] => {

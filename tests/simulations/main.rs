@@ -25,6 +25,7 @@ mod folds;
 mod hostile_links;
 mod job_soak;
 mod joins;
+mod majority_starts;
 mod old_clusters;
 mod overload;
 mod placement;

@@ -14,38 +14,38 @@ use crate::workloads::saved::site::{NAMES, Site, with_gate};
 use crate::workloads::saved::{Ledger, Order, kept_deposits, ledger, read, spec};
 use crate::workloads::{LONG, SECOND};
 
-fn with_one_history(story: impl AsyncFn(&mut Site) + Copy) {
+pub(crate) fn with_one_history(story: impl AsyncFn(&mut Site) + Copy) {
     for seed in 0..3 {
         TestCluster::run(seed, |cluster| async move { story(&mut Site::new(cluster).patient().with_majority()).await });
     }
 }
 
-fn non_voter(site: &Site, name: &str) -> Builder {
+pub(crate) fn non_voter(site: &Site, name: &str) -> Builder {
     let mut founding = site.founding.clone();
     founding.non_voting = true;
     with_gate(site.caller(name).founding(founding).saved_entity::<Ledger>(site.spec.clone()))
 }
 
-async fn join(site: &Site, builder: Builder) -> Cluster {
+pub(crate) async fn join(site: &Site, builder: Builder) -> Cluster {
     let node = builder.start().await.unwrap();
     node.wait_ready(LONG).await.unwrap();
     site.cluster.advance(SECOND).await;
     node
 }
 
-async fn leave_in_turn(site: &Site, names: &[&str]) {
+pub(crate) async fn leave_in_turn(site: &Site, names: &[&str]) {
     for name in names {
         site.cluster.node(name).leave().await.unwrap();
         site.cluster.advance(2 * SECOND).await;
     }
 }
 
-async fn finding(node: &Cluster, check: Check) -> String {
+pub(crate) async fn finding(node: &Cluster, check: Check) -> String {
     let findings = node.doctor().await.unwrap();
     findings.iter().find(|finding| finding.check == check).map(ToString::to_string).unwrap_or_default()
 }
 
-async fn refusal(node: &Cluster) -> MessageError {
+pub(crate) async fn refusal(node: &Cluster) -> MessageError {
     ledger(node, 1).call(Order::Deposit(0)).await.unwrap_err()
 }
 
@@ -334,6 +334,8 @@ fn a_job_goes_on_if_its_keeper_crashes_while_a_web_node_joins() {
         let worker = join(site, with_queue(site.caller("c"), spec())).await;
         queue(&keeper).enqueue(&Work::new(1).taking(20 * SECOND)).await.unwrap();
         site.cluster.advance(SECOND).await;
+        // It counts until it is ready.
+        site.cluster.set_engine_options("web", NodeOptions::named("web").features(Features::RELEASE_0_1_4));
         let web = non_voter(site, "web").start().await.unwrap();
         let slow_pull = site.cluster.network().add(NetworkRule::slow_streams(200).to(&[site.cluster.index("web")]));
         site.cluster.advance(SECOND).await;

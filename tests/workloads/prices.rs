@@ -13,6 +13,8 @@ pub(crate) const INITIAL_PRICES: [(u32, u32); 4] = [(100, 1), (101, 1), (102, 1)
 #[derive(Clone, Default)]
 pub(crate) struct Prices {
     pub(crate) is_durable: bool,
+    /// So many further initial rows, from the key 1,000 on.
+    pub(crate) extra_rows: u32,
     /// In the middle of `created`.
     pub(crate) pause: Duration,
     /// Calls write through the handle that `created` had.
@@ -49,6 +51,7 @@ impl DistrServer for Prices {
         tokio::time::sleep(self.pause).await;
         table.clear()?;
         table.insert_many([(100, 9), (102, 9), (103, 1)])?;
+        table.insert_many((0..self.extra_rows).map(|row| (1_000 + row, 1)))?;
         table.remove(&102)?;
         table.insert(&102, &1)?;
         table.update(&100, |_| Some(1))?;

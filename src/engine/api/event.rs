@@ -753,4 +753,11 @@ pub enum Event {
         /// How long the node waited.
         after: Duration,
     },
+    /// This node became ready while its network interface had no carrier. It may run `Majority` roles beside those of
+    /// the real cluster, which [`min_nodes`](crate::config::FoundingConfig::min_nodes) prevents.
+    #[non_exhaustive]
+    FoundedWithoutCarrier {
+        /// The name of the interface.
+        interface: String,
+    },
 }

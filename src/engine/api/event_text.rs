@@ -112,6 +112,10 @@ impl Event {
                 (WARN, text)
             }
             Self::Confirmed => (INFO, "this node is confirmed, and passes its readiness probe".to_owned()),
+            Self::FoundedWithoutCarrier { interface } => {
+                let remedy = "if other hosts run, set `founding.min_nodes` to a majority of the voters";
+                (WARN, format!("this node bootstrapped a cluster while {interface} had no carrier; {remedy}"))
+            }
             Self::FoundedAfterEmptyLookup { strategy } => {
                 let remedy = "if other nodes run, correct that strategy";
                 (WARN, format!("this node founded a cluster, because the strategy {strategy} names no node; {remedy}"))

@@ -49,6 +49,8 @@ pub enum EvictionReason {
     DownTooLong,
     /// It was Down, and the members kept too many removed rows for its return.
     Quota,
+    /// It was Down, and a member with another name has its data directory.
+    DirectoryMoved,
 }
 
 /// A clause about the member, without a period at its end.
@@ -61,6 +63,7 @@ impl fmt::Display for EvictionReason {
             Self::Forgotten => "an operator had it forgotten",
             Self::DownTooLong => "it was Down for too long",
             Self::Quota => "removed rows kept for it exceeded the quota",
+            Self::DirectoryMoved => "its data directory is back under another name",
         })
     }
 }

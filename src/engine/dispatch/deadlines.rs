@@ -143,6 +143,9 @@ impl Engine {
     }
 
     pub(super) fn remove_late_initial_rows(&mut self) {
+        if self.replication.peers.has_synced && !self.members.live_roster_peers().is_empty() {
+            self.cx.store.promote_creation_records(self.cx.now);
+        }
         for table in self.cx.store.remove_late_initial_rows(self.cx.now) {
             self.cx.emit_event(Event::TableCreatedTwice { table });
         }

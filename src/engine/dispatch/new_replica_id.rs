@@ -25,7 +25,7 @@ impl Engine {
         let old = self.cx.own_id;
         // The generators of two machines that were just cloned may return the same number, but their addresses differ.
         let address = self.members.swim.identity().address.to_string();
-        let new = ReplicaId(xxh3_64_with_seed(address.as_bytes(), input));
+        let new = ReplicaId(xxh3_64_with_seed(address.as_bytes(), input)).marked(self.cx.config.founding.non_voting);
         let next = self.members.roster_delta_for_new_id(&self.cx, new);
         let told = DatagramMessage::RosterDelta(next.clone());
         net!(self).broadcast(&told, None);

@@ -49,10 +49,13 @@ impl Engine {
         Ok(())
     }
 
-    /// Evicts members that have been Down for too long, or whose tombstones
+    /// Evicts members that have been Down for too long, whose data directory has moved, or whose tombstones
     /// exceed the quota. Stable time then no longer waits for them.
     pub(in crate::engine) fn evict_long_down_members(&mut self) {
         self.drop_forged_name_entries();
+        if let Some(replica) = self.roles.member_with_moved_directory(&self.cx, &self.members) {
+            self.evict_from_roster(replica, EvictionReason::DirectoryMoved);
+        }
         for replica in self.members.due_for_eviction(&self.cx) {
             self.roles.keep_evictee_in_quorum_if_minority(&mut self.cx, &self.members, replica);
             self.evict_from_roster(replica, EvictionReason::DownTooLong);
@@ -183,8 +186,10 @@ impl Engine {
             // The store deletes the owner rows of evicted members.
             self.roles.invalidate_system_tables();
         }
+        let is_alone = self.members.roster.members().all(|member| member == self.cx.own_id);
+        self.replication.peers.has_synced &= !is_alone;
         // The store comes first: it refuses owner rows of replicas outside its roster.
-        self.cx.store.set_alone(self.members.roster.members().all(|member| member == self.cx.own_id));
+        self.cx.store.set_alone(is_alone);
         self.cx.store.change_roster(&news.members, &news.non_members, self.members.roster.fingerprint());
         debug_assert!(self.cx.store.has_roster(&self.members.roster.member_set()));
         self.on_members_changed(news.members.iter().chain(&news.non_members).copied());

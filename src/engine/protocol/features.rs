@@ -103,6 +103,15 @@ impl Features {
     /// The member counts a move for balance until the new instance is up, while all members of the view do.
     pub const AWAITS_STARTS: Self = Self(1 << 27);
 
+    /// The member knows a non-voter by its replica id, while all declared members do.
+    pub const NON_VOTER_IDS: Self = Self(1 << 28);
+
+    /// The member evicts a Down member whose data directory has returned under another name.
+    pub const MOVED_DIRECTORIES: Self = Self(1 << 29);
+
+    /// The member promotes the creation records that it shares with another, and drops initial rows only for those.
+    pub const SHARED_CREATIONS: Self = Self(1 << 30);
+
     /// The features of a node of release 0.1.1.
     pub const RELEASE_0_1_1: Self = Self(63);
 
@@ -139,7 +148,10 @@ impl Features {
             | Self::NON_VOTERS.0
             | Self::CONFIGURED_ROLES.0
             | Self::HEADROOM.0
-            | Self::AWAITS_STARTS.0,
+            | Self::AWAITS_STARTS.0
+            | Self::NON_VOTER_IDS.0
+            | Self::MOVED_DIRECTORIES.0
+            | Self::SHARED_CREATIONS.0,
     );
 
     /// Whether this set has all features of the other one.

@@ -4,12 +4,14 @@ use std::collections::BTreeSet;
 
 use super::disk_census::{DiskCensus, Whereabouts};
 use super::disk_wait::{DiskWait, ListFetch, Observation, WaitStage};
+use super::manager::RoleManagerDirtyFlags;
+use crate::crdt::DepartureProof;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::scheduling::RoleManager;
 use crate::engine::{AwaitedDisks, Event, Features};
 use crate::id::{NodeId, ReplicaId};
-use crate::roles::VotingRule;
+use crate::roles::{VotingRule, has_shards};
 use crate::time::Instant;
 use crate::util::sorted_map::SortedMap;
 
@@ -23,6 +25,8 @@ pub(in crate::engine) struct Disks {
     pub(in crate::engine) writes_until_listed: u64,
     pub(super) census: DiskCensus,
     pub(super) wait: DiskWait,
+    /// On a non-voter: the stage of the voters that have returned from a stop of all. Its own wait does not begin anew.
+    stage_of_voters: Option<WaitStage>,
     /// The awaited disks in whose place another one or none has come, and when.
     replaced: SortedMap<u64, (NodeId, Instant)>,
     /// The wait at the last housekeeping, and whether it was reported.
@@ -85,6 +89,8 @@ impl RoleManager {
         let has_stopped = self.has_outlived_last_voter(cx, view);
         self.disks.census = DiskCensus::take(&self.system, &members.roster, view, &self.input.non_voters, has_stopped);
         self.note_replaced_disks(cx);
+        let do_voters_wait = has_stopped && !self.is_voter(cx.own_id) && view.iter().any(|it| self.is_voter(*it));
+        self.disks.stage_of_voters = do_voters_wait.then(|| self.disks.stage_of_others(members));
         let Some(progress) = self.disks.wait.progress_mut() else { return };
         progress.wake_at = None;
         if *view != self.input.in_view {
@@ -161,10 +167,35 @@ impl RoleManager {
         }
     }
 
+    /// A Down member whose data directory runs under another name, if the agreed view is a majority with that member
+    /// counted. The directory may be a copy, and the member only cut off. So all members pick the same one, and agree
+    /// again before the next: majorities intersect only if their electorates differ by one voter.
+    pub(in crate::engine) fn member_with_moved_directory(
+        &mut self,
+        cx: &Context,
+        members: &Members,
+    ) -> Option<ReplicaId> {
+        if !cx.config.features.contains(Features::MOVED_DIRECTORIES) || self.stale >= RoleManagerDirtyFlags::Members {
+            return None;
+        }
+        let directories = self.system.directories();
+        let is_held =
+            |directory| directories.iter().any(|(holder, held)| held == directory && self.is_in_view(*holder));
+        let (&former, _) =
+            directories.iter().find(|(member, directory)| !self.is_in_view(**member) && is_held(*directory))?;
+        let is_down =
+            former != cx.own_id && matches!(members.proof_of_departure(cx, former), Some(DepartureProof::Down));
+        (is_down && self.agreement.is_agreed() && self.has_majority(cx, members)).then_some(former)
+    }
+
     /// For the errors of calls.
     pub(in crate::engine) fn awaited_disks(&self) -> AwaitedDisks {
         let holds_majority = !self.disks.census.has_quorum();
-        let holds_saved = self.disks.is_waiting() || (self.disks.is_majority_waiting() && !holds_majority);
+        let holds_saved = match self.disks.stage_of_voters.unwrap_or(self.disks.wait.with(())) {
+            DiskWait::Waiting(()) => self.disks.has_missing(),
+            DiskWait::MajorityWaits(()) => self.disks.has_missing() && !holds_majority,
+            DiskWait::Over => false,
+        };
         let nodes = if holds_saved || holds_majority { self.disks.census.missing_nodes() } else { Vec::new() };
         AwaitedDisks { nodes, holds_saved, holds_majority }
     }
@@ -172,11 +203,15 @@ impl RoleManager {
     /// The wait as an event, if it holds anything up.
     pub(super) fn disk_wait_problem(&self, cx: &Context) -> Option<Event> {
         let AwaitedDisks { nodes, holds_saved, holds_majority } = self.awaited_disks();
+        let is_takeover_held = || match self.disks.wait.progress() {
+            Some(progress) => progress.has_held_takeover,
+            None => has_shards(&self.input.roles),
+        };
         if nodes.is_empty() {
             None
         } else if holds_majority && self.has_majority_roles() {
             Some(Event::DisksAwaited { nodes, within: None })
-        } else if holds_saved && self.disks.wait.progress().is_some_and(|wait| wait.has_held_takeover) {
+        } else if holds_saved && is_takeover_held() {
             Some(Event::DisksAwaited { nodes, within: Some(cx.config.founding.wait_for_disks) })
         } else {
             None

@@ -20,9 +20,16 @@ impl RoleManager {
     }
 
     pub(super) fn update_non_voters(&mut self, members: &Members) {
-        let rule = if self.nodes_that_count_all().is_empty() { VotingRule::ByFeatures } else { VotingRule::AllVote };
+        let rule = if !self.nodes_that_count_all().is_empty() {
+            VotingRule::AllVote
+        } else if self.input.roster_features.contains(Features::NON_VOTER_IDS) {
+            VotingRule::ByFeaturesOrId
+        } else {
+            VotingRule::ByFeatures
+        };
         let known = members.roster.members().chain(self.system.members_with(Features::IS_NON_VOTER));
-        self.input.non_voters = known.filter(|member| !rule.is_voter(self.system.is_non_voting(*member))).collect();
+        self.input.non_voters =
+            known.filter(|member| !rule.is_voter(*member, self.system.is_non_voting(*member))).collect();
         self.input.voting_rule = rule;
     }
 

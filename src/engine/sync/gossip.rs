@@ -276,6 +276,7 @@ impl Replication {
         self.audits.on_digest(net.cx.now.instant, sender, own == theirs);
         if own == theirs {
             self.uncompared_members.remove(&sender);
+            self.peers.has_synced = true;
         }
         if own != theirs && net.cx.coalescer.join_burst_end(net.cx.now.instant).is_none() {
             // In a large cluster, enough other members ask it, too.

@@ -53,6 +53,8 @@ pub(in crate::engine) struct PeerSyncStates {
     offsets: SortedMap<ReplicaId, i64>,
     /// The number of live members, measured or not.
     live_count: usize,
+    /// Whether this node has seen all rows of some member, since it was last alone in its roster.
+    pub(in crate::engine) has_synced: bool,
     pub(in crate::engine) time: ClusterTime,
 }
 

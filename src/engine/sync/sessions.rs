@@ -376,6 +376,8 @@ impl Replication {
         let state = streams.close(cx, stream)?;
         let (Some(peer), StreamPhase::Pulling(pull)) = (state.peer, state.phase) else { return None };
         let is_complete = pull.refused == 0 || is_broken(Rule::CommitPastRefused);
+        self.peers.has_synced |=
+            state.mode == PullMode::Buckets || (state.mode == PullMode::Contexts && pull.pushing_authors.is_empty());
         match state.mode {
             PullMode::Audit => self.audits.on_session_ended(cx.now.instant, peer, pull.requested_at),
             _ if !is_complete => {}

@@ -218,11 +218,16 @@ async fn report_returning_members(cluster: Cluster, mut events: Events, queue: S
         let has_returned = match event {
             Ok(Event::Evicted {
                 replica,
-                why: EvictionReason::DownTooLong | EvictionReason::Quota | EvictionReason::Forgotten,
+                why:
+                    why @ (EvictionReason::DownTooLong
+                    | EvictionReason::Quota
+                    | EvictionReason::Forgotten
+                    | EvictionReason::DirectoryMoved),
             }) => {
                 evicted.push_front(replica);
                 evicted.truncate(MAX_REMEMBERED_EVICTIONS);
-                expected_merges = expected_merges.saturating_add(1);
+                // A node whose directory has moved has had its restart.
+                expected_merges = expected_merges.saturating_add(u32::from(why != EvictionReason::DirectoryMoved));
                 false
             }
             Ok(Event::Joined { replica, .. } | Event::Rejoined { replica, .. }) if evicted.contains(&replica) => {

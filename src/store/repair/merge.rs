@@ -164,6 +164,16 @@ impl Store {
                 core.stats.refused += 1;
                 return false;
             }
+            // Left to repair until it is known which creation stays. A node that is not ready shows no rows, and would
+            // wait for this one forever.
+            let creations = &core.creations;
+            if creations.is_late_row(&row.table, row.entry.meta())
+                && !creations.is_shared(&row.table)
+                && self.is_ready()
+            {
+                merged.refused += 1;
+                return false;
+            }
             last.take_if(|(name, _)| !name.is_same(&row.table));
             if !wants(&mut core, row, last.is_some()) {
                 return false;
@@ -223,7 +233,7 @@ impl StoreState {
             && !is_broken(Rule::DurableRowsReturn);
         let is_noted =
             self.removal_notes.covers(&row.table, &row.key, row.entry.rank()) && !is_broken(Rule::RemovalsNotNoted);
-        let is_late = self.creations.is_late_row(&row.table, row.entry.meta());
+        let is_late = self.creations.is_late_row(&row.table, row.entry.meta()) && self.creations.is_shared(&row.table);
         if (is_collected || is_noted || is_late) && slot.is_outranked_by(&row.entry) {
             self.remove_again(now, slot, row);
         } else if !self.merge_by_rank(now, slot, row, merged) && !was_known {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::durable::application_table;
-use crate::crdt::{CausalContext, CreationTime, EntryMeta};
+use crate::crdt::{CausalContext, CreationTime, EntryMeta, Record};
 use crate::id::{NodeId, ReplicaId};
 use crate::sabotage::{Rule, is_broken};
 use crate::store::rows::row::TableName;
@@ -36,12 +36,22 @@ pub(crate) struct LoneCreation {
 pub(in crate::store) struct Creations {
     /// From the values of the records: those of imports and of earlier releases have ordinary ranks.
     recorded_at: BTreeMap<Box<[u8]>, CreationTime>,
-    /// The tables of which a second creation has shown, until the next housekeeping.
-    pub(in crate::store) duplicates: BTreeSet<Box<[u8]>>,
+    /// The tables of which a second creation has shown, until the next housekeeping with a shared record.
+    duplicates: BTreeSet<Box<[u8]>>,
+    /// The tables whose record is not promoted yet. It may still lose to a later, shared one, so it removes no row.
+    pub(in crate::store) unshared: BTreeSet<Box<[u8]>>,
+    /// Off in a replay or a simulation of an earlier release.
+    pub(in crate::store) prefers_shared: bool,
 }
 
 impl Creations {
-    pub(super) fn on_record_changed(&mut self, name: &[u8], former: Option<&[u8]>, record: Option<&[u8]>) {
+    pub(super) fn on_record_changed(&mut self, name: &[u8], former: Option<&[u8]>, record: Option<&Record>) {
+        if self.prefers_shared && record.is_some_and(|it| !it.is_tombstone() && it.meta().creation_time().is_some()) {
+            self.unshared.insert(name.into());
+        } else {
+            self.unshared.remove(name);
+        }
+        let record = record.and_then(Record::value);
         if former.is_some() && record.is_some() && former != record {
             self.duplicates.insert(name.into());
         }
@@ -60,6 +70,16 @@ impl Creations {
     pub(in crate::store) fn is_late_row(&self, table: &TableName, entry: EntryMeta) -> bool {
         let Some(time) = entry.creation_time().filter(|_| !entry.is_tombstone) else { return false };
         self.time_of_record(table).is_some_and(|recorded| recorded < time) && !is_broken(Rule::LateInitialRowsStay)
+    }
+
+    pub(in crate::store) fn is_shared(&self, table: &TableName) -> bool {
+        application_table(table, &[]).is_some_and(|name| !self.unshared.contains(name))
+    }
+
+    pub(in crate::store) fn take_decided_duplicates(&mut self) -> Vec<Box<[u8]>> {
+        let decided = self.duplicates.difference(&self.unshared).cloned().collect();
+        self.duplicates.retain(|name| self.unshared.contains(name));
+        decided
     }
 
     /// Takes a row or a record of a second creation.

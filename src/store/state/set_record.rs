@@ -71,11 +71,7 @@ impl StoreState {
             let is_added_by_peer = is_added && matches!(origin, Origin::Remote(_));
             self.on_system_row_changed(slot, record.and_then(Record::value), is_added_by_peer);
             if name.as_str() == CREATION_RECORDS {
-                self.creations.on_record_changed(
-                    slot.key,
-                    former.and_then(Record::value),
-                    record.and_then(Record::value),
-                );
+                self.creations.on_record_changed(slot.key, former.and_then(Record::value), record);
             }
         } else if self.removal_notes.deadline().is_some()
             && let Some(former) = former

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::write_error::StoreWriteError;
-use crate::crdt::{CreationTime, EntryMeta, INITIAL_RANK_TIME, Record};
+use crate::crdt::{CreationTime, EntryMeta, INITIAL_RANK_TIME, Record, SHARED_RANK_TIME};
 use crate::id::{NodeId, ReplicaId};
 use crate::sabotage::{Rule, is_broken};
 use crate::store::Store;
@@ -41,9 +41,24 @@ impl Store {
         self.run_local_write(now, |core| ((), core.put_initial(now, slot, &value, None, time)))
     }
 
+    /// Call this before the store has rows.
+    pub(crate) fn prefer_shared_creations(&self) {
+        self.lock().creations.prefers_shared = true;
+    }
+
+    /// Ranks the creation records above those of lone nodes. Call this only after a sync with a live member.
+    pub(crate) fn promote_creation_records(&self, now: Now) {
+        let names = self.lock().creations.unshared.clone();
+        for name in names {
+            let records = self.table(&TableName::system(CREATION_RECORDS));
+            // It fails if this node is leaving. The other members promote the record too.
+            let _ = self.run_local_write(now, |core| ((), core.promote(now, HashedTableKey::new(&records, &name))));
+        }
+    }
+
     /// Returns the names of the tables of which two creations have met since the last call.
     pub(crate) fn remove_late_initial_rows(&self, now: Now) -> Vec<String> {
-        let names = std::mem::take(&mut self.lock().creations.duplicates);
+        let names = self.lock().creations.take_decided_duplicates();
         for table in names.iter().flat_map(|name| self.tables_named(name)) {
             let initial = table.snapshot().into_filter_map(|row| row.meta().creation_time().map(|_| row.key_handle()));
             let mut keys: Vec<_> = initial.collect();
@@ -76,6 +91,17 @@ impl StoreState {
     pub(super) fn is_overtaken(&self, creation: &LoneCreation, slot: HashedTableKey<'_>) -> bool {
         let has_arrived = |held: EntryMeta| held.dot.replica != self.replica && !creation.context.contains(held.dot);
         self.creations.time_of_record(slot.table.name()).is_some() || slot.meta().is_some_and(has_arrived)
+    }
+
+    /// Writes a creation record again. It keeps its inverted time, so the older of two shared records wins.
+    fn promote(&mut self, now: Now, slot: HashedTableKey<'_>) -> Option<Row> {
+        let held = slot.entry().filter(|held| held.meta().creation_time().is_some())?;
+        let value = held.value.as_ref()?;
+        let meta =
+            EntryMeta { stamp: self.next_stamp(now), dot: self.next_dot(), rank_time: SHARED_RANK_TIME, ..held.meta() };
+        let record = Record::new(slot.key, meta, value);
+        self.set_record(slot, Some(record.clone()), Origin::Local);
+        Some(Row::from_owned_record(slot.table.name().clone(), record))
     }
 
     /// Puts an initial row, or a creation record if there is none. Returns the row to queue.

@@ -1,12 +1,15 @@
 //! A node starts without a network, creates the table again, and then meets its cluster.
 
-use unisono::testkit::{RuleGuard, Skew};
+use unisono::config::FoundingConfig;
+use unisono::internal::engine::Features;
+use unisono::testkit::{NodeOptions, RuleGuard, Skew};
 
 use super::*;
 use crate::logs::warnings_of;
-use crate::workloads::durable::{flush_and_unplug, start};
+use crate::workloads::durable::{flush_and_unplug, start, with_disk};
 use crate::workloads::prices::{INITIAL_PRICES, Prices, price_table, prices_on};
 use crate::workloads::sample;
+use crate::workloads::steady_writes::SteadyWrites;
 use crate::workloads::wrong_clocks::DAY;
 
 const EDITED: [(u32, u32); 3] = [(100, 2), (102, 1), (103, 1)];
@@ -106,5 +109,51 @@ fn two_disks_keep_the_older_table_in_each_order() {
         let second = start(&cluster, names[1]).await;
         assert_eq!(Vec::from_iter(prices_on(&second)), EDITED, "as soon as it is ready");
         assert_all_end_with(&cluster, &second, &EDITED).await;
+    });
+}
+
+#[test]
+fn a_lone_node_with_a_slow_clock_deletes_no_row_of_a_shared_creation() {
+    TestCluster::run_seeds(sample(0..24), |cluster| async move {
+        let seed = cluster.seed();
+        let prices = |extra_rows| Prices { is_durable: seed % 2 == 0, extra_rows, ..Prices::default() };
+        if let Some(name) = [None, Some("larry"), Some("gary")][usize::try_from(seed % 3).unwrap()] {
+            cluster.set_engine_options(name, NodeOptions::named(name).features(Features::RELEASE_0_1_4));
+        }
+        let larry = start(&cluster, "larry").await;
+        prices(96).serve(&larry).await.call((100, Some(2))).await.unwrap();
+        let members = [larry.clone(), start(&cluster, "gary").await];
+        cluster.advance(3 * SECOND).await;
+        let expected = prices_on(&larry);
+        let writes = (seed >= 12).then(|| SteadyWrites::start(&cluster, SECOND / 25, &members));
+
+        cluster.set_skew("harry", Skew::behind(DAY));
+        let harry = with_disk(cluster.builder("harry")).start().await.unwrap();
+        let partition = cluster.partition(&[&["larry", "gary"], &["harry"]]);
+        prices(6).serve(&harry).await;
+        cluster.advance(3 * SECOND).await;
+        assert_eq!((expected.len(), prices_on(&harry).len()), (100, 10));
+        partition.heal();
+        harry.wait_until(|_| harry.active_nodes().len() == 3, LONG).await.unwrap();
+        cluster.advance(3 * SECOND).await;
+        drop(writes);
+        cluster.assert_converged().await;
+        assert_eq!(prices_on(&harry), expected);
+    });
+}
+
+#[test]
+fn two_lone_creations_do_not_block_a_start_with_min_nodes() {
+    TestCluster::run_seeds(sample(0..6), |cluster| async move {
+        let prices = Prices { is_durable: true, ..Prices::default() };
+        let (_, cuts) = edit_and_cut_off(&cluster, &prices).await;
+        prices.serve(&start(&cluster, "gary").await).await;
+        flush_and_unplug(&cluster, &["larry", "gary"]).await;
+        drop(cuts);
+        let mut founding = FoundingConfig::default();
+        founding.min_nodes = 2;
+        let set_up = move |builder| with_disk(builder).founding(founding.clone());
+        let [larry, _] = cluster.start_all(["larry", "gary"], set_up).await.unwrap();
+        assert_all_end_with(&cluster, &larry, &EDITED).await;
     });
 }

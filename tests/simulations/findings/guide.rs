@@ -80,6 +80,7 @@ fn only_events_that_are_over_when_they_are_reported_have_no_finding() {
         "TimeCorrected",
         "TimerRewound",
         "DirectoryCopied",
+        "FoundedWithoutCarrier",
         "DisksGivenUp",
         "DiskListLags",
     ];

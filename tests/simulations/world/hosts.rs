@@ -44,6 +44,8 @@ pub(super) struct Host {
     pub(super) has_run: bool,
     pub(super) has_left: bool,
     pub(super) has_disk_fault: bool,
+    /// Whether its disk was faulty at the stop of all from which it has just returned.
+    pub(super) has_missed_saves: bool,
     pub(super) has_wrong_clock: bool,
     /// Whether it had a shard of the ledgers at the last look.
     pub(super) hosts_ledgers: bool,
@@ -250,7 +252,7 @@ impl World {
         if self.hosts[host].runs() {
             return;
         }
-        self.note_deposits_out_of_reach(host);
+        self.note_missed_saves(host);
         self.repair_disk(host);
         self.set_clock(host, 25);
         self.note_start(host);

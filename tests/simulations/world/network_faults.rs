@@ -44,6 +44,9 @@ impl World {
         self.side = side;
         self.faults.note_network_fault();
         self.cut_off_side();
+        for host in self.hosts_where(Host::runs) {
+            self.note_deposits_out_of_reach(host);
+        }
     }
 
     /// A machine has a place in the network only from its first start on.

@@ -5,6 +5,7 @@
 
 use unisono::Cluster;
 use unisono::config::FoundingConfig;
+use unisono::testkit::NetworkRule;
 
 use super::hosts::{Host, MS, World};
 use super::ledgers::KEYS;
@@ -28,7 +29,8 @@ impl World {
             if self.rng.below(MAX_WEB_NODES) >= self.web_nodes.len() {
                 self.start_web_node().await;
             } else {
-                self.stop_web_node().await;
+                let place = self.rng.below(self.web_nodes.len());
+                self.stop_web_node(place).await;
             }
         }
         // Time has passed for the hosts.
@@ -45,17 +47,31 @@ impl World {
         self.follow_events(&node);
         self.web_nodes.push(WebNode { node: node.clone(), beside });
         self.cut_off_side();
+        if self.rng.percent(40) {
+            return self.stop_during_join(&node).await;
+        }
         let _ = node.wait_ready(SECOND).await;
     }
 
-    /// Until the hosts have its first rows, a node counts as a voter.
-    async fn stop_web_node(&mut self) {
-        let place = self.rng.below(self.web_nodes.len());
-        let replica = self.web_nodes[place].node.replica();
-        let knows_it = |host: &Cluster| host.status().members.iter().any(|it| it.replica == replica && it.non_voting);
-        if self.processes().next().is_none() || !self.processes().all(|process| knows_it(&process.node)) {
-            return;
+    /// A join takes about 5 ms. A slow stream stretches its initial sync.
+    async fn stop_during_join(&mut self, node: &Cluster) {
+        let rule = NetworkRule::slow_streams(2_000).to(&[self.cluster.index(node.node().as_str())]);
+        let slow_sync = self.rng.percent(40).then(|| self.cluster.network().add(rule));
+        let step = if slow_sync.is_some() { 100 * MS } else { MS };
+        for _ in 0..self.rng.below(8) {
+            self.cluster.advance(step).await;
         }
+        let knows_it = |host: &Cluster| host.status().members.iter().any(|it| it.replica == node.replica());
+        let phase = match self.processes().any(|process| knows_it(&process.node)) {
+            _ if node.is_ready() => "a web node ends just after its initial sync",
+            true => "a web node ends while it joins",
+            false => "a web node ends before a host knows it",
+        };
+        self.faults.note_check(phase, true);
+        self.stop_web_node(self.web_nodes.len() - 1).await;
+    }
+
+    async fn stop_web_node(&mut self, place: usize) {
         let WebNode { node, .. } = self.web_nodes.remove(place);
         let way = *self.rng.pick(&["leaves", "crashes", "loses its power"]);
         self.log(format_args!("{} {way}", node.node()));
@@ -68,8 +84,15 @@ impl World {
 
     /// Call this before a host starts. A web node may have carried a save through a stop of all, which the faulty disk
     /// of this host has missed.
+    pub(super) fn note_missed_saves(&mut self, host: usize) {
+        let has_missed = self.setup.has_web_nodes && self.cold_start.is_some() && self.hosts[host].has_disk_fault;
+        self.hosts[host].has_missed_saves = has_missed;
+        self.note_deposits_out_of_reach(host);
+    }
+
+    /// Such a save is out of reach if a split begins before the host has copied the rows of a member.
     pub(super) fn note_deposits_out_of_reach(&mut self, host: usize) {
-        if !self.setup.has_web_nodes || self.cold_start.is_none() || !self.hosts[host].has_disk_fault {
+        if !self.hosts[host].has_missed_saves || self.hosts[host].is_ready() {
             return;
         }
         let mut nodes: Vec<_> = self.hosts_where(Host::runs).into_iter().map(|it| (it, self.node(it))).collect();

@@ -1,0 +1,192 @@
+//! Starts that must neither cost a majority nor make a second one.
+
+use unisono::doctor::Check;
+use unisono::error::MessageError;
+use unisono::internal::engine::Features;
+use unisono::testkit::{DiskFault, NetworkRule, NodeOptions, TestCluster};
+use unisono::{Cluster, Lww};
+
+use crate::web_nodes::{finding, join, leave_in_turn, non_voter, refusal, with_one_history};
+use crate::workloads::saved::site::{NAMES, Site};
+use crate::workloads::saved::{Order, kept_deposits, ledger, read};
+use crate::workloads::steady_writes::SteadyWrites;
+use crate::workloads::{LONG, SECOND};
+
+async fn voters(site: &Site, name: &str) -> usize {
+    site.cluster.node(name).explain("gate").await.unwrap().roster
+}
+
+fn use_release(site: &Site, name: &str) {
+    site.cluster.set_engine_options(name, NodeOptions::named(name).features(Features::RELEASE_0_1_4));
+}
+
+async fn crash_during_initial_sync(site: &Site, name: &str, is_voter: bool) {
+    site.cluster.node("a").table::<u32, Lww<String>>("rows").unwrap().insert(&0, &"x".repeat(50_000)).unwrap();
+    site.cluster.advance(SECOND).await;
+    let builder = if is_voter { site.caller(name) } else { non_voter(site, name) };
+    let node = builder.start().await.unwrap();
+    let _slow = site.cluster.network().add(NetworkRule::slow_streams(5_000).to(&[site.cluster.index(name)]));
+    site.cluster.advance(2 * SECOND).await;
+    assert!(!node.is_ready());
+    site.cluster.crash(name);
+}
+
+async fn start_with_volume_of(site: &Site, former: &str, name: &str) -> Cluster {
+    site.cluster.disk(name).put_back(&site.cluster.disk(former).copy());
+    site.host(name).start().await.unwrap()
+}
+
+#[test]
+fn a_non_voter_that_dies_during_its_initial_sync_does_not_count_and_a_voter_does() {
+    with_one_history(async |site| {
+        site.open(&NAMES).await;
+        for name in ["w1", "w2", "w3"] {
+            crash_during_initial_sync(site, name, false).await;
+        }
+        join(site, non_voter(site, "w4")).await;
+        site.cluster.advance(10 * SECOND).await;
+        site.deposit("w4").await;
+        assert_eq!((voters(site, "a").await, site.gate_hosts().len()), (3, 1));
+        crash_during_initial_sync(site, "d", true).await;
+        assert_eq!(voters(site, "a").await, 4);
+        site.audit("a").await;
+    });
+}
+
+#[test]
+fn it_counts_while_a_node_of_the_previous_release_is_in_the_roster() {
+    with_one_history(async |site| {
+        use_release(site, "c");
+        site.open(&NAMES).await;
+        crash_during_initial_sync(site, "web", false).await;
+        site.cluster.settle().await.unwrap();
+        assert_eq!([voters(site, "a").await, voters(site, "c").await], [4, 4]);
+        site.cluster.crash("c");
+        site.cluster.advance(10 * SECOND).await;
+        assert_eq!(voters(site, "a").await, 4);
+        site.cluster.set_engine_options("c", NodeOptions::named("c"));
+        join(site, site.host("c")).await;
+        assert_eq!(voters(site, "a").await, 3);
+    });
+}
+
+#[test]
+fn calls_go_on_while_six_non_voters_copy_fifty_megabytes() {
+    TestCluster::run(1, |cluster| async move {
+        let site = Site::new(cluster).with_majority();
+        site.open(&NAMES).await;
+        let host = site.cluster.node("a");
+        let rows = host.table::<u32, Lww<String>>("rows").unwrap();
+        for key in 0..1_000 {
+            rows.insert(&key, &"x".repeat(50_000)).unwrap();
+        }
+        site.cluster.settle().await.unwrap();
+        let mut joining = Vec::new();
+        for name in ["w1", "w2", "w3", "w4", "w5", "w6"] {
+            let node = non_voter(&site, name).start().await.unwrap();
+            let link = NetworkRule::slow_streams(5_000_000).to(&[site.cluster.index(name)]);
+            joining.push((node, site.cluster.network().add(link)));
+        }
+        let mut calls = 0;
+        while !joining.iter().all(|(node, _)| node.is_ready()) {
+            ledger(&host, 1).call_within(Order::Deposit(calls), SECOND).await.unwrap();
+            assert_eq!(site.gate_hosts().len(), 1);
+            site.cluster.advance(SECOND / 5).await;
+            calls += 1;
+            assert!(calls < 1_000, "the web nodes do not join");
+        }
+        assert!(calls >= 45, "{calls}");
+    });
+}
+
+#[test]
+fn containers_return_with_their_volumes_under_new_names() {
+    for is_silent in [false, true] {
+        with_one_history(async |site| {
+            if site.cluster.seed() == 0 {
+                use_release(site, "c");
+            }
+            site.open(&NAMES).await;
+            let web = join(site, non_voter(site, "web")).await;
+            let writes = SteadyWrites::start(&site.cluster, SECOND / 25, &[web]);
+            for (former, name) in NAMES.into_iter().zip(["x", "y", "z"]) {
+                if is_silent {
+                    site.cluster.unplug(former);
+                } else {
+                    site.cluster.crash(former);
+                }
+                site.begin_deposit("web");
+                start_with_volume_of(site, former, name).await;
+                site.cluster.advance(6 * SECOND).await;
+            }
+            assert_eq!((voters(site, "web").await, site.gate_hosts().len()), (3, 1));
+            drop(writes);
+            site.audit("x").await;
+            // The disks are still listed, under their new names.
+            site.unplug(&["x", "y", "z", "web"]);
+            assert!(refusal(&site.start("x").await).await.to_string().contains("the disks of y, z; start"));
+        });
+    }
+}
+
+#[test]
+fn a_copied_volume_gives_a_minority_no_majority() {
+    with_one_history(async |site| {
+        site.open(&NAMES).await;
+        let _first = site.cluster.partition(&[&["a", "b"], &["c"]]);
+        site.cluster.advance(10 * SECOND).await;
+        let copy = start_with_volume_of(site, "a", "copy").await;
+        let _second = site.cluster.partition(&[&["a", "b"], &["c", "copy"]]);
+        site.cluster.advance(LONG).await;
+        assert_eq!((copy.active_nodes().len(), voters(site, "c").await), (2, 4));
+        assert!(matches!(&site.gate_hosts()[..], [host] if host == "a" || host == "b"));
+        refusal(&copy).await;
+    });
+}
+
+#[test]
+fn a_non_voter_names_the_disk_for_which_the_hosts_wait() {
+    with_one_history(async |site| {
+        site.open(&NAMES).await;
+        let web = join(site, non_voter(site, "web")).await;
+        site.unplug(&NAMES);
+        tokio::join!(site.start("a"), site.start("b"));
+        site.cluster.advance(20 * SECOND).await;
+        let error = refusal(&web).await;
+        assert!(
+            matches!(&error, MessageError::AwaitsDisks { nodes, .. } if *nodes == ["c".parse().unwrap()]),
+            "{error}"
+        );
+        assert!(finding(&web, Check::DisksAwaited).await.contains("the disks of c"));
+        site.cluster.advance(site.founding.wait_for_disks).await;
+        site.deposit("web").await;
+        assert_eq!(finding(&web, Check::DisksAwaited).await, "");
+    });
+}
+
+/// Seed 52840128 of the trials with web nodes. The sole voter cannot know of the save, and may go on alone.
+#[test]
+fn a_save_that_a_stuck_disk_has_missed_is_kept_if_a_split_begins_during_the_restart() {
+    with_one_history(async |site| {
+        site.open(&["a", "b"]).await;
+        let web = join(site, non_voter(site, "web")).await;
+        leave_in_turn(site, &["b"]).await;
+        ledger(&web, 1).call(Order::Deposit(1)).await.unwrap();
+        site.cluster.disk("a").set_fault(DiskFault::Stuck);
+        assert!(!ledger(&web, 1).call(Order::Deposit(2)).await.unwrap_err().is_safe_to_retry());
+        site.unplug(&["a"]);
+        site.cluster.advance(LONG).await;
+        join(site, site.host("b")).await;
+        site.unplug(&["web"]);
+        site.cluster.disk("a").repair();
+        let a = site.host("a").start().await.unwrap();
+        let split = site.cluster.partition(&[&["a"], &["b"]]);
+        a.wait_ready(LONG).await.unwrap();
+        ledger(&a, 1).call_within(Order::Deposit(3), LONG).await.unwrap();
+        refusal(&site.cluster.node("b")).await;
+        split.heal();
+        site.cluster.settle().await.unwrap();
+        assert_eq!(read(&a, 1).await, [1, 3]);
+        assert_eq!(kept_deposits(&a, 1), [1, 2].into());
+    });
+}
