@@ -8,6 +8,7 @@ use super::http::{CloudMetadataClient, MetadataError};
 use super::notice::Notice;
 use super::scheduled_events::ScheduledEventTracker;
 use super::{aws, gcp};
+use crate::util::log::log;
 use crate::util::text::Escaped;
 
 /// The interval between two requests to AWS, which gives two minutes of notice.
@@ -128,7 +129,7 @@ impl Preemption {
                 }
                 Err(why) if matches!(self.provider, CloudProvider::Gcp(_)) && gcp::is_notice_hidden(&why) => {
                     if !std::mem::replace(&mut has_reported_hidden, true) {
-                        tracing::warn!(
+                        log!(warn,
                             why = %Escaped(&why),
                             "no notice of preemption will come: the metadata service hides `instance/preempted`, as \
                              GKE does with Workload Identity; call `leave` on SIGTERM instead"
@@ -139,7 +140,7 @@ impl Preemption {
                 Err(why) => {
                     failures = failures.saturating_add(1);
                     if failures == FAILURES_UNTIL_WARNING {
-                        tracing::warn!(
+                        log!(warn,
                             why = %Escaped(&why),
                             "the provider does not say whether it will take this machine away"
                         );

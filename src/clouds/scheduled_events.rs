@@ -9,6 +9,8 @@ use std::time::SystemTime;
 
 use serde::Deserialize;
 
+use crate::util::log::log;
+
 /// One answer of the service.
 #[derive(Deserialize)]
 pub(super) struct AzureScheduledEvents {
@@ -89,10 +91,10 @@ impl ScheduledEventTracker {
 fn log_new_event(event: &AzureScheduledEvent, is_upcoming: bool) {
     let (why, not_before) = (format!("Azure: {}", event.event_type), &event.not_before);
     if !is_upcoming {
-        tracing::info!(why, "an event that has already happened to this machine is ignored");
+        log!(info, why, "an event that has already happened to this machine is ignored");
     } else if event.stops_machine() {
-        tracing::info!(why, not_before, "this machine will be stopped");
+        log!(info, why, not_before, "this machine will be stopped");
     } else {
-        tracing::info!(why, not_before, "this machine will be paused for some seconds, and may be found Down");
+        log!(info, why, not_before, "this machine will be paused for some seconds, and may be found Down");
     }
 }

@@ -24,6 +24,7 @@ use super::beacon_sender::{BeaconIdentity, BeaconOrigin};
 use super::beacon_timer::BeaconTimer;
 use crate::id::ReplicaId;
 use crate::seal::{BeaconCipher, OpenedBeacon};
+use crate::util::log::log;
 use crate::util::sorted_map::SortedMap;
 use crate::{time, wire};
 
@@ -122,7 +123,7 @@ impl<A: BeaconTransport> BeaconLoop<A> {
                 (address, replica) = wait_until_peer_report_due(find) => {
                     self.pending_reports.pop_first();
                     if self.logs_results {
-                        tracing::info!(%address, "another node sent a beacon");
+                        log!(info, %address, "another node sent a beacon");
                     }
                     context.report_received_beacon(address, replica).await;
                 }

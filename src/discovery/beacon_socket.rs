@@ -12,6 +12,7 @@ use tokio::net::UdpSocket;
 use tokio::time::Instant;
 
 use super::interfaces::InterfaceAddress;
+use crate::util::log::log;
 use crate::wire::MAX_DATAGRAM_BYTES;
 
 /// Whether the system takes the index of an interface to join an IPv4 group. macOS ignores the index, and joins on the
@@ -64,7 +65,7 @@ impl BeaconSocket {
             Ok(()) => drop(self.joined.insert((group, on.index))),
             // The interface went away and came back between two calls.
             Err(error) if error.kind() == io::ErrorKind::AddrInUse => drop(self.joined.insert((group, on.index))),
-            Err(error) => tracing::debug!(%group, interface = on.name, %error, "a multicast group was not joined"),
+            Err(error) => log!(debug, %group, interface = on.name, %error, "a multicast group was not joined"),
         }
     }
 
@@ -126,7 +127,7 @@ impl BeaconSocket {
         match bind_shared_beacon_port(self.address) {
             Ok(socket) => {
                 if self.warned {
-                    tracing::info!(address = %self.address, "this node receives beacons again");
+                    log!(info, address = %self.address, "this node receives beacons again");
                 }
                 self.warned = false;
                 self.joined.clear();
@@ -138,7 +139,7 @@ impl BeaconSocket {
 
     fn on_socket_error(&mut self, error: &io::Error) {
         if !self.warned {
-            tracing::warn!(
+            log!(warn,
                 address = %self.address, %error,
                 "this node cannot receive beacons on the cluster port; it tries again every few seconds"
             );

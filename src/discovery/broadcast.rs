@@ -22,6 +22,7 @@ use super::beacon_timer::BeaconTimer;
 use super::interfaces::{InterfaceAddress, broadcast_addresses, list_interface_addresses};
 use super::multicast::MULTICAST_GROUP_V6;
 use super::{Nets, NodeUdpSocket, Strategy, StrategyContext, StrategyRun};
+use crate::util::log::log;
 
 /// The group for beacons on loopback, which has no broadcast on macOS. It has the local scope of RFC 2365.
 const LOOPBACK_GROUP: Ipv4Addr = Ipv4Addr::new(239, 255, 48, 70);
@@ -92,7 +93,8 @@ impl BroadcastBeaconTransport {
         let last = self.cluster_port.saturating_add(Self::LOOPBACK_UNICAST_PORT_COUNT);
         if !self.has_warned && !(first..=last).contains(&bound.port()) {
             self.has_warned = true;
-            tracing::warn!(
+            log!(
+                warn,
                 "no beacon reaches this node at {bound:?}, since that interface has no broadcast; take an `own_port` \
                  from {first:?} to {last:?}, or name other nodes in `peers` and set `broadcast = false`"
             );

@@ -9,6 +9,7 @@ use std::str::FromStr;
 use if_addrs::IfAddr;
 use ipnet::{IpNet, Ipv4Net};
 
+use crate::util::log::log;
 use crate::util::text::Escaped;
 
 pub(crate) use routes::InterfaceRoutes;
@@ -244,7 +245,7 @@ pub(crate) fn list_interface_addresses() -> Vec<InterfaceAddress> {
             links
         }
         Err(error) => {
-            tracing::warn!(%error, "the network interfaces of this host cannot be listed");
+            log!(warn, %error, "the network interfaces of this host cannot be listed");
             Vec::new()
         }
     }

@@ -16,6 +16,7 @@ use tokio::time::Instant;
 use super::seeds::SeedTracker;
 use super::{Lookup, LookupAnswerState, LookupError, Strategy, StrategyContext, StrategyRun};
 use crate::time::exponential_backoff;
+use crate::util::log::log;
 
 /// The pause between lookups while the node is alone, unless [`Lookup::interval`] is shorter.
 pub(super) const LOOKUP_INTERVAL_WHILE_ALONE: Duration = Duration::from_secs(1);
@@ -81,9 +82,9 @@ async fn run_lookup_loop(lookup: &impl Lookup, context: StrategyContext) {
                 let found = state.store_found_addresses(found);
                 failures = 0;
                 if lookup.logs_results() {
-                    tracing::info!(strategy = lookup.kind(), ?found, "looked for other nodes");
+                    log!(info, strategy = lookup.kind(), ?found, "looked for other nodes");
                 } else {
-                    tracing::debug!(strategy = lookup.kind(), ?found, "looked for other nodes");
+                    log!(debug, strategy = lookup.kind(), ?found, "looked for other nodes");
                 }
                 context.record_lookup_result(began.elapsed(), Ok(&found));
             }

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use super::{BeaconIdentity, BeaconOrigin, DiscoveryStatus, LookupAnswerState, MemberEvents};
 use crate::id::ReplicaId;
 use crate::seal::KeySet;
+use crate::util::log::log;
 use crate::util::sorted_map::SortedMap;
 use crate::util::sync::IgnorePoison as _;
 use crate::wire;
@@ -232,9 +233,9 @@ impl StrategyContext {
         let (strategy, before) =
             (self.status.strategy_name(self.strategy_id), self.status.record_lookup(self.strategy_id, took, outcome));
         match why {
-            Some(why) if before == 1 => tracing::warn!(strategy, why, "this strategy cannot look for other nodes"),
-            Some(why) => tracing::debug!(strategy, why, "a lookup failed"),
-            None if before > 1 => tracing::info!(strategy, failures = before, "this strategy works again"),
+            Some(why) if before == 1 => log!(warn, strategy, why, "this strategy cannot look for other nodes"),
+            Some(why) => log!(debug, strategy, why, "a lookup failed"),
+            None if before > 1 => log!(info, strategy, failures = before, "this strategy works again"),
             None => {}
         }
     }

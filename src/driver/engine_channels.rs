@@ -38,6 +38,7 @@ use crate::discovery::{BeaconCounts, DiscoveryStatus, FinishedDiscoveryLookup};
 use crate::engine::{Command, Event, Input, MessageEvent, Phase, Reply, RequestId, Status, describe_spec_differences};
 use crate::recording::EventLogBuffer;
 use crate::util::deferred_log;
+use crate::util::log::log;
 use crate::util::log_scope::LogScope;
 use crate::util::text::Escaped;
 
@@ -84,8 +85,7 @@ impl EngineChannels {
     pub(crate) fn new(cluster: &str, status: Arc<Status>, clock: Clock) -> (Self, EngineRequestReceiver, DriverParts) {
         // A filter for warnings would drop a span of a lower level, and warnings would not name their node.
         // It has no parent: the span in which the application starts the node could not close otherwise.
-        let span =
-            tracing::error_span!(parent: None, "unisono", node = %Escaped(&status.node), cluster = %Escaped(cluster));
+        let span = || tracing::error_span!(parent: None, "unisono", node = %Escaped(&status.node), cluster = %Escaped(cluster));
         let log = LogScope::new(span);
         let (commander, orders, waiting) = CommandSender::channel();
         let ring = Arc::new(EventLogBuffer::new(status.node.clone(), Box::new(move || clock.now().wall_ms)));
@@ -114,7 +114,7 @@ impl EngineChannels {
         let is_ousted = is_leaving && status.name_taken_by.is_some();
         // `Event::NameTaken` reports the other case.
         if is_leaving && !is_ousted && self.status.get().phase != Phase::Left {
-            self.log.in_scope(|| tracing::info!(target: "unisono", "this node is leaving the cluster"));
+            self.log.in_scope(|| log!(info, target: "unisono", "this node is leaving the cluster"));
         }
         self.status.set(status);
         if is_ousted {
@@ -248,7 +248,7 @@ fn log_event(log: &LogScope, status: &Status, story: &EventLogBuffer, event: &Ev
         story.log_event(event).map_or_else(|| (Level::DEBUG, event.to_string()), |line| (event.log_level(), line));
     macro_rules! write_line {
         ($level:ident) => {
-            tracing::$level!(
+            log!($level,
                 target: "unisono",
                 member = event.member().map(|(node, _)| node.as_str()),
                 address = member_address(status, event).map(display),

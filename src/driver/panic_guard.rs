@@ -7,6 +7,8 @@ use std::task::{Context, Poll};
 
 use tokio::task::JoinHandle;
 
+use crate::util::log::log;
+
 /// Begins the error that a panic becomes.
 pub(crate) const PANIC_PREFIX: &str = "panicked: ";
 
@@ -51,7 +53,7 @@ impl<F> Drop for CatchPanic<F> {
 pub(crate) fn drop_catching_panics<T>(values: impl IntoIterator<Item = T>) {
     for value in values {
         if let Err(why) = catch_panic(|| drop(value)) {
-            tracing::error!(why, "application code panicked while it was dropped");
+            log!(error, why, "application code panicked while it was dropped");
         }
     }
 }

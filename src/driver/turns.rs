@@ -28,6 +28,7 @@ use super::{NodeThread, OutboxNotifier, StateMachine};
 use crate::discovery::BeaconOrigin;
 use crate::engine::{Input, LookupProgress};
 use crate::time::Instant;
+use crate::util::log::log;
 
 /// Maximum number of stream inputs per turn. It is lower than [`MAX_INPUTS_PER_SOURCE_TURN`] because a frame of rows
 /// takes as long as hundreds of datagrams.
@@ -96,7 +97,7 @@ impl InputSources {
             // The dump comes first: the application may end its process when it sees the end.
             let story = ring.log_panic_and_dump("the event loop failed", &why);
             end.mark_stopped(Ended::Panicked);
-            tracing::error!(why, ?story, "the event loop failed, so this node has stopped");
+            log!(error, why, ?story, "the event loop failed, so this node has stopped");
         }
     }
 

@@ -75,6 +75,10 @@
 //! or else uses the global one. Install the subscriber before the start, or the lines lack the span. The subscriber
 //! runs on the node's thread, so it must not block for long.
 //!
+//! A node survives the panics of a subscriber. That of `tracing_subscriber::fmt` panics if standard error is a closed
+//! pipe or a full disk, and then keeps the unwritten lines in memory. Turn that off with `log_internal_errors(false)`,
+//! which also protects your own tasks.
+//!
 //! # Signals and shutdown
 //!
 //! The library installs no signal handler unless you call `unisono::shutdown_signal`. It raises no SIGPIPE, although

@@ -11,6 +11,7 @@ use super::volume::Volume;
 use crate::crdt::Record;
 use crate::store::DiskChanges;
 use crate::time::ExponentialBackoff;
+use crate::util::log::log;
 use crate::util::text::Escaped;
 
 /// A file with less free room than this is left alone.
@@ -125,7 +126,7 @@ impl Compaction {
 
     /// A step or the replacement has failed, or a commit beside the copy.
     pub(super) fn on_failure(&mut self, volume: &dyn Volume, why: &DataFileError) {
-        tracing::warn!(why = %Escaped(why), "the data file cannot be compacted now");
+        log!(warn, why = %Escaped(why), "the data file cannot be compacted now");
         self.copy = None;
         volume.discard_new_file();
         self.not_before = Some(Instant::now() + self.pauses.next_pause());

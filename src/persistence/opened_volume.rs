@@ -14,6 +14,7 @@ use crate::engine::{DiskInput, DiskSummary, SetAsideReason};
 use crate::id::ReplicaId;
 use crate::store::{Checkpoint, LoadedRows, Row, Store};
 use crate::time::Now;
+use crate::util::log::log;
 use crate::util::text::Escaped;
 
 /// About how many bytes of rows one input of the engine has. A recording holds each input as one step.
@@ -67,7 +68,7 @@ impl OpenedVolume {
             };
             let kept = volume.set_aside("damaged").map(as_unicode).map_err(io_error)?;
             // The event follows when the node is ready, but its start may still fail.
-            tracing::warn!("the data file is renamed to {kept:?}, because {}", Escaped(&reason));
+            log!(warn, "the data file is renamed to {kept:?}, because {}", Escaped(&reason));
             set_aside = Some((kept, reason));
         }
     }

@@ -17,6 +17,7 @@ use super::file::{MAX_RECORDING_BACKLOG_BYTES, append_recording_entry};
 use super::header::RECORDING_HEADER_LINE;
 use super::step::{RecordedEntry, RecordedStep, RecordingEnd, extend_trace_hash};
 use crate::time::Now;
+use crate::util::log::log;
 use crate::util::log_scope::LogScope;
 use crate::util::sync::IgnorePoison as _;
 use crate::util::text::Escaped;
@@ -155,7 +156,7 @@ impl RecordingWriter {
         let Recording { path, end, .. } = state.recording.clone();
         drop(state);
         if let Some(why) = end.filter(|why| *why != RecordingEnd::Stopped) {
-            tracing::warn!(
+            log!(warn,
                 target: "unisono", path = %Escaped(path.display()),
                 "the recording has ended: {}", Escaped(&why)
             );

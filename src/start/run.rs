@@ -22,6 +22,7 @@ use crate::membership::Identity;
 use crate::recording::{EngineWithRecorder, Recorder};
 use crate::signals::GaugeBoard;
 use crate::store::{Store, StoreConfig};
+use crate::util::log::log;
 use crate::util::text::Escaped;
 
 /// How a node finds others.
@@ -124,7 +125,7 @@ pub(super) fn start_node(
         cluster.node.nets.get_or_init(|| nets);
     }
     if let Some(ambiguity) = ambiguity {
-        log.in_scope(|| tracing::warn!("{}", Escaped(&ambiguity)));
+        log.in_scope(|| log!(warn, "{}", Escaped(&ambiguity)));
         cluster.node.ambiguous_address.get_or_init(|| ambiguity);
     }
     let monitor = Arc::clone(&cluster.node.load.monitor);

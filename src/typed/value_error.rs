@@ -1,6 +1,7 @@
 //! [`ValueError`]: why a value would not come back as it was written, and the remedy.
 
 use crate::util::deferred_log::log_once;
+use crate::util::log::log;
 use crate::util::text::{Escaped, excerpt};
 
 /// The deepest nesting. Each struct, enum, list, map and option is one level.
@@ -72,7 +73,7 @@ impl ValueError {
     pub(super) fn warn_once(self, type_name: &'static str) {
         log_once(format!("{type_name} {}", self.path), move || {
             let why = self.describe("");
-            tracing::warn!(parent: None, r#type = type_name, why = %Escaped(why), "a value does not come back equal");
+            log!(warn, parent: None, r#type = type_name, why = %Escaped(why), "a value does not come back equal");
         });
     }
 }

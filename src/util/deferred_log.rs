@@ -25,7 +25,7 @@ pub(crate) fn log_once(subject: String, write: impl FnOnce() + Send + 'static) {
     let mut subjects = SUBJECTS.lock().ignore_poison();
     if subjects.len() < MAX_WARNINGS && subjects.insert(subject) {
         UNWRITTEN.fetch_add(1, Ordering::AcqRel);
-        QUEUE.lock().ignore_poison().push((LogScope::new(tracing::Span::none()), Box::new(write)));
+        QUEUE.lock().ignore_poison().push((LogScope::new(tracing::Span::none), Box::new(write)));
     }
 }
 

@@ -5,6 +5,7 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use crate::util::log::log;
 use crate::util::text::Escaped;
 
 static HAS_WARNED: AtomicBool = AtomicBool::new(false);
@@ -19,7 +20,7 @@ pub(crate) fn sync_directory(path: &Path) -> io::Result<()> {
     match sync_file(&File::open(path)?) {
         Err(why) if matches!(why.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported) => {
             if !HAS_WARNED.swap(true, Ordering::Relaxed) {
-                tracing::warn!(
+                log!(warn,
                     target: "unisono::directory_sync",
                     "the file system of {path:?} cannot sync a directory: {}; a power cut may lose a file that has \
                      just been created or renamed there",

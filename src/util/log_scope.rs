@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use tracing::{Dispatch, Span, dispatcher};
 
+use crate::util::log::GuardedSpan;
 use crate::util::trace_context;
 
 /// A span, and its subscriber unless that is the global one. Cheap to clone.
@@ -16,27 +17,29 @@ pub(crate) struct LogScope(Arc<SpanWithSubscriber>);
 
 #[derive(Debug)]
 struct SpanWithSubscriber {
-    span: Span,
+    span: GuardedSpan,
     subscriber: Option<Dispatch>,
 }
 
 impl LogScope {
-    /// The scope of a span that this thread has just made.
-    pub(crate) fn new(span: Span) -> Self {
-        Self(Arc::new(SpanWithSubscriber { span, subscriber: subscriber_of_thread() }))
+    /// The scope of a span that this thread creates.
+    pub(crate) fn new(create_span: impl FnOnce() -> Span) -> Self {
+        Self(Arc::new(SpanWithSubscriber { span: GuardedSpan::new(create_span), subscriber: subscriber_of_thread() }))
     }
 
     /// The scope in which this thread logs now.
     pub(crate) fn current() -> Self {
-        Self::new(Span::current())
+        Self::new(Span::current)
     }
 
     pub(crate) fn in_scope<T>(&self, run: impl FnOnce() -> T) -> T {
         let _subscriber = self.0.subscriber.as_ref().map(dispatcher::set_default);
-        let _entered = self.0.span.enter();
-        // The span lasts as long as the node. As a parent, it would put all work of the node into one endless trace.
-        let _detached = trace_context::outside_any_trace();
-        run()
+        self.0.span.in_scope(|| {
+            // The span lasts as long as the node. As a parent, it would put all work of the node into one endless
+            // trace.
+            let _detached = trace_context::outside_any_trace();
+            run()
+        })
     }
 
     /// Polls a future within this scope.

@@ -3,6 +3,7 @@
 pub(crate) mod blocking;
 pub(crate) mod deferred_log;
 pub(crate) mod directory_sync;
+pub(crate) mod log;
 pub(crate) mod log_scope;
 pub(crate) mod no_sigpipe;
 #[cfg(feature = "shutdown")]

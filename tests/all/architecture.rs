@@ -22,6 +22,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("blocking", &[]),
     ("directory_sync", &[]),
     ("trace_context", &[]),
+    ("log", &[]),
     ("log_scope", &["trace_context"]),
     ("deferred_log", &["log_scope"]),
     ("no_sigpipe", &[]),
@@ -311,6 +312,7 @@ fn is_allowed(edge: &Edge) -> bool {
         // Each layer that words a message escapes the names in it.
         || edge.to == "text"
         || edge.to == "sync"
+        || edge.to == "log"
         || edge.to == "sorted_map"
         || below.is_some_and(|below| below.contains(&edge.to.as_str()))
 }

@@ -35,18 +35,18 @@ impl Output {
 
     pub(crate) fn say(&self, line: Line) {
         match self {
-            Self::Json => println!("{}", line.json()),
+            Self::Json => print_line(&line.json()),
             Self::ReleasedJson => {
                 if let Some(line) = output_compat::for_released_script(line) {
-                    println!("{}", line.json());
+                    print_line(&line.json());
                 }
             }
             _ if is_housekeeping(&line) => {}
-            Self::Text => println!("{}", escape_controls(&line.to_string())),
+            Self::Text => print_line(&escape_controls(&line.to_string())),
             Self::Terminal { .. } => {
-                println!("{ERASE_LINE}{}", escape_controls(&line.to_string()));
+                print_line(&format!("{ERASE_LINE}{}", escape_controls(&line.to_string())));
                 if matches!(line, Line::Ready { .. }) {
-                    println!("{HINT}");
+                    print_line(HINT);
                 }
                 if !matches!(line, Line::Gone { .. }) {
                     self.prompt();
@@ -61,6 +61,11 @@ impl Output {
             let _ = std::io::stdout().flush();
         }
     }
+}
+
+/// `println!` would panic at a closed pipe, as after Ctrl-C in `parking_lot | tee`.
+fn print_line(text: &str) {
+    let _ = writeln!(std::io::stdout(), "{text}");
 }
 
 /// The command `story` shows these events too.

@@ -26,6 +26,7 @@ use super::timed_call::{CallTag, CancelGuard, TimedCall};
 use crate::driver::panic_guard::catch_panic;
 use crate::id::ReplicaId;
 use crate::typed::EncodedBytes;
+use crate::util::log::log;
 use crate::util::sync::IgnorePoison as _;
 
 /// Maximum number of messages in an inbox, unless its role sets another one.
@@ -423,7 +424,7 @@ impl Inbox {
         for item in items {
             // This may run on the event loop, and drops the value if no caller waits for it.
             if let Err(why) = catch_panic(|| item.reject_as_undelivered(why.clone())) {
-                tracing::error!(why, "a message panicked while it was dropped");
+                log!(error, why, "a message panicked while it was dropped");
             }
         }
         casts

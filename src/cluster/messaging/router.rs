@@ -28,6 +28,7 @@ use crate::driver::{AppMessages, Clock, Ended, EnqueueError, RoleTaskControl, Wa
 use crate::engine::{AppMessage, CastDropReason, REPLY_SEND_TIMEOUT, Status};
 use crate::id::{NodeId, ReplicaId};
 use crate::typed::message::DecodeError;
+use crate::util::log::log;
 use crate::util::sync::IgnorePoison as _;
 
 /// Maximum timeout of a call. `Instant` cannot count much further.
@@ -277,7 +278,7 @@ impl MessageRouter {
         if self.undecoded.add(DecodeFailure { subject: subject.clone(), writer: writer.clone(), error, count: 1 }) {
             // The text may quote the value, which must not get into the span of a trace.
             let node = self.local_node.node.as_str();
-            tracing::warn!(parent: None, node, subject, writer, why, "a message cannot be decoded; see the doctor");
+            log!(warn, parent: None, node, subject, writer, why, "a message cannot be decoded; see the doctor");
         }
         why
     }

@@ -16,14 +16,14 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use tokio::time::Instant;
+use tracing::Span;
 use tracing::field::Empty;
-use tracing::instrument::Instrumented;
-use tracing::{Instrument as _, Span};
 
 use super::endpoint::{Endpoint, EndpointKind};
 use crate::engine::Status;
 use crate::id::ReplicaId;
 use crate::typed::message::MessageParts;
+use crate::util::log::{GuardedSpan, InSpan, call_subscriber};
 use crate::util::sync::IgnorePoison as _;
 use crate::util::trace_context::{self, Relation};
 
@@ -32,7 +32,7 @@ use crate::util::trace_context::{self, Relation};
 pub(crate) struct MessageSpan(Option<Arc<OpenSpan>>);
 
 struct OpenSpan {
-    span: AssertUnwindSafe<Span>,
+    span: AssertUnwindSafe<GuardedSpan>,
     /// Of a sender.
     context: Option<Bytes>,
     /// Of the last attempt. An attribute that is recorded twice would be exported twice.
@@ -77,13 +77,13 @@ impl MessageSpan {
     pub(crate) fn process(context: &[u8], at: Endpoint<'_>) -> Self {
         let is_linked = matches!(at.kind, EndpointKind::Topic | EndpointKind::Queue);
         let relation = if is_linked { Relation::Link } else { Relation::Parent };
-        Self::of_receiver(trace_context::adopt(context, relation, || messaging_span("consumer", "process", at)))
+        Self::of_receiver(|| trace_context::adopt(context, relation, || messaging_span("consumer", "process", at)))
     }
 
     /// The span of a message that leaves its mailbox.
     pub(super) fn receive(trace: &WaitingTrace, is_call: bool, at: Endpoint<'_>) -> Self {
         let span = if is_call {
-            Self::of_receiver(trace_context::adopt(&trace.context, Relation::Parent, || rpc_span("server", at)))
+            Self::of_receiver(|| trace_context::adopt(&trace.context, Relation::Parent, || rpc_span("server", at)))
         } else {
             Self::process(&trace.context, at)
         };
@@ -96,22 +96,23 @@ impl MessageSpan {
     /// A child for the time until a save is safe.
     pub(crate) fn save(&self) -> Self {
         let Some(open) = &self.0 else { return Self(None) };
-        Self::of_receiver(Some(tracing::info_span!(parent: &open.span.0, "save")))
+        Self::of_receiver(|| Some(tracing::info_span!(parent: &open.span.to_span(), "save")))
     }
 
     fn of_sender(make_span: impl FnOnce() -> Span) -> Self {
-        let span = if trace_context::is_sampled() { make_span() } else { Span::none() };
+        let span = if trace_context::is_sampled() { GuardedSpan::new(make_span) } else { GuardedSpan::default() };
         // If a filter hides the span, the receiver continues from the one around it.
-        let context = trace_context::of_span(&span).or_else(trace_context::current).map(Bytes::from);
+        let context = call_subscriber(|| trace_context::of_span(&span.to_span()))
+            .flatten()
+            .or_else(trace_context::current)
+            .map(Bytes::from);
         Self(Some(Arc::new(OpenSpan { span: AssertUnwindSafe(span), context, server: Mutex::default() })))
     }
 
-    fn of_receiver(span: Option<Span>) -> Self {
-        Self(
-            span.map(|span| {
-                Arc::new(OpenSpan { span: AssertUnwindSafe(span), context: None, server: Mutex::default() })
-            }),
-        )
+    fn of_receiver(make_span: impl FnOnce() -> Option<Span>) -> Self {
+        let Some(span) = call_subscriber(make_span).flatten() else { return Self(None) };
+        let span = AssertUnwindSafe(GuardedSpan::new(|| span));
+        Self(Some(Arc::new(OpenSpan { span, context: None, server: Mutex::default() })))
     }
 
     /// The trace context that a sender passes on.
@@ -128,12 +129,12 @@ impl MessageSpan {
     }
 
     pub(crate) fn to_span(&self) -> Span {
-        self.0.as_ref().map_or_else(Span::none, |open| open.span.clone())
+        self.0.as_ref().map_or_else(Span::none, |open| open.span.to_span())
     }
 
     /// Polls a future within the span.
-    pub(crate) fn instrument<F: Future>(&self, future: F) -> Instrumented<F> {
-        future.instrument(self.to_span())
+    pub(crate) fn instrument<F: Future>(&self, future: F) -> InSpan<F> {
+        self.0.as_ref().map(|open| open.span.0.clone()).unwrap_or_default().instrument(future)
     }
 
     /// Notes the member that a call is sent to.

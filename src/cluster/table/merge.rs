@@ -15,6 +15,7 @@ use crate::typed::{
     encode_value, merge_replica_shares,
 };
 use crate::util::deferred_log::log_once;
+use crate::util::log::log;
 
 impl<K, C> Table<K, Merge<C>>
 where
@@ -162,6 +163,6 @@ fn warn_of_dropped_operation(table: &str, result_type: &str) {
     }
     let table = table.to_owned();
     log_once(format!("{table} {path}"), move || {
-        tracing::warn!(parent: None, table, "an update returned an operation and changed nothing; use `Table::apply`");
+        log!(warn, parent: None, table, "an update returned an operation and changed nothing; use `Table::apply`");
     });
 }

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use crate::driver::NodeSpawner;
 use crate::driver::panic_guard::catch_panic;
 use crate::typed::RowError;
+use crate::util::log::log;
 use crate::util::text::Escaped;
 
 /// Counters that all handles and watches of a table share.
@@ -32,7 +33,7 @@ impl SkippedRowCounters {
                 if self.rows.fetch_add(1, Ordering::Relaxed) == 0 {
                     let table = Arc::clone(&self.table);
                     self.spawner.spawn(async move {
-                        tracing::warn!(
+                        log!(warn,
                             table = &*table, error = %Escaped(&error),
                             "a row was skipped; further rows are only counted"
                         );
@@ -55,7 +56,8 @@ impl SkippedRowCounters {
             let table = Arc::clone(&self.table);
             let why = why.to_owned();
             self.spawner.spawn(async move {
-                tracing::error!(
+                log!(
+                    error,
                     table = &*table,
                     why,
                     "application code panicked at a row, which is left out; further ones are only counted"

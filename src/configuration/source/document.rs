@@ -12,6 +12,7 @@ use toml::de::{DeTable, DeValue};
 use crate::configuration::error::{ConfigError, MAX_TOML_BYTES};
 use crate::configuration::hint::{lookalike_hint, toml_error_hint};
 use crate::configuration::security::redact_secret_keys;
+use crate::util::log::log;
 use crate::util::text::{BOM, elide_middle, excerpt};
 
 /// The prefix of all environment variables.
@@ -152,7 +153,8 @@ fn find_missing_units<'a>(
 /// A number without a unit is in milliseconds, but its writer often means seconds.
 pub(super) fn warn_of_missing_unit(setting: &str, millis: u64) {
     if millis > 0 {
-        tracing::warn!(
+        log!(
+            warn,
             "{setting}: {millis} has no unit and is read as milliseconds; write \"{millis}ms\", or \"{millis}s\" for seconds"
         );
     }

@@ -17,6 +17,7 @@ use crate::configuration::security::redact_secret_keys;
 use crate::configuration::settings::Settings;
 use crate::seal::{KeySet, Mode};
 use crate::time::span;
+use crate::util::log::log;
 use crate::util::text::{BOM, Escaped, excerpt, split_list, strip_quotes};
 
 /// A variable that has the prefix.
@@ -41,7 +42,7 @@ pub(super) fn read_env_variables<N: AsRef<OsStr>, V: AsRef<OsStr>>(
         let meant = name.trim_matches(is_padding).to_ascii_uppercase();
         let Some(key) = meant.strip_prefix(ENV_PREFIX) else { continue };
         if name != meant {
-            tracing::warn!("{:?} is ignored; spell it {:?}", excerpt(name), excerpt(&meant));
+            log!(warn, "{:?} is ignored; spell it {:?}", excerpt(name), excerpt(&meant));
             continue;
         }
         let value = value.as_ref().to_string_lossy();
@@ -78,7 +79,8 @@ pub(super) fn apply_to_config(config: &mut Config, variable: &EnvVariable<'_>) -
         "CLUSTER" => config.cluster = variable.verbatim(),
         "NODE" => config.node = Some(variable.verbatim()),
         "NET" => config.net = split_list(value).collect::<Vec<_>>().join(", "),
-        "PORT" | "OWN_PORT" if variable.is_service_link() => tracing::warn!(
+        "PORT" | "OWN_PORT" if variable.is_service_link() => log!(
+            warn,
             "{}={:?} is ignored: Kubernetes sets it for a service of that name; set the variable to a port, or \
              enableServiceLinks to false",
             Escaped(name),
@@ -132,7 +134,7 @@ pub(super) fn apply_to_config(config: &mut Config, variable: &EnvVariable<'_>) -
         "AT" | "TOKEN" | "METRICS_TOKEN" => {}
         // Kubernetes sets these for a service named `unisono` or `unisono-web`.
         _ if name.contains("_SERVICE_") || name.contains("_PORT_") || variable.is_service_link() => {}
-        _ => tracing::warn!("{} is not a setting and is ignored; check its spelling", Escaped(excerpt(name))),
+        _ => log!(warn, "{} is not a setting and is ignored; check its spelling", Escaped(excerpt(name))),
     }
     Ok(())
 }
@@ -151,7 +153,8 @@ impl EnvVariable<'_> {
     fn verbatim(&self) -> String {
         if self.raw != self.value || self.has_comment() {
             let (name, raw) = (self.name, excerpt(self.raw));
-            tracing::warn!(
+            log!(
+                warn,
                 "{}: quotes and comments are part of the name {raw:?}; remove them if they are not meant",
                 Escaped(name)
             );
@@ -199,7 +202,7 @@ impl EnvVariable<'_> {
             }
             if let Some(several) = respell_as_several_labels(value) {
                 let (name, one, several) = (self.name, excerpt(part), excerpt(&format!("{label}={several}")));
-                tracing::warn!("{}: {one:?} is one label; for several, write {several:?}", Escaped(name));
+                log!(warn, "{}: {one:?} is one label; for several, write {several:?}", Escaped(name));
             }
         }
         Ok(labels)

@@ -15,6 +15,7 @@ use tokio_stream::StreamExt as _;
 use super::query::{KubeList, KubeQuery};
 use crate::discovery::LookupError;
 use crate::discovery::pods::PodLocation;
+use crate::util::log::log;
 
 /// The interval between two lists without a watch, also if each watch fails at once.
 pub(super) const KUBERNETES_POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -45,7 +46,7 @@ impl PodCache {
         if let Some(version) = list.version.filter(|_| watches) {
             watch_task.spawn(async move {
                 let Err(why) = watch_objects(&query, version, &sender).await;
-                tracing::debug!(why = why.to_string(), "the watch of Kubernetes has ended; a list follows");
+                log!(debug, why = why.to_string(), "the watch of Kubernetes has ended; a list follows");
             });
         }
         Self { objects, listed_at: Instant::now(), _watch_task: watch_task }

@@ -19,6 +19,7 @@ use super::bind::{UdpAndTcpSockets, rebind_node_sockets};
 use crate::discovery::{InterfaceAddress, InterfaceRoutes, LocalAddress, Nets, list_interface_addresses};
 use crate::driver::BoundSockets;
 use crate::driver::ticks::TickReceiver;
+use crate::util::log::log;
 
 /// An address counts as lost when it was missing this many times in a row.
 const MISSED_CHECKS_UNTIL_ADDRESS_LOST: u32 = 2;
@@ -157,7 +158,7 @@ impl OwnAddressWatcher {
                     sockets = Some(moved);
                 }
                 Err(error) => {
-                    tracing::warn!(%ip, %error, "this node cannot listen at the new address of its host yet");
+                    log!(warn, %ip, %error, "this node cannot listen at the new address of its host yet");
                     return None;
                 }
             }

@@ -11,6 +11,7 @@ use super::address_choice::{AddressChoice, choose_addresses};
 use super::bind_error::BindError;
 use super::datagrams::UdpHandles;
 use crate::discovery::{AmbiguousAddress, LocalAddress, Nets};
+use crate::util::log::log;
 
 /// Where a node is to listen.
 #[derive(Clone, Debug)]
@@ -179,7 +180,7 @@ fn bind_tcp_and_udp(address: SocketAddr) -> io::Result<UdpAndTcpSockets> {
     let udp = Socket::new(Domain::for_address(address), Type::DGRAM, Some(Protocol::UDP))?;
     for buffer in [udp.set_recv_buffer_size(SOCKET_BUFFER_BYTES), udp.set_send_buffer_size(SOCKET_BUFFER_BYTES)] {
         if let Err(error) = buffer {
-            tracing::debug!(%error, "the size of a socket buffer was not changed");
+            log!(debug, %error, "the size of a socket buffer was not changed");
         }
     }
     if address.is_ipv4() {

@@ -12,6 +12,7 @@ use tokio::net::UdpSocket;
 use super::counters::DriverCounters;
 use crate::engine::Input;
 use crate::time::Instant;
+use crate::util::log::log;
 use crate::util::sorted_map::SortedMap;
 use crate::wire::MAX_DATAGRAM_BYTES;
 
@@ -31,7 +32,7 @@ impl UdpHandles {
         // Otherwise a child process inherits the copy, and keeps the port (rust-lang/rust#70719).
         #[cfg(windows)]
         if let Err(error) = socket2::SockRef::from(&receiver).set_no_inherit(true) {
-            tracing::debug!(%error, "child processes may inherit a socket");
+            log!(debug, %error, "child processes may inherit a socket");
         }
         Ok(Self { receiver: UdpSocket::from_std(receiver)?, sender: Arc::new(socket) })
     }
@@ -101,7 +102,7 @@ impl DatagramSocket {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => DatagramReceiveResult::Nothing,
             Err(error) => {
                 // Windows reports a datagram that exceeds the buffer as an error (WSAEMSGSIZE).
-                tracing::trace!(%error, "receiving a datagram failed");
+                log!(trace, %error, "receiving a datagram failed");
                 DriverCounters::increment(&self.counts.datagram_errors);
                 DatagramReceiveResult::Dropped
             }
@@ -111,7 +112,7 @@ impl DatagramSocket {
     /// Sends a datagram or drops it. Returns `Unreachable` if the operating system reports that it cannot be delivered.
     pub(in crate::driver) fn send(&mut self, now: Instant, to: SocketAddr, bytes: &[u8]) -> Option<Input> {
         if bytes.len() > MAX_DATAGRAM_BYTES {
-            tracing::trace!(%to, bytes = bytes.len(), "a datagram is too long and was dropped");
+            log!(trace, %to, bytes = bytes.len(), "a datagram is too long and was dropped");
             DriverCounters::increment(&self.counts.datagrams_oversized);
             return None;
         }
@@ -120,7 +121,7 @@ impl DatagramSocket {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => &self.counts.datagrams_blocked,
             Err(error) => {
                 DriverCounters::increment(&self.counts.datagram_errors);
-                tracing::trace!(%to, %error, "a datagram was not sent");
+                log!(trace, %to, %error, "a datagram was not sent");
                 return (is_unreachable_error(error.kind()) && self.should_report_unreachable(now, to))
                     .then_some(Input::Unreachable { to });
             }

@@ -31,6 +31,7 @@ use super::progress::FrameProgress;
 use super::tcp::{connect_from_local_address, set_stream_options};
 use crate::engine::{Input, StreamId};
 use crate::seal::{SealedStreamError, StreamRecordEncryptor};
+use crate::util::log::log;
 use crate::util::no_sigpipe::NoSigpipe;
 
 /// How long a write may stay blocked because the peer does not read.
@@ -63,7 +64,7 @@ impl StreamTaskContext {
 
     /// Counts the reason for which the stream is closed.
     fn count_error(&self, error: &FrameError) {
-        tracing::debug!(stream = self.stream.0, %error, "a stream was closed");
+        log!(debug, stream = self.stream.0, %error, "a stream was closed");
         DriverCounters::increment(match error {
             FrameError::TooLong { .. } => &self.counts.frames_oversized,
             FrameError::Late(_) => &self.counts.frames_late,
@@ -88,7 +89,7 @@ pub(in crate::driver) async fn connect_and_serve(
             serve_stream(tcp, ConnectionSide::Connected, frames, wiring).await;
         }
         Err(error) => {
-            tracing::debug!(%to, %error, "a stream was not opened");
+            log!(debug, %to, %error, "a stream was not opened");
             let refused = error.kind() == io::ErrorKind::ConnectionRefused;
             wiring.send_to_event_loop(Input::ConnectFailed { stream, refused }).await;
         }
@@ -234,11 +235,11 @@ async fn write_all(
         match timeout(WRITE_STALL_TIMEOUT, write.write_buf(&mut left)).await {
             Ok(Ok(1..)) => progress.on_bytes(),
             Ok(ended) => {
-                tracing::debug!(stream = wiring.stream.0, ?ended, "a stream broke");
+                log!(debug, stream = wiring.stream.0, ?ended, "a stream broke");
                 return false;
             }
             Err(_) => {
-                tracing::debug!(stream = wiring.stream.0, "a stream was closed, because its peer does not read");
+                log!(debug, stream = wiring.stream.0, "a stream was closed, because its peer does not read");
                 DriverCounters::increment(&wiring.counts.streams_stalled);
                 return false;
             }

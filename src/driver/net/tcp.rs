@@ -8,6 +8,8 @@ use socket2::{Domain, SockRef, Socket, TcpKeepalive, Type};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
 
+use crate::util::log::log;
+
 /// How long a connect may take. Windows repeats a refused one, and reports the refusal after just over two seconds.
 const TCP_CONNECT_TIMEOUT: Duration = Duration::from_secs(if cfg!(windows) { 3 } else { 2 });
 
@@ -19,14 +21,14 @@ const TCP_KEEPALIVE_TIME: Duration = Duration::from_secs(60);
 pub(super) fn set_stream_options(tcp: &TcpStream) {
     // Frames are whole messages, so waiting for more bytes would only delay them.
     if let Err(error) = tcp.set_nodelay(true) {
-        tracing::debug!(%error, "TCP_NODELAY was refused");
+        log!(debug, %error, "TCP_NODELAY was refused");
     }
     let keepalive = TcpKeepalive::new().with_time(TCP_KEEPALIVE_TIME);
     // There, one call sets both times.
     #[cfg(windows)]
     let keepalive = keepalive.with_interval(TCP_KEEPALIVE_TIME);
     if let Err(error) = SockRef::from(tcp).set_tcp_keepalive(&keepalive) {
-        tracing::debug!(%error, "TCP keepalive was refused");
+        log!(debug, %error, "TCP keepalive was refused");
     }
 }
 

@@ -12,6 +12,7 @@ use crate::discovery::{DiscoveryStatus, LookupAnswerState, Strategy, StrategyCon
 use crate::driver::panic_guard::{catch_future_panic, drop_catching_panics};
 use crate::engine::{LookupProgress, Status};
 use crate::time::ExponentialBackoff;
+use crate::util::log::log;
 use crate::util::log_scope::LogScope;
 use crate::util::sync::IgnorePoison as _;
 
@@ -154,7 +155,7 @@ async fn restart_strategy(mut strategy: Box<dyn Strategy>, context: &StrategyCon
         }
         let delay = backoff.next_pause();
         let strategy = strategy.name();
-        tracing::warn!(strategy, why, ?delay, "a discovery strategy ended and will be started again");
+        log!(warn, strategy, why, ?delay, "a discovery strategy ended and will be started again");
         tokio::time::sleep(delay).await;
     }
 }

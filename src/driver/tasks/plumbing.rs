@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 use crate::discovery::{LookupError, Strategy, StrategyContext};
 use crate::driver::{DiscoveryTasks, run_discovery_strategies};
+use crate::util::log::log;
 use crate::util::text::Escaped;
 
 /// Maximum number of concurrent connection attempts. An attempt that hangs does not delay the others.
@@ -33,8 +34,8 @@ pub trait Plumbing: Send + Sync + 'static {
     #[doc(alias = "on_connect_result")]
     fn tried(&self, address: SocketAddr, took: Duration, outcome: Result<(), LookupError>) {
         match outcome {
-            Ok(()) => tracing::info!(%address, ?took, "connected"),
-            Err(why) => tracing::warn!(%address, ?took, why = %Escaped(why), "not connected"),
+            Ok(()) => log!(info, %address, ?took, "connected"),
+            Err(why) => log!(warn, %address, ?took, why = %Escaped(why), "not connected"),
         }
     }
 }

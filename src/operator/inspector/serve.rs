@@ -21,6 +21,7 @@ use super::{api, sse};
 use crate::cluster::handle::Cluster;
 use crate::driver::NodeThread;
 use crate::operator::metrics::Metrics;
+use crate::util::log::log;
 use crate::util::no_sigpipe::NoSigpipe;
 use crate::util::text::is_control_or_direction;
 
@@ -192,7 +193,7 @@ impl Inspector {
         if is_http_or_relative(&url) {
             self.options.links.push((name, url));
         } else {
-            tracing::warn!(?name, ?url, "a link is left out of the page; begin it with http:// or https://, or a path");
+            log!(warn, ?name, ?url, "a link is left out of the page; begin it with http:// or https://, or a path");
         }
         self
     }

@@ -20,6 +20,7 @@ use crate::cluster::messaging::{KeyReceiver, KeyedInbox, MessageKey, ReceiverEnd
 use crate::cluster::role::{RoleContext, RoleResult, format_error_chain};
 use crate::driver::panic_guard::catch_future_panic;
 use crate::roles::ShardName;
+use crate::util::log::log;
 use crate::util::text::Escaped;
 
 /// The number of sweeps for idle entities within the idle time.
@@ -194,9 +195,9 @@ impl RunningShard {
         let role = self.context.role();
         self.context.cluster().node.router.failures.note_if_panic("entity", entity, why);
         if self.hosted.failure_reports.is_due() {
-            tracing::warn!(target: "unisono", role, "an entity of type {} failed: {}", Escaped(entity), Escaped(why));
+            log!(warn, target: "unisono", role, "an entity of type {} failed: {}", Escaped(entity), Escaped(why));
         } else {
-            tracing::debug!(target: "unisono", role, "an entity of type {} failed: {}", Escaped(entity), Escaped(why));
+            log!(debug, target: "unisono", role, "an entity of type {} failed: {}", Escaped(entity), Escaped(why));
         }
     }
 }

@@ -25,6 +25,7 @@ use crate::engine::{Event, EvictionReason};
 use crate::patterns::entity::saved::{SavedType, SavedTypes, Wakeup};
 use crate::patterns::report_limit::ReportLimit;
 use crate::typed::RowError;
+use crate::util::log::log;
 use crate::util::sorted_map::SortedMap;
 use crate::util::sync::IgnorePoison as _;
 use crate::util::text::Escaped;
@@ -183,7 +184,7 @@ pub(super) fn host_queue(cluster: &Cluster, spec: &QueueSpec, is_durable: bool) 
     let entity = entity_type_of(&spec.name);
     let saved = SavedTypes::of(&cluster.node).get(&entity)?;
     let paused = PausedQueues::open(cluster, is_durable)
-        .inspect_err(|why| tracing::error!("the queue {} cannot run here: {}", Escaped(&spec.name), Escaped(why)));
+        .inspect_err(|why| log!(error, "the queue {} cannot run here: {}", Escaped(&spec.name), Escaped(why)));
     let queue = Arc::new(HostedQueue {
         spec: spec.clone(),
         saved: Arc::clone(&saved),

@@ -15,6 +15,7 @@ use crate::cluster::role::format_error_chain;
 use crate::cluster::{Change, Lagged, Scope, Watch};
 use crate::driver::panic_guard::catch_future_panic;
 use crate::typed::TableValue;
+use crate::util::log::log;
 
 type DistrServerTableValue<S> = <<S as DistrServer>::Value as TableValue>::Value;
 type DistrServerTableChange<S> = Result<Change<<S as DistrServer>::Key, DistrServerTableValue<S>>, Lagged>;
@@ -42,7 +43,7 @@ pub(super) async fn run_distr_server_without_restart<S: DistrServer>(
         Ok(()) => receiver.close(ServerState::Stopped, ""),
         Err(why) if context.stop.is_requested() => {
             if !is_role {
-                tracing::warn!(table, why, "a server failed while it stopped");
+                log!(warn, table, why, "a server failed while it stopped");
             }
             receiver.close(ServerState::Stopped, why);
         }

@@ -39,6 +39,7 @@ use crate::cluster::{Cluster, WaitError};
 use crate::engine::{Phase, Status};
 use crate::id::ReplicaId;
 use crate::store::TableCreationRecord;
+use crate::util::log::log;
 use crate::util::text::Escaped;
 
 /// How often to check whether the initial rows have arrived, which were written before the creation record. Eager rows
@@ -112,7 +113,7 @@ pub(super) async fn acquire_table_creation_lock(
             () = wait_until_table_created(&records, &bell) => continue,
             converged = cluster.wait_tables(cluster.node.timeouts.converge) => match converged {
                 Err(WaitError::Stopped { .. }) => return Err(NODE_STOPPED_ERROR_TEXT.to_owned()),
-                Err(error) => tracing::info!(
+                Err(error) => log!(info,
                     table, error = %Escaped(error),
                     "a table is created before all members have converged"
                 ),

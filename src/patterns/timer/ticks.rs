@@ -16,6 +16,7 @@ use crate::engine::Event;
 use crate::roles::RoleSpec;
 use crate::sabotage::{Rule, is_broken};
 use crate::time::{Instant, WallTime};
+use crate::util::log::log;
 use crate::util::text::Escaped;
 
 /// The longest sleep of a timer. The time of the cluster may be corrected, and rows of other instances may arrive.
@@ -116,7 +117,7 @@ impl Ticks {
                 }
                 Err(why) => {
                     let TimerKey { name, role, .. } = &self.key;
-                    tracing::warn!("the timer {name:?} of the role {role:?} ends: {}", Escaped(why));
+                    log!(warn, "the timer {name:?} of the role {role:?} ends: {}", Escaped(why));
                     break;
                 }
             }

@@ -21,6 +21,7 @@ use crate::driver::{AppMessages, NodeSpawner, WatchReceiver};
 use crate::engine::Status;
 use crate::id::ReplicaId;
 use crate::patterns::presence::{OpenPresence, OwnerChange};
+use crate::util::log::log;
 use crate::util::sync::IgnorePoison as _;
 use crate::wire;
 
@@ -222,7 +223,7 @@ impl Extension for TopicHub {
 impl TopicTransport for TopicHub {
     fn on_packet(&self, from: ReplicaId, packet: &[u8]) {
         let Ok((header, records)) = wire::decode_prefix::<TopicPacket<'_>>(packet) else {
-            return tracing::trace!(%from, "an invalid packet of topics was dropped");
+            return log!(trace, %from, "an invalid packet of topics was dropped");
         };
         self.with_state(|state| state.on_packet(from, header, records, &self.statuses));
     }

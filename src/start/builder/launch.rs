@@ -15,6 +15,7 @@ use crate::start::plan::NodeStartupPlan;
 #[cfg(feature = "testkit")]
 use crate::start::plan::SimulatedNodeStarter;
 use crate::start::run::{DiscoverySetup, NodeRuntime, start_node};
+use crate::util::log::log;
 
 impl Builder {
     /// Checks the settings, binds the ports and starts the node.
@@ -88,7 +89,7 @@ impl Builder {
             RoleSpec::validate_all(&[&self.config.roles[..], &self.factories.shards[..]].concat())?;
         }
         for role in self.config.roles.iter().filter(|role| !self.factories.has_kind(&role.kind)) {
-            tracing::info!(role = role.name, kind = role.kind, "this role has to run on another node");
+            log!(info, role = role.name, kind = role.kind, "this role has to run on another node");
         }
         Ok(())
     }

@@ -9,7 +9,7 @@ const PLAIN: &[&str] = &["address", "self.address", "ip", "to", "from", "group",
 /// The values in calls of `tracing` that are displayed without `Escaped`.
 fn unescaped(source: &str) -> Vec<String> {
     let mut found = Vec::new();
-    for call in source.split("tracing::").skip(1) {
+    for call in source.replace("log!(", "tracing::log!(").split("tracing::").skip(1) {
         let Some((_, call)) = call.split_once("!(").filter(|(name, _)| !name.contains([' ', ';'])) else { continue };
         let mut depth = 1;
         let is_end = |letter| {
@@ -36,6 +36,17 @@ fn text_in_the_log_is_escaped() {
 
 #[test]
 fn planted_text_is_found() {
-    let source = r#"tracing::warn!(%role, %address, why = %Escaped(why), "{table} ({kind:?}): {}", name);"#;
+    let source = r#"log!(warn, %role, %address, why = %Escaped(why), "{table} ({kind:?}): {}", name);"#;
     assert_eq!(unescaped(source), ["role", "table", "{}"]);
+}
+
+#[test]
+fn each_line_is_guarded_against_a_panic_of_the_subscriber() {
+    let macros =
+        ["error!(", "warn!(", "info!(", "debug!(", "trace!(", "event!("].map(|name| format!("tracing::{name}"));
+    for (file, text) in sources().iter().filter(|(_, text)| text.contains("tracing::")) {
+        for line in text.lines().filter(|line| !line.trim_start().starts_with("//")) {
+            assert!(!macros.iter().any(|name| line.contains(name)), "{file:?}: use `log!` in {line}");
+        }
+    }
 }

@@ -110,3 +110,28 @@ fn a_global_subscriber_that_comes_later_gets_the_lines() {
         });
     });
 }
+
+#[cfg(feature = "storage")]
+#[test]
+fn a_subscriber_that_panics_at_each_line_costs_no_write() {
+    use tracing_subscriber::fmt::format::FmtSpan;
+
+    let cars = |node: &Cluster| node.table::<u32, Lww<u32>>(unisono::TableConfig::new("cars").durable()).unwrap();
+    let write_last = move |context: RoleContext| async move {
+        context.stopped().await;
+        Ok(cars(context.cluster()).insert(&1, &1)?)
+    };
+    in_own_process(|| {
+        let closed_pipe = || -> std::io::Sink { std::panic::resume_unwind(Box::new("broken pipe")) };
+        let log = tracing_subscriber::fmt().with_max_level(tracing::Level::TRACE).with_span_events(FmtSpan::FULL);
+        log.with_writer(closed_pipe).init();
+        let directory = crate::support::scratch::ScratchDir::new("closed-pipe");
+        single_threaded().block_on(async {
+            let builder = with_echo(node("larry")).role_kind("last", write_last).role(RoleSpec::new("last"));
+            let larry = start(builder.data_dir(&*directory)).await;
+            let gary = join_echo("gary", larry.address()).await;
+            larry.leave().await.unwrap();
+            assert_eq!((cars(&gary).get(&1), gary.ended()), (Some(1), None));
+        });
+    });
+}

@@ -6,6 +6,7 @@ use super::HardwareMonitor;
 use crate::configuration::MonitorConfig;
 use crate::driver::{Clock, WatchReceiver};
 use crate::signals::GaugeBoard;
+use crate::util::log::log;
 use crate::util::log_scope::LogScope;
 
 /// The parts of a node that the monitor uses.
@@ -32,7 +33,7 @@ pub(crate) fn start(setup: HardwareMonitorSetup) {
 #[cfg(not(feature = "monitor"))]
 pub(crate) fn start(setup: HardwareMonitorSetup) {
     if setup.config.enabled {
-        tracing::debug!("CPU and memory are not measured, because the feature `monitor` is off");
+        log!(debug, "CPU and memory are not measured, because the feature `monitor` is off");
     }
 }
 
@@ -75,7 +76,7 @@ pub(super) mod measuring {
             let Some((cpu, memory)) = measure.sample_usage(now.instant) else { return };
             for (gauge, percent) in self.gauges.iter().zip([cpu, memory]) {
                 if let Err(why) = gauge.set(percent) {
-                    tracing::debug!(
+                    log!(debug,
                         why = %crate::util::text::Escaped(&why),
                         "a measurement of this host is invalid and was ignored"
                     );
@@ -126,7 +127,7 @@ pub(super) mod measuring {
                 ended = measure => ended,
             };
             if let Err(why) = ended {
-                tracing::warn!(
+                log!(warn,
                     why = %crate::util::text::Escaped(&why),
                     "the hardware monitor failed, so the last measurement stays in use"
                 );

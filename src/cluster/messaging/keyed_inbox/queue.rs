@@ -12,6 +12,7 @@ use crate::cluster::messaging::inbox::InboxItem;
 use crate::cluster::messaging::packet::UndeliveredReason;
 use crate::cluster::messaging::shedding::Shedder;
 use crate::driver::panic_guard::catch_panic;
+use crate::util::log::log;
 
 pub(super) struct KeyQueue {
     pub(super) calls: VecDeque<InboxItem>,
@@ -132,6 +133,6 @@ impl Drop for AbandonedCalls {
 /// Runs a function that may drop a value of the application.
 pub(super) fn run_catching_drop_panic(function: impl FnOnce()) {
     if let Err(why) = catch_panic(function) {
-        tracing::error!(why, "a message panicked while it was dropped");
+        log!(error, why, "a message panicked while it was dropped");
     }
 }

@@ -18,6 +18,7 @@ use crate::engine::{AppMessage, Arrived, CastDropReason, MessageEvent, Unsent};
 use crate::id::ReplicaId;
 use crate::typed::ValueUsage;
 use crate::typed::message::MessageEncoding;
+use crate::util::log::log;
 use crate::util::sync::IgnorePoison as _;
 
 impl IncomingMessageHandler for MessageRouter {
@@ -92,7 +93,7 @@ impl MessageRouter {
 
     fn on_app_message(self: &Arc<Self>, from: ReplicaId, message: &Arrived, now: Instant) {
         let Ok((head, mut body)) = packet::decode_app_message(&message.bytes) else {
-            tracing::trace!(%from, "an invalid application message was dropped");
+            log!(trace, %from, "an invalid application message was dropped");
             return;
         };
         match head {

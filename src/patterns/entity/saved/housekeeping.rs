@@ -10,6 +10,7 @@ use super::saved_type::{SavedType, SavedTypes};
 use crate::cluster::handle::Cluster;
 use crate::engine::Event;
 use crate::patterns::entity::EntitySpec;
+use crate::util::log::log;
 use crate::util::text::Escaped;
 
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
@@ -38,7 +39,7 @@ pub(crate) fn host_type<E: SavedEntity>(cluster: &Cluster, spec: &EntitySpec, is
     let saved = match SavedType::open::<E>(cluster, spec, is_durable) {
         Ok(saved) => Arc::new(saved),
         Err(why) => {
-            return tracing::error!("the saved entities of type {} cannot run here: {}", Escaped(name), Escaped(&why));
+            return log!(error, "the saved entities of type {} cannot run here: {}", Escaped(name), Escaped(&why));
         }
     };
     SavedTypes::of(&cluster.node).add(Arc::clone(&saved));
