@@ -64,11 +64,13 @@ async fn main() -> Result<(), Box<dyn Error>> {
     println!("open {}/{fragment}", inspector.at());
 
     tokio::select! {
+        biased;
+        _ = cluster.wait_ended() => {}
         failed = take_orders(&cluster) => failed?,
         () = unisono::shutdown_signal()? => {}
     }
     cluster.leave().await?;
-    Ok(())
+    Ok(cluster.wait_ended().await?)
 }
 
 /// The environment replaces these settings.

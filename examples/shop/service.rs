@@ -57,9 +57,16 @@ pub(crate) async fn run(
         .merge(crate::page::routes())
         .layer(middleware::from_fn(reject_cross_site));
     println!("{web} {inspector_url} {address}");
-    axum::serve(listener, routes).with_graceful_shutdown(stop).await?;
+    let node = cluster.clone();
+    let shutdown = async move {
+        tokio::select! {
+            () = stop => {}
+            _ = node.wait_ended() => {} // it was drained, or has ended by itself
+        }
+    };
+    axum::serve(listener, routes).with_graceful_shutdown(shutdown).await?;
     cluster.leave_within(TIMEOUT).await?;
-    Ok(())
+    Ok(cluster.wait_ended().await?)
 }
 
 /// What the nodes share. Each node reads all of it from its own memory.

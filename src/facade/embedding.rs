@@ -84,6 +84,10 @@
 //! The library installs no signal handler unless you call `unisono::shutdown_signal`. It raises no SIGPIPE, although
 //! the inspector on a Unix socket can if you build with Rust before 1.90.
 //!
+//! A node can also end without a signal: by `unisono drain`, or by itself, such as when another process has its name.
+//! [`wait_ended`](crate::Cluster::wait_ended) awaits that, and [`ended`](crate::Cluster::ended) reports it. Exit then,
+//! so that your service manager notices.
+//!
 //! Await [`leave`](crate::Cluster::leave) before the runtime ends. If axum serves a subscription as server-sent events,
 //! **its graceful shutdown waits until the node ends**. So leave as soon as the signal comes:
 //!
@@ -92,7 +96,10 @@
 //! # -> std::io::Result<()> {
 //! let stop = unisono::shutdown_signal()?;
 //! let shutdown = async move {
-//!     stop.await;
+//!     tokio::select! {
+//!         () = stop => {}
+//!         _ = cluster.wait_ended() => {}
+//!     }
 //!     if let Err(why) = cluster.leave().await {
 //!         eprintln!("{why}");
 //!     }

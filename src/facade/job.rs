@@ -66,9 +66,12 @@
 //!     println!("{:?}", jobs.state(&id).await?); // it waits, runs, has failed, or is unknown
 //! }
 //!
-//! stop.await;
+//! let ended = tokio::select! {
+//!     () = stop => Ok(()),
+//!     ended = cluster.wait_ended() => ended, // `Ok` after a drain; an error if the node has ended by itself
+//! };
 //! cluster.leave().await?; // a worker first waits for its running jobs
-//! # Ok(())
+//! Ok(ended?)
 //! # }
 //! ```
 //!

@@ -61,9 +61,12 @@
 //!     starts.add(&node, 1)?;
 //!     println!("starts of {node}: {:?}", starts.get(&node)); // one more after each restart
 //!
-//!     stop.await;
+//!     let ended = tokio::select! {
+//!         () = stop => Ok(()),
+//!         ended = cluster.wait_ended() => ended, // `Ok` after a drain; an error if the node has ended by itself
+//!     };
 //!     cluster.leave().await?; // writes the last changes to the disk
-//!     Ok(())
+//!     Ok(ended?)
 //! }
 //! ```
 //!

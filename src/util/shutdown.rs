@@ -18,9 +18,12 @@ use std::task::Poll;
 /// # async fn f() -> Result<(), Box<dyn std::error::Error>> {
 /// let stop = unisono::shutdown_signal()?;
 /// let cluster = unisono::Cluster::builder().start().await?;
-/// stop.await;
+/// let ended = tokio::select! {
+///     () = stop => Ok(()),
+///     ended = cluster.wait_ended() => ended, // `Ok` after a drain; an error if the node has ended by itself
+/// };
 /// cluster.leave().await?;
-/// # Ok(())
+/// Ok(ended?)
 /// # }
 /// ```
 ///

@@ -223,11 +223,8 @@ fn a_node_that_has_lost_its_name_shows_no_lot() {
         }
         stage.wait_until("one gives up", TIMEOUT, |seen| seen.values().any(|it| it.keeps_name == Some(false))).await?;
         let loser = twins.into_iter().find(|twin| stage.observed()[*twin].keeps_name == Some(false)).unwrap();
-        // It first hands over its rows.
-        let began = std::time::Instant::now();
-        while !stage.query(loser, "lot").await?.to_string().contains("another process has its name") {
-            assert!(began.elapsed() < TIMEOUT, "it still shows a lot");
-        }
+        let exit = stage.wait_for_exit(loser).await.unwrap_err();
+        assert!(exit.contains("left badly"), "{exit}");
         Ok(())
     });
 }

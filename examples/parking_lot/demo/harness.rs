@@ -201,7 +201,8 @@ impl ProcessHarness {
         &self.seen
     }
 
-    /// Waits for a condition. Returns the time when the line that fulfilled it was received. No node may end meanwhile.
+    /// Waits for a condition. Returns the time when the line that fulfilled it was received. No node may end meanwhile,
+    /// unless it has lost its name.
     pub(crate) async fn wait_until(
         &mut self,
         what: &str,
@@ -211,7 +212,7 @@ impl ProcessHarness {
         let give_up = tokio::time::Instant::now() + timeout;
         let mut at = Instant::now();
         while !condition(&self.seen) {
-            if let Some((node, _)) = self.seen.iter().find(|(_, seen)| seen.ended) {
+            if let Some((node, _)) = self.seen.iter().find(|(_, seen)| seen.ended && seen.keeps_name != Some(false)) {
                 return Err(format!("{node} ended, while this was waited for: {what}"));
             }
             match tokio::time::timeout_at(give_up, self.line_receiver.recv()).await {
@@ -346,6 +347,11 @@ impl ProcessHarness {
     #[allow(dead_code, reason = "the demo only kills")]
     pub(crate) async fn terminate(&mut self, node: &str) -> Result<(), Failure> {
         self.signal(node, "TERM").await?;
+        self.wait_for_exit(node).await
+    }
+
+    /// Waits until the process of a node has ended without an error.
+    pub(crate) async fn wait_for_exit(&mut self, node: &str) -> Result<(), Failure> {
         let actor = self.processes.remove(node).ok_or_else(|| format!("{node} was not started"))?;
         self.seen.remove(node);
         LeavingProcess { node: node.to_owned(), process: actor.process, _stdin: actor.stdin }.wait_for_exit().await

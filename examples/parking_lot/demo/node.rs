@@ -52,7 +52,7 @@ async fn start(name: &str, options: &Options) -> Result<CarPark, Box<dyn Error>>
 }
 
 /// Runs a node until the command `leave`, the end of its input, Ctrl-C or SIGTERM. In each case its gates finish their
-/// calls and move.
+/// calls and move. Fails if the node has ended by itself.
 pub(crate) async fn run(name: &str, options: &Options) -> Result<(), Box<dyn Error>> {
     let interrupted = unisono::shutdown_signal()?;
     let json = options.json;
@@ -107,7 +107,7 @@ pub(crate) async fn run(name: &str, options: &Options) -> Result<(), Box<dyn Err
                     say(Line::Event { event });
                 }
                 Some(Err(lagged)) => say(Line::Missed { lines: lagged.missed }),
-                None if options.inspector.is_some() => {
+                None if options.inspector.is_some() && cluster.wait_ended().await.is_ok() => {
                     say(Line::Gone { how: "if it was drained, the caller has the result".to_owned() });
                     let _ = tokio::time::timeout(SIGTERM_WAIT_AFTER_DRAIN, interrupted).await;
                     return Ok(());
@@ -123,7 +123,7 @@ pub(crate) async fn run(name: &str, options: &Options) -> Result<(), Box<dyn Err
                 }
                 overfull = now;
             }
-            line = typed.next_segment() => match line?.as_deref().map(Command::parse_bytes) {
+            line = typed.next_segment(), if options.reads_stdin => match line?.as_deref().map(Command::parse_bytes) {
                 None | Some(Ok(Some(Command::Leave))) => {
                     // Commands that were typed before are executed first.
                     drop(commands);
@@ -134,13 +134,20 @@ pub(crate) async fn run(name: &str, options: &Options) -> Result<(), Box<dyn Err
                 Some(Ok(Some(command))) => commands.send(Ok(command))?,
                 Some(Err(why)) => commands.send(Err(why))?,
             },
+            Err(_) = cluster.wait_ended(), if is_ready => break,
             () = &mut interrupted => break,
         }
     }
     let how = leave(cluster).await;
     cluster.stop_recording().await;
+    let ended = cluster.wait_ended().await;
+    if ended.is_err() {
+        while let Some(Ok(event)) = events.next().await {
+            say(Line::Event { event });
+        }
+    }
     say(Line::Gone { how });
-    Ok(())
+    ended.map_err(|why| format!("this node has ended, because {why}").into())
 }
 
 /// Leaves, and returns what happened to the cars.

@@ -32,6 +32,7 @@ Options
   --data-dir DIR   node: keeps the cars in this directory, so that they outlast a stop of all nodes
   --json           node: prints JSON, one object per line; events that the first release lacks
                    only with PARKING_LOT_ALL_LINES=1 in the environment
+  --no-stdin       node: reads no commands, and so runs on when its input ends, as a service must
   --quiet          node: does not print the cars that come and go
   --spread         node: hands gates to other nodes while it runs most of them; the same on all nodes
   --traffic        node: simulates cars that come and go
@@ -90,6 +91,7 @@ pub(crate) struct Options {
     pub(crate) other_version: Option<PathBuf>,
     pub(crate) data_dir: Option<PathBuf>,
     pub(crate) json: bool,
+    pub(crate) reads_stdin: bool,
     pub(crate) quiet: bool,
     pub(crate) spread: bool,
     pub(crate) rendezvous: bool,
@@ -115,6 +117,7 @@ impl Options {
             other_version: None,
             data_dir: None,
             json: false,
+            reads_stdin: true,
             quiet: false,
             spread: false,
             rendezvous: false,
@@ -141,6 +144,7 @@ impl Options {
                 "--other" => options.other_version = Some(value()?.into()),
                 "--data-dir" => options.data_dir = Some(value()?.into()),
                 "--json" => options.json = true,
+                "--no-stdin" => options.reads_stdin = false,
                 "--quiet" => options.quiet = true,
                 "--spread" => options.spread = true,
                 "--rendezvous" => options.rendezvous = true,

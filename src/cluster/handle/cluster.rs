@@ -63,6 +63,31 @@ impl Cluster {
         self.node.context.node_end_reason_if_ended()
     }
 
+    /// Waits until this node has ended. It can end by itself, and a program that runs on then is never restarted. So
+    /// await this beside your shutdown signal, call [`leave`](Self::leave) to finish the handover, and exit.
+    ///
+    /// # Errors
+    ///
+    /// The reason, unless the node has left, by `leave` or by `unisono drain`. Cancel safe.
+    ///
+    /// ```no_run
+    /// # async fn f(cluster: unisono::Cluster, stop: impl Future<Output = ()>) -> Result<(), Box<dyn
+    /// std::error::Error>> { let ended = tokio::select! {
+    ///     () = stop => Ok(()),
+    ///     ended = cluster.wait_ended() => ended,
+    /// };
+    /// cluster.leave().await?;
+    /// Ok(ended?)
+    /// # }
+    /// ```
+    pub async fn wait_ended(&self) -> Result<(), Ended> {
+        self.node.context.membership_end_signal().wait_for(|has_ended| *has_ended).await;
+        match self.node.context.node_end_reason() {
+            Ended::Left => Ok(()),
+            why => Err(why),
+        }
+    }
+
     /// The stable name of this node.
     pub fn node(&self) -> &NodeId {
         &self.node.node

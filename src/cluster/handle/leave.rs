@@ -107,11 +107,13 @@ impl Cluster {
         self.leave_or_await_drain(Some(deadline)).await
     }
 
-    /// Leaves at the request of an operator. The application's own call to leave gets the same result.
+    /// Leaves at the request of an operator. The application's own call to leave gets the same result, once the guard
+    /// is dropped.
     #[cfg(feature = "inspector")]
-    pub(crate) async fn drain(&self) -> Result<Unsaved, LeaveError> {
-        let mut drained = self.node.drain_result.lock().await;
-        self.run_leave(None).await.inspect(|lost| *drained = Some(lost.clone()))
+    pub(crate) async fn drain(&self) -> (Result<Unsaved, LeaveError>, impl Send + use<>) {
+        let mut drained = self.node.drain_result.clone().lock_owned().await;
+        let left = self.run_leave(None).await.inspect(|lost| *drained = Some(lost.clone()));
+        (left, drained)
     }
 
     async fn leave_or_await_drain(&self, deadline: Option<Duration>) -> Result<Unsaved, LeaveError> {

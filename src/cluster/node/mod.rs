@@ -74,7 +74,7 @@ pub(crate) struct Node {
     /// Held while `Cluster::what_if` computes, so that all such calls together use one processor at most.
     pub(crate) what_if_lock: Arc<tokio::sync::Mutex<()>>,
     /// The result of a successful drain. Held while an operator drains the node.
-    pub(crate) drain_result: tokio::sync::Mutex<Option<Unsaved>>,
+    pub(crate) drain_result: Arc<tokio::sync::Mutex<Option<Unsaved>>>,
     status: WatchReceiver<Arc<Status>>,
     /// The longest stop grace of a role that was started here, in milliseconds.
     longest_grace_ms: AtomicU64,
@@ -120,7 +120,7 @@ impl Node {
             event_log: Arc::clone(&driver.event_log),
             recording_writer,
             what_if_lock: Arc::default(),
-            drain_result: tokio::sync::Mutex::default(),
+            drain_result: Arc::default(),
             status: driver.status(),
             longest_grace_ms: AtomicU64::new(0),
             events: driver.events.clone(),

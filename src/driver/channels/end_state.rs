@@ -46,6 +46,8 @@ impl std::fmt::Display for Ended {
     }
 }
 
+impl std::error::Error for Ended {}
+
 /// The shared record of how a node ended. Clones share it.
 #[derive(Clone, Debug)]
 pub(crate) struct NodeShutdownState(Arc<NodeShutdownStateInner>);

@@ -182,7 +182,10 @@ async fn get_peer_round_trip_time(shared: InspectorStateExtractor, parameters: U
 async fn post_drain_node(shared: InspectorStateExtractor) -> JsonResult {
     let cluster = shared.cluster.clone();
     // The node goes on leaving if the caller hangs up.
-    let left = tokio::spawn(async move { cluster.drain().await }).await.map_err(InspectorApiError::unavailable)?;
+    let (left, guard) =
+        tokio::spawn(async move { cluster.drain().await }).await.map_err(InspectorApiError::unavailable)?;
+    // The program may exit when the guard is dropped. That task runs after this one has written the response.
+    tokio::spawn(async move { drop(guard) });
     let node = shared.cluster.node();
     let text = match left {
         Ok(lost) if lost.is_empty() => format!("{node} has left, and no row is lost"),
