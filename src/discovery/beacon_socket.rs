@@ -73,9 +73,14 @@ impl BeaconSocket {
         self.joined.contains(&(group, on.index))
     }
 
-    /// Forgets the groups on interfaces that are gone. If such an interface comes back, they are joined again.
+    /// Leaves all groups if one of their interfaces is gone, and the caller joins the others again. Linux allows a
+    /// socket
+    /// 20 groups, and not every system can leave a single one without its interface.
     pub(super) fn retain_interfaces(&mut self, links: &[InterfaceAddress]) {
-        self.joined.retain(|(_, index)| links.iter().any(|link| link.index == *index));
+        if !self.joined.iter().all(|(_, index)| links.iter().any(|link| link.index == *index)) {
+            self.joined.clear();
+            self.socket = None;
+        }
     }
 
     /// Sends to a group, or to the broadcast address of a link.

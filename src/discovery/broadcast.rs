@@ -68,6 +68,7 @@ impl BroadcastBeaconTransport {
                 if own.is_unspecified() { self.nets.contains(&link.ip) } else { link.ip == own }
             };
             let links: Vec<InterfaceAddress> = list_interface_addresses().into_iter().filter(is_own).collect();
+            self.beacons.retain_interfaces(&links);
             links.iter().for_each(|link| self.beacons.join_multicast_group(MULTICAST_GROUP_V6.into(), link));
             links.iter().map(|link| SocketAddrV6::new(MULTICAST_GROUP_V6, port, 0, link.index).into()).collect()
         };
@@ -106,6 +107,10 @@ impl BeaconTransport for BroadcastBeaconTransport {
     fn send(&mut self, bytes: &[u8]) -> Result<(), String> {
         let (socket, bound) = self.socket.get();
         let targets = self.beacon_destinations(bound);
+        // Behind NAT, no interface lies in the subnets.
+        if targets.is_empty() && bound.ip().is_unspecified() {
+            return Ok(());
+        }
         let mut failed = format!("no interface of this host has the address {} any more", bound.ip());
         let mut reaches_all_ports = bound.ip().is_loopback() && self.send_to_loopback_group(bytes);
         let mut sent = reaches_all_ports;

@@ -138,6 +138,8 @@ pub struct NoInterface {
     pub name: Option<String>,
     /// The addresses that the host's interfaces have, each with the name of its interface.
     pub found: Vec<(String, IpAddr)>,
+    /// Whether the node advertises an address that its host does not have.
+    pub(crate) may_be_behind_nat: bool,
 }
 
 impl fmt::Display for NoInterface {
@@ -146,7 +148,8 @@ impl fmt::Display for NoInterface {
             None => write!(f, "no interface of this host has an address in {}", self.nets)?,
             Some(name) => write!(f, "no interface {} of this host has an address in {}", Escaped(name), self.nets)?,
         }
-        f.write_str("; configure a net that holds one of")?;
+        f.write_str(if self.may_be_behind_nat { "; behind NAT set `bind` to \"0.0.0.0\", or else " } else { "; " })?;
+        f.write_str("configure a net that holds one of")?;
         for (index, (name, address)) in self.found.iter().enumerate() {
             write!(f, "{} {address} ({name})", if index == 0 { ":" } else { "," })?;
         }
@@ -167,6 +170,16 @@ pub(crate) struct AmbiguousAddress {
 impl AmbiguousAddress {
     /// Maximum number of other addresses in the text. A host with containers can have hundreds.
     const MAX_LISTED_ADDRESSES: usize = 4;
+
+    /// What is left of it among the present interfaces.
+    pub(crate) fn if_lasting(&self) -> Option<Self> {
+        let links = list_interface_addresses();
+        let find = |former: &InterfaceAddress| links.iter().find(|it| (it.ip, &it.name) == (former.ip, &former.name));
+        let chosen = find(&self.chosen)?.clone();
+        let others: Vec<_> =
+            self.others.iter().filter_map(find).filter(|it| it.is_up || !chosen.is_up).cloned().collect();
+        (!others.is_empty()).then_some(Self { net: self.net, chosen, others })
+    }
 }
 
 impl fmt::Display for AmbiguousAddress {
@@ -276,6 +289,7 @@ pub(crate) fn choose_own_address(
         nets: nets.clone(),
         name: interface.map(str::to_owned),
         found: links.into_iter().map(|link| (link.name, link.ip)).collect(),
+        may_be_behind_nat: false,
     })
 }
 

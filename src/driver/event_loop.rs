@@ -24,6 +24,7 @@ use tokio::task::{AbortHandle, JoinSet};
 
 use super::channels::command::QueuedEngineRequest;
 use super::engine_channels::EngineChannels;
+use super::net::address_choice::is_address_of_this_host;
 use super::net::address_watcher::OwnAddressChange;
 use super::net::counters::DriverCounters;
 use super::net::datagrams::{AskForDatagrams, DatagramReceiveResult, DatagramSocket};
@@ -64,6 +65,7 @@ pub(super) struct EventLoop<M> {
     /// Strategies, the acceptor and the watcher of the host's addresses.
     pub(super) tasks: JoinSet<()>,
     pub(super) address: AddressChangeListeners,
+    pub(super) has_reported_loopback: bool,
 }
 
 /// Everything that must be updated when the node moves to another address.
@@ -82,6 +84,15 @@ impl<M: StateMachine> EventLoop<M> {
             self.spin.on_messages(&self.clock, messages.len());
         }
         self.machine.handle(self.clock.now(), input);
+    }
+
+    pub(super) fn on_discovered(&mut self, address: SocketAddr) {
+        let leaves_loopback = self.address.own.ip().is_loopback() && !address.ip().is_loopback();
+        if leaves_loopback && !self.has_reported_loopback && !is_address_of_this_host(address.ip()) {
+            self.has_reported_loopback = true;
+            self.channels.emit_event(Event::LoopbackOnly { peer: address });
+        }
+        self.on_input(Input::Discovered { address });
     }
 
     pub(super) fn on_request(&mut self, request: QueuedEngineRequest) {

@@ -50,7 +50,7 @@ impl BoundSockets {
         let (streams, inbox) = StreamTasks::new(self.bound.ip(), Arc::clone(&counts), run.keys.clone(), log.clone());
         let (accepted_sender, accepted) = mpsc::channel(MAX_INPUTS_PER_SOURCE_TURN);
         let (moves_sender, moves) = mpsc::channel(1);
-        tasks.spawn(log.attach(OwnAddressWatcher::new(&self).run(ticker.subscribe(), moves_sender)));
+        tasks.spawn(log.attach(OwnAddressWatcher::new(&self, alone.subscribe()).run(ticker.subscribe(), moves_sender)));
         let accepting = tasks.spawn(log.attach(accept_tcp_streams(self.tcp, accepted_sender.clone())));
         let address = AddressChangeListeners {
             own: self.advertised,
@@ -84,6 +84,7 @@ impl BoundSockets {
             broadcast_task: search.broadcast_task,
             tasks,
             address,
+            has_reported_loopback: false,
         };
         let sources = InputSources {
             woken: WokenSources::new(&*run.store),

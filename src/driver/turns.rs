@@ -296,12 +296,12 @@ impl ControlSources {
             self.lookup_progress = next_lookup_progress(&node.discovery);
             // The engine must know the addresses of an answer before it learns of the answer.
             while let Ok(address) = self.found.try_recv() {
-                node.on_input(Input::Discovered { address });
+                node.on_discovered(address);
             }
             node.on_input(Input::Lookups(progress));
         }
         has_progress
-            | handle_batch(|| self.found.poll_recv(context), |address| node.on_input(Input::Discovered { address }))
+            | handle_batch(|| self.found.poll_recv(context), |address| node.on_discovered(address))
             | handle_batch(
                 || self.beacon_senders.poll_recv(context),
                 |origin| {

@@ -52,6 +52,7 @@
 //! | A node answers, but joining it fails (`CannotJoin`). | Open the TCP port, or correct `advertise`. | `advertise`, `tcp_blocked` |
 //! | Discovery gave no answer at the start (`Unconfirmed`). | Repair the lookup. Stop no other node until `/ready` answers 200 here. | `unconfirmed` |
 //! | Discovery found no node (`FoundedAfterEmptyLookup`). | Unless this is the first node, correct the name or selector. Test it with `unisono discover --config FILE`. | `empty_lookup` |
+//! | The node listens on loopback, and its peers do not (`LoopbackOnly`). | Set `net` to their subnet. | `subnet` |
 //! | Two processes have one name (`NameTaken`). | Give each its own `node` setting. | `duplicate_name` |
 //! | A process has another key (`NotAuthentic`, `KeyRefused`). | If it belongs here, give it the cluster key. | `other_key` |
 //! | The key file is invalid (`KeyFileIgnored`). | Correct it before the next start. | `key_file` |

@@ -6,7 +6,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use super::bind_error::BindError;
 use crate::discovery::{
-    AmbiguousAddress, LocalAddress, Nets, choose_own_address, is_interface_of_this_host, list_interface_addresses,
+    AmbiguousAddress, LocalAddress, Nets, NoInterface, choose_own_address, is_interface_of_this_host,
+    list_interface_addresses,
 };
 use crate::util::blocking::resolve_host;
 
@@ -42,7 +43,8 @@ pub(in crate::driver) async fn choose_addresses(
         (Some(bind), _) if !nets.contains(&bind) => return Err(BindError::BindOutside { bind, nets: nets.clone() }),
         (Some(bind), _) => (bind, None),
         (None, Some(advertised)) if is_address_of_this_host(advertised) => (advertised, None),
-        (None, _) => choose_own_address(&same_family, None)?,
+        (None, _) => choose_own_address(&same_family, None)
+            .map_err(|why| NoInterface { may_be_behind_nat: advertised.is_some(), ..why })?,
     };
     match advertised {
         Some(advertise) if !nets.contains(&advertise) => {
@@ -53,7 +55,7 @@ pub(in crate::driver) async fn choose_addresses(
     }
 }
 
-fn is_address_of_this_host(ip: IpAddr) -> bool {
+pub(in crate::driver) fn is_address_of_this_host(ip: IpAddr) -> bool {
     list_interface_addresses().iter().any(|link| link.ip == ip)
 }
 

@@ -9,11 +9,11 @@
 //! A host loses an address through DHCP, when its pod is moved, or when an interface is removed. If the
 //! address comes back, nothing needs to be done: Linux lets a socket keep a missing address for a while. The
 //! node only moves to an address of the same family, IPv4 or IPv6. It prefers the same interface, since others
-//! may not reach it anywhere else.
+//! may not reach it anywhere else. For the same reason, a node without a live peer returns to its first interface.
 
 use std::net::{IpAddr, SocketAddr};
 
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 use super::bind::{UdpAndTcpSockets, rebind_node_sockets};
 use crate::discovery::{InterfaceAddress, InterfaceRoutes, LocalAddress, Nets, list_interface_addresses};
@@ -49,6 +49,8 @@ pub(in crate::driver) struct OwnAddressWatcher {
     fixed_port: Option<u16>,
     /// The interface that last had the address.
     interface: Option<String>,
+    first_interface: Option<String>,
+    is_alone: watch::Receiver<bool>,
     /// How often in a row the address was missing.
     missing: u32,
 }
@@ -63,7 +65,7 @@ enum AddressCheckResult {
 
 impl OwnAddressWatcher {
     /// Creates the watcher of the address that a node has just bound.
-    pub(in crate::driver) fn new(bound: &BoundSockets) -> Self {
+    pub(in crate::driver) fn new(bound: &BoundSockets, is_alone: watch::Receiver<bool>) -> Self {
         Self {
             nets: bound.nets.clone(),
             bind: bound.configured_bind.clone(),
@@ -72,6 +74,8 @@ impl OwnAddressWatcher {
             bound: bound.bound,
             advertised: bound.advertised,
             fixed_port: bound.fixed_port,
+            first_interface: None,
+            is_alone,
             interface: None,
             missing: 0,
         }
@@ -92,6 +96,8 @@ impl OwnAddressWatcher {
     /// Checks the address at each tick, until the event loop is gone.
     pub(in crate::driver) async fn run(mut self, mut ticks: TickReceiver, moves: mpsc::Sender<OwnAddressChange>) {
         let mut is_lost = false;
+        // Learns the first interface at once.
+        ticks.mark_changed();
         while self.watched_address().is_some() && ticks.changed().await.is_ok() {
             let Ok(links) = tokio::task::spawn_blocking(list_interface_addresses).await else { continue };
             let news = match self.check_address(&links) {
@@ -118,7 +124,10 @@ impl OwnAddressWatcher {
         if here.is_some() || links.is_empty() {
             self.missing = 0;
             self.interface = here.map(|link| link.name.clone()).or(self.interface.take());
-            return AddressCheckResult::Present;
+            if self.first_interface.is_none() {
+                self.first_interface.clone_from(&self.interface);
+            }
+            return self.find_way_back(links, ip).map_or(AddressCheckResult::Present, AddressCheckResult::Replacement);
         }
         self.missing += 1;
         if self.missing < MISSED_CHECKS_UNTIL_ADDRESS_LOST {
@@ -127,18 +136,29 @@ impl OwnAddressWatcher {
         self.find_replacement(links).map_or(AddressCheckResult::Lost, AddressCheckResult::Replacement)
     }
 
+    fn can_replace(&self, link: &InterfaceAddress, ip: IpAddr) -> bool {
+        link.ip.is_ipv4() == ip.is_ipv4() && !link.ip.is_loopback() && self.nets.contains(&link.ip)
+    }
+
+    /// An address of the first interface, if the node is alone on another one that it has chosen itself.
+    fn find_way_back(&self, links: &[InterfaceAddress], ip: IpAddr) -> Option<IpAddr> {
+        if self.bind.is_some() || self.interface == self.first_interface || !*self.is_alone.borrow() {
+            return None;
+        }
+        let mut of_first = links.iter().filter(|link| Some(&link.name) == self.first_interface.as_ref());
+        of_first.find(|link| link.is_up && link.ip != ip && self.can_replace(link, ip)).map(|link| link.ip)
+    }
+
     /// Another address of the host that fits.
     fn find_replacement(&self, links: &[InterfaceAddress]) -> Option<IpAddr> {
         let (ip, place) = self.watched_address()?;
-        let fits = |link: &&InterfaceAddress| {
-            link.ip.is_ipv4() == ip.is_ipv4() && !link.ip.is_loopback() && self.nets.contains(&link.ip)
-        };
+        let fits = |link: &&InterfaceAddress| self.can_replace(link, ip);
         let on = |name: &str| links.iter().filter(fits).find(|link| link.name == name);
         let found = match place {
             // This very address was configured, so no other one fits.
             Some(LocalAddress::Address(_)) => None,
             Some(LocalAddress::Interface(name)) => on(name),
-            // The node does not move back, so waiting is better than an address that no other host reaches.
+            // Waiting is better than an address that no other host reaches.
             None => self.interface.as_deref().and_then(on).or_else(|| {
                 let routes = InterfaceRoutes::read();
                 let usable = links.iter().filter(fits).filter(|link| link.is_up && !link.is_container_bridge());
@@ -193,6 +213,8 @@ mod tests {
             bound: (bound.parse::<IpAddr>().unwrap(), 4_871).into(),
             advertised: ([10, 1, 0, 7], 4_871).into(),
             fixed_port: None,
+            first_interface: None,
+            is_alone: watch::channel(false).1,
             interface: None,
             missing: 0,
         }
@@ -214,6 +236,19 @@ mod tests {
     fn a_lost_address_is_not_replaced_by_that_of_a_bridge_for_containers() {
         let later = [("docker0", "10.0.0.1"), ("lo", "127.0.0.1")];
         assert_eq!(result_after_change(test_watcher(None, "10.1.0.7", None), &later), AddressCheckResult::Lost);
+    }
+
+    #[test]
+    fn only_a_node_without_a_live_peer_returns_to_its_first_interface() {
+        let back = AddressCheckResult::Replacement([10, 1, 0, 9].into());
+        let links = [("eth0", [10, 1, 0, 9]), ("vpn", [10, 8, 0, 2])];
+        let links = links.map(|(name, ip)| InterfaceAddress::for_test(name, ip.into()));
+        for (is_alone, expected) in [(true, back), (false, AddressCheckResult::Present)] {
+            let mut watcher = test_watcher(None, "10.8.0.2", None);
+            watcher.first_interface = Some("eth0".to_owned());
+            watcher.is_alone = watch::channel(is_alone).1;
+            assert_eq!(watcher.check_address(&links), expected);
+        }
     }
 
     #[test]

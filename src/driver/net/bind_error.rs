@@ -43,7 +43,10 @@ pub enum BindError {
         nets: Nets,
     },
     /// The advertised address is not in the subnet, so that others would ignore the node.
-    #[error("the advertised address {advertise} is outside the cluster's net {nets}; correct one of them")]
+    #[error(
+        "the advertised address {advertise} is outside the cluster's net {nets}; correct one of them, or behind NAT \
+         set `net` to the subnet of the advertised addresses, and `bind` to \"0.0.0.0\""
+    )]
     AdvertiseOutside {
         /// The address.
         advertise: IpAddr,

@@ -365,7 +365,8 @@ pub enum Event {
         /// The address.
         address: SocketAddr,
     },
-    /// This node listens at another address, because its host lost the old one. The node keeps all its data.
+    /// This node listens at another address, because its host lost the old one, or because it was alone and its first
+    /// interface is back. The node keeps all its data.
     AddressChanged {
         /// The old address.
         old: SocketAddr,
@@ -683,8 +684,8 @@ pub enum Event {
         /// The name of the type.
         entity: String,
     },
-    /// Some rows have differed between this node and a live member for 30 s or more, and no repair has ended that. Only
-    /// the doctor reports this.
+    /// Some rows have differed between this node and a live member for 30 s or more, and no repair has ended that. The
+    /// doctor reports it at once, and the node 10 s later.
     #[non_exhaustive]
     TablesDiffer {
         /// The member.
@@ -712,8 +713,8 @@ pub enum Event {
         /// The node.
         node: NodeId,
     },
-    /// Members without a data directory vote, beside a type that needs a majority and waits for the disk. Only the
-    /// doctor of a node with that type reports this.
+    /// Members without a data directory vote, beside a type that needs a majority and waits for the disk. A node
+    /// with that type reports this after 10 s.
     #[non_exhaustive]
     VotersWithoutDisk {
         /// These members.
@@ -721,7 +722,7 @@ pub enum Event {
         /// The name of one such type.
         entity: String,
     },
-    /// [Non-voting members](crate::guide#non-voting-members) vote all the same. Only the doctor reports this.
+    /// [Non-voting members](crate::guide#non-voting-members) vote all the same. It is reported after 10 s.
     #[non_exhaustive]
     NonVotersVote {
         /// The nodes of releases before 0.1.4, which count all members.
@@ -759,5 +760,11 @@ pub enum Event {
     FoundedWithoutCarrier {
         /// The name of the interface.
         interface: String,
+    },
+    /// This node listens on loopback, so it cannot reach a peer on another host. It reports only the first one.
+    #[non_exhaustive]
+    LoopbackOnly {
+        /// The address that discovery has found.
+        peer: SocketAddr,
     },
 }

@@ -382,13 +382,15 @@ impl Event {
             Self::CannotJoin { address, why } => {
                 (WARN, format!("the node at {address} answers, but cannot be joined: {why}"))
             }
+            Self::LoopbackOnly { peer } => {
+                let remedy = "set `net` to the subnet that the nodes share";
+                (WARN, format!("this node listens on loopback, so it cannot reach {peer}; {remedy}"))
+            }
             Self::AddressLost { address } => {
                 let remedy = "give the host an address in the subnets";
                 (WARN, format!("this host lost {address}, where this node listens; {remedy}"))
             }
-            Self::AddressChanged { old, new } => {
-                (INFO, format!("this node listens at {new} now, because its host lost {old}"))
-            }
+            Self::AddressChanged { old, new } => (INFO, format!("this node listens at {new} now, instead of {old}")),
 
             // Nodes that contradict each other
             Self::NameTaken { node, address, keeps: true, .. } => {

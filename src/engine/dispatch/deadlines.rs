@@ -123,7 +123,7 @@ impl Engine {
             self.roles.prune_tokens_of_removed_roles(&mut self.cx);
             self.roles.maintain_absent_nodes(&mut self.cx, &self.members);
             self.roles.follow_configurations(&mut self.cx);
-            self.roles.report_lasting_wait(&mut self.cx);
+            self.report_lasting_problems();
             self.remove_late_initial_rows();
         }
         if self.cx.has_joined_or_founded_cluster() {
@@ -140,6 +140,15 @@ impl Engine {
             replication.request_ages(net!(self), roles);
             replication.request_audit(net!(self), roles);
         }
+    }
+
+    fn report_lasting_problems(&mut self) {
+        if self.cx.is_leaving() {
+            return;
+        }
+        let mut problems = self.replication.audits.problems(&self.members);
+        problems.extend(self.roles.majority_problems(&self.cx));
+        self.lasting_problems.update(&mut self.cx, problems);
     }
 
     pub(super) fn remove_late_initial_rows(&mut self) {

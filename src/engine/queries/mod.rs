@@ -1,6 +1,7 @@
 //! Queries of the application: convergence, replication of writes, schemas and status.
 
 pub(super) mod convergence_waiters;
+pub(super) mod lasting_problems;
 pub(super) mod replication_waiters;
 pub(super) mod schemas;
 pub(super) mod status;

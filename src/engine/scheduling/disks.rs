@@ -29,8 +29,6 @@ pub(in crate::engine) struct Disks {
     stage_of_voters: Option<WaitStage>,
     /// The awaited disks in whose place another one or none has come, and when.
     replaced: SortedMap<u64, (NodeId, Instant)>,
-    /// The wait at the last housekeeping, and whether it was reported.
-    last_seen: Option<(Event, bool)>,
 }
 
 impl Disks {
@@ -215,19 +213,6 @@ impl RoleManager {
             Some(Event::DisksAwaited { nodes, within: Some(cx.config.founding.wait_for_disks) })
         } else {
             None
-        }
-    }
-
-    /// Reports a wait for disks or voters that is the same as a second ago. Nodes that start together report none.
-    pub(in crate::engine) fn report_lasting_wait(&mut self, cx: &mut Context) {
-        let problem = self.disk_wait_problem(cx).or_else(|| self.lost_majority_problem()).filter(|_| !cx.is_leaving());
-        match &mut self.disks.last_seen {
-            Some((seen, is_reported)) if problem.as_ref() == Some(seen) => {
-                if !std::mem::replace(is_reported, true) {
-                    cx.emit_event(seen.clone());
-                }
-            }
-            last_seen => *last_seen = problem.map(|event| (event, false)),
         }
     }
 }

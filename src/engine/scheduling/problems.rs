@@ -29,6 +29,12 @@ impl RoleManager {
         problems
     }
 
+    /// Those problems of voters and disks that have no event at their beginning.
+    pub(in crate::engine) fn majority_problems(&self, cx: &Context) -> impl Iterator<Item = Event> {
+        let wait = self.disk_wait_problem(cx).or_else(|| self.lost_majority_problem());
+        wait.into_iter().chain(self.unwanted_voter_problem(cx))
+    }
+
     /// How the cluster departs from a role in the configuration of this node.
     fn spec_not_in_force(&self, configured: &RoleSpec) -> Option<Event> {
         let (rows, role) = (self.system.role_rows(), configured.name.clone());

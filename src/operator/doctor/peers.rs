@@ -149,6 +149,12 @@ fn diagnose_silent_peer(
                 Check::Unreachable.finding(Severity::Warning, problem, remedy)
             });
         }
+        (_, StreamConnectResult::Silent | StreamConnectResult::Pending)
+            if own.address.ip().is_loopback() && !there.1.ip().is_loopback() =>
+        {
+            let event = Event::LoopbackOnly { peer: there.1 };
+            return Some(Check::Subnet.finding_from_message(Severity::Warning, &event.to_string()));
+        }
         (_, StreamConnectResult::Opened | StreamConnectResult::Pending | StreamConnectResult::Untried) => {
             let remedy = "check that a node of this version runs there with the same `cluster`, and is not overloaded";
             return Some(Check::Incomplete.finding(

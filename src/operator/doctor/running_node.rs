@@ -54,7 +54,8 @@ impl Cluster {
         if let Some(Err(why)) = self.node.nets.get().map(|nets| crate::discovery::own_address(nets, None)) {
             findings.push(doctor::no_interface_finding(&why));
         }
-        findings.extend(self.node.ambiguous_address.get().map(doctor::ambiguous_address_finding));
+        let ambiguity = self.node.ambiguous_address.get().and_then(crate::discovery::AmbiguousAddress::if_lasting);
+        findings.extend(ambiguity.as_ref().map(doctor::ambiguous_address_finding));
         findings.extend(self.diagnose_storage());
         findings.extend(table_types);
         findings.extend(doctor::diagnose_memory(self).await);
