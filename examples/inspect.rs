@@ -66,7 +66,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     tokio::select! {
         biased;
         _ = cluster.wait_ended() => {}
-        failed = take_orders(&cluster) => failed?,
+        failed = take_orders(&cluster) => if cluster.status().phase != unisono::member::Phase::Left { failed? },
         () = unisono::shutdown_signal()? => {}
     }
     cluster.leave().await?;

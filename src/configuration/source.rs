@@ -6,6 +6,7 @@
 
 mod document;
 mod substitution;
+mod unknown_variables;
 mod variables;
 
 use std::ffi::OsStr;
@@ -20,6 +21,7 @@ use super::settings::Settings;
 use crate::util::text::{InvalidText, read_text_file};
 use document::{deserialize_toml_table, parse_toml_table, toml_error, warn_of_missing_units};
 use substitution::substitute_variables;
+use unknown_variables::warn_of_unknown_variables;
 use variables::{apply_to_config, apply_to_settings, read_env_variables};
 
 /// The keys that only [`Settings`] has.
@@ -118,7 +120,9 @@ impl Config {
         N: AsRef<OsStr>,
         V: AsRef<OsStr>,
     {
-        read_env_variables(variables, |variable| apply_to_config(&mut self, variable))?;
+        let mut unknown = Vec::new();
+        read_env_variables(variables, |variable| apply_to_config(&mut self, variable, &mut unknown))?;
+        warn_of_unknown_variables(&unknown, &self);
         Ok(self)
     }
 }
@@ -170,7 +174,9 @@ impl Settings {
         N: AsRef<OsStr>,
         V: AsRef<OsStr>,
     {
-        read_env_variables(variables, |variable| apply_to_settings(&mut self, variable))?;
+        let mut unknown = Vec::new();
+        read_env_variables(variables, |variable| apply_to_settings(&mut self, variable, &mut unknown))?;
+        warn_of_unknown_variables(&unknown, &self.config);
         Ok(self)
     }
 }

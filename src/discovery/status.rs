@@ -18,7 +18,7 @@ use crate::util::sorted_map::SortedMap;
 use crate::util::sync::IgnorePoison as _;
 
 /// A strategy by which a node looks for others, and its last result.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 #[non_exhaustive]
 pub struct StrategyStatus {
     /// The name of the strategy.

@@ -16,12 +16,13 @@ pub(crate) async fn check_running_node(cluster: &Cluster) -> Line {
 /// Prints the findings, and fails if one of them is an error.
 pub(crate) async fn check_before_start(name: &str, options: &Options) -> Result<(), String> {
     let config = Config { cluster: "parking".to_owned(), ..Config::default() };
-    let mut config = Settings::from(config).with_env(std::env::vars_os()).map_err(|why| why.to_string())?.config;
+    let mut settings = Settings::from(config).with_env(std::env::vars_os()).map_err(|why| why.to_string())?;
+    let config = &mut settings.config;
     config.node = Some(name.to_owned());
-    config.cluster = options.cluster.clone().unwrap_or(config.cluster);
-    config.net = options.net.clone().unwrap_or(config.net);
+    config.cluster = options.cluster.clone().unwrap_or_else(|| config.cluster.clone());
+    config.net = options.net.clone().unwrap_or_else(|| config.net.clone());
     config.port = options.port.unwrap_or(config.port);
-    let findings = config.doctor().await;
+    let findings = settings.doctor().await;
     let has_error = findings.iter().any(|finding| finding.severity == Severity::Error);
     let line = Line::Findings { findings };
     println!("{}", if options.json { line.json() } else { line.to_string() });

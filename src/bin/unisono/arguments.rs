@@ -17,7 +17,7 @@ Exit status: 0 on success, 1 on a failure or a warning of the doctor, 2 for wron
 #[derive(Parser)]
 #[command(name = "unisono", version, after_help = CLI_HELP_FOOTER)]
 pub(crate) struct CliArguments {
-    /// The inspector to ask: HOST:PORT, its link, or the path of its socket
+    /// The inspector to ask: HOST, HOST:PORT, its link, or the path of its socket
     #[arg(long, global = true, env = "UNISONO_AT", default_value = DEFAULT_INSPECTOR_ADDRESS)]
     #[arg(help_heading = "Common options")]
     pub(crate) at: String,
@@ -233,7 +233,7 @@ pub(crate) enum LocalCliCommand {
     /// Try a way to find nodes from this host, without a node
     #[command(after_help = "Examples:\n  unisono discover local\n  unisono discover dns name=app.example port=4871")]
     Discover {
-        /// static, file, local, multicast, dns, srv, kubernetes or rancher; default: those of the settings
+        /// broadcast, static, file, local, multicast, dns, srv, kubernetes or rancher; default: those of the settings
         kind: Option<String>,
         /// The settings of that kind, as in a file
         #[arg(value_name = "KEY=VALUE")]

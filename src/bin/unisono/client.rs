@@ -19,6 +19,9 @@ use super::output::CliError;
 const INSPECTOR_CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) const INSPECTOR_RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 
+const HTTP_PORT: u16 = 80;
+const INSPECTOR_PORT: u16 = 4869;
+
 /// The names and values of the query string of a URL.
 pub(crate) type QueryParameters<'a> = &'a [(&'a str, &'a str)];
 
@@ -111,13 +114,18 @@ impl InspectorClient {
         let link = self.address.strip_prefix("http://");
         let rest = link.unwrap_or(&self.address).split('#').next()?;
         let (host, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-        (link.is_some() || host.contains(':')).then(|| (host, path.trim_end_matches('/')))
+        (link.is_some() || host.contains(':') || !is_socket_path(rest)).then(|| (host, path.trim_end_matches('/')))
     }
 
     async fn connect(&self) -> Result<SendRequest<RequestBody>, CliError> {
         match self.host_and_path() {
             Some(("https:", _)) => Err("TLS is not spoken here, so forward the port".into()),
-            Some((host, _)) => http_handshake(tokio::net::TcpStream::connect(host).await?).await,
+            Some((host, _)) => {
+                let has_port = host.contains(':') && !host.ends_with(']');
+                let port = if self.address.starts_with("http://") { HTTP_PORT } else { INSPECTOR_PORT };
+                let address = if has_port { host.to_owned() } else { format!("{host}:{port}") };
+                http_handshake(tokio::net::TcpStream::connect(address).await?).await
+            }
             #[cfg(unix)]
             None => http_handshake(tokio::net::UnixStream::connect(&self.address).await?).await,
             #[cfg(not(unix))]
@@ -174,6 +182,12 @@ impl InspectorClient {
         format!("the inspector at {} does not answer any more; check its process, or ask another node", self.address)
             .into()
     }
+}
+
+/// Any other word is the name of a host.
+fn is_socket_path(text: &str) -> bool {
+    let is_socket = std::fs::metadata(text).is_ok_and(|file| !file.is_file() && !file.is_dir());
+    is_socket || text.contains('/') || text.ends_with(".sock")
 }
 
 async fn http_handshake(

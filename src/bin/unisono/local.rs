@@ -17,8 +17,13 @@ pub(crate) async fn run_local_command(verb: LocalCliCommand, out: CliOutputPrint
     let mut page = Vec::new();
     match verb {
         LocalCliCommand::Discover { kind, options, span, settings } => {
-            let mut config = load_config(settings)?;
-            if let Some(kind) = kind {
+            let mut config = load_settings(settings)?.config;
+            if kind.as_deref() == Some("broadcast") {
+                if !options.is_empty() {
+                    return Err("broadcast has no options; give --net and --cluster".into());
+                }
+                config = Config { broadcast: true, peers: Vec::new(), discovery: Vec::new(), ..config };
+            } else if let Some(kind) = kind {
                 let strategy = serde_json::from_value(discovery_options_to_json(
                     &kind,
                     &options,
@@ -49,18 +54,19 @@ pub(crate) async fn run_local_command(verb: LocalCliCommand, out: CliOutputPrint
 }
 
 /// The settings as a node reads them: the file, the environment, and then the arguments.
-pub(crate) fn load_config(
+pub(crate) fn load_settings(
     NodeSettingsArgs { config, cluster, net, peers }: NodeSettingsArgs,
-) -> Result<Config, CliError> {
+) -> Result<Settings, CliError> {
     let file = config.map(Settings::from_toml_file).transpose()?;
     let mut settings = file.unwrap_or_default().with_env(std::env::vars_os())?;
     let mut config = std::mem::take(&mut settings.config);
-    // The callers check the `Config`, and know nothing of the other settings.
+    // The callers check the `Config`.
     settings.check()?;
     config.cluster = cluster.unwrap_or(config.cluster);
     config.net = net.unwrap_or(config.net);
     config.peers.extend(peers.iter().flat_map(|peers| peers.split_whitespace()).map(str::to_owned));
-    Ok(config)
+    settings.config = config;
+    Ok(settings)
 }
 
 /// The settings of a discovery strategy, from `KEY=VALUE` options. A value that is not JSON is read as a string, or as
@@ -77,7 +83,11 @@ fn discovery_options_to_json(kind: &str, options: &[String], peers: Vec<String>)
 }
 
 async fn run_discover(config: &Config, span: Duration, out: CliOutputPrinter) -> CliResult {
-    let strategies = config.discover(span).await?;
+    let strategies = if config.peers.is_empty() && config.discovery.is_empty() && config.broadcast {
+        vec![config.discover_by_broadcast(span).await?]
+    } else {
+        config.discover(span).await?
+    };
     if strategies.is_empty() {
         return Err("there is nothing to try; name a kind, as in `unisono discover local`, or give --config".into());
     }

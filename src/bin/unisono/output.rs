@@ -24,6 +24,10 @@ impl CliOutputPrinter {
         self.print_to_stderr("warning", text, &format!("warning: {}", sanitize_for_terminal(text)));
     }
 
+    pub(crate) fn print_hint(self, text: &str) {
+        self.print_to_stderr("hint", text, &format!("hint: {text}"));
+    }
+
     /// As [`print`](Self::print), to standard error: standard output carries a file.
     pub(crate) fn print_beside_file(self, value: &Value, in_words: &str) {
         let line = if self.json { json_for_terminal(value) } else { sanitize_for_terminal(in_words) };

@@ -1,6 +1,10 @@
 //! The commands that ask a node.
 
+use std::net::SocketAddr;
+
 use serde_json::{Value, json};
+use unisono::discovery::Nets;
+use unisono::doctor::Check;
 use unisono::recorder::Story;
 
 use super::arguments::{InspectorCliCommand, NodeSettingsArgs, WhatIfArgs};
@@ -138,12 +142,21 @@ async fn run_what_if(
 }
 
 async fn run_doctor(settings: NodeSettingsArgs, client: &InspectorClient, out: CliOutputPrinter) -> CliResult {
-    let findings = if settings == NodeSettingsArgs::default() {
-        client.get("doctor", &[]).await?
+    let (findings, is_alone_on_loopback) = if settings == NodeSettingsArgs::default() {
+        let findings = client.get("doctor", &[]).await?;
+        let members = client.get("members", &[]).await.unwrap_or_default();
+        let address = members[0]["address"].as_str().and_then(|text| text.parse::<SocketAddr>().ok());
+        (findings, members[1].is_null() && address.is_some_and(|address| address.ip().is_loopback()))
     } else {
-        json!(local::load_config(settings)?.doctor().await)
+        let settings = local::load_settings(settings)?;
+        let findings = settings.doctor().await;
+        let is_alone = findings.iter().any(|finding| finding.check == Check::Incomplete);
+        (json!(findings), is_alone && settings.config.net.parse().is_ok_and(|nets: Nets| nets.is_loopback()))
     };
     out.print(&findings, views::format_doctor_findings)?;
+    if is_alone_on_loopback {
+        out.print_hint("this node is alone on loopback; to meet other hosts or containers, set `net` to their subnet");
+    }
     match views::json_array_items(&findings).filter(|finding| finding["severity"] != "note").count() {
         0 => Ok(()),
         count => Err(format!("problems found: {count}").into()),

@@ -56,7 +56,11 @@ pub(super) fn read_env_variables<N: AsRef<OsStr>, V: AsRef<OsStr>>(
     Ok(())
 }
 
-pub(super) fn apply_to_settings(settings: &mut Settings, variable: &EnvVariable<'_>) -> Result<(), ConfigError> {
+pub(super) fn apply_to_settings(
+    settings: &mut Settings,
+    variable: &EnvVariable<'_>,
+    unknown: &mut Vec<String>,
+) -> Result<(), ConfigError> {
     match variable.key {
         "DECLARATIVE_ROLES" => settings.declarative_roles = variable.boolean()?,
         "FOUNDING_WAIT" => settings.founding.wait = variable.duration()?,
@@ -68,12 +72,16 @@ pub(super) fn apply_to_settings(settings: &mut Settings, variable: &EnvVariable<
         "STORAGE_DATA_DIR" => settings.storage.data_dir = Some(variable.value.into()),
         "STORAGE_DETACH" => settings.storage.detach = variable.boolean()?,
         "STORAGE_ADOPT_STALE" => settings.storage.adopt_stale = variable.boolean()?,
-        _ => apply_to_config(&mut settings.config, variable)?,
+        _ => apply_to_config(&mut settings.config, variable, unknown)?,
     }
     Ok(())
 }
 
-pub(super) fn apply_to_config(config: &mut Config, variable: &EnvVariable<'_>) -> Result<(), ConfigError> {
+pub(super) fn apply_to_config(
+    config: &mut Config,
+    variable: &EnvVariable<'_>,
+    unknown: &mut Vec<String>,
+) -> Result<(), ConfigError> {
     let EnvVariable { name, key, value, .. } = *variable;
     match key {
         "CLUSTER" => config.cluster = variable.verbatim(),
@@ -134,7 +142,7 @@ pub(super) fn apply_to_config(config: &mut Config, variable: &EnvVariable<'_>) -
         "AT" | "TOKEN" | "METRICS_TOKEN" => {}
         // Kubernetes sets these for a service named `unisono` or `unisono-web`.
         _ if name.contains("_SERVICE_") || name.contains("_PORT_") || variable.is_service_link() => {}
-        _ => log!(warn, "{} is not a setting and is ignored; check its spelling", Escaped(excerpt(name))),
+        _ => unknown.push(key.to_owned()),
     }
     Ok(())
 }

@@ -1,11 +1,15 @@
 //! The doctor before the start: it uses the sockets, keys and strategies of the node, and does not join.
 
+use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
+use std::{fs, io};
 
 use crate::cluster::role::RoleFactories;
-use crate::configuration::{Config, ConfigError};
+use crate::configuration::{Config, ConfigError, Settings};
+use crate::discovery::StrategyStatus;
 use crate::driver::{self, BindError, Clock, Driver, DriverConfig};
-use crate::engine::{Command, DoctorOnlyEngine, Engine, Reply};
+use crate::engine::{Command, DoctorOnlyEngine, Engine, Examination, Reply};
 use crate::membership::Identity;
 use crate::operator::doctor;
 use crate::operator::doctor::running_node::send_doctor_beacons_during;
@@ -26,7 +30,7 @@ impl Config {
     /// join them, and they do not list it. They report a wrong key as they do for any process. If the node could not
     /// start, that is the only finding. Cancel safe.
     ///
-    /// The data directory is not checked: only a running node does that.
+    /// [`Settings::doctor`] also checks the data directory.
     ///
     /// # Panics
     ///
@@ -47,11 +51,8 @@ impl Config {
             Ok(started) => started,
             Err(error) => return vec![start_error_to_doctor_finding(&error)],
         };
-        let (commander, finders, beacons) = (driver.command_sender(), driver.discovery_tasks(), own.broadcasts);
-        let asked =
-            async { commander.request(|request| Command::Examine { request, beacons }).await.ok()?.next().await };
-        let mut findings = match send_doctor_beacons_during(&finders, asked).await {
-            Some(Reply::Examined(examination)) => {
+        let mut findings = match examine(&driver, own.broadcasts).await {
+            Some(examination) => {
                 let mut findings = doctor::diagnose_peers(&own, &examination);
                 if findings.is_empty() && examination.paths.values().all(|seen| seen.replica.is_none()) {
                     let problem = "no other node was found within 4 s, so no path was checked";
@@ -61,10 +62,33 @@ impl Config {
             }
             _ => vec![Check::Incomplete.finding(Severity::Warning, "the probes have ended early", "read the log")],
         };
-        findings.extend(doctor::diagnose_discovery(&finders.statuses(), 1));
+        findings.extend(doctor::diagnose_discovery(&driver.discovery_tasks().statuses(), 1));
         findings.extend(doctor::diagnose_encryption(&keys, &[]));
         findings.extend(ambiguity);
         doctor::sort_by_severity(findings)
+    }
+
+    /// Tries broadcast, as [`discover`](Self::discover) tries the other strategies. It returns the nodes of this
+    /// cluster that answer a beacon, and joins none. It takes rounds of 4 s, until a node answers or `span` is over.
+    ///
+    /// # Errors
+    ///
+    /// [`StartError`], if a setting is wrong. Cancel safe.
+    pub async fn discover_by_broadcast(&self, span: Duration) -> Result<StrategyStatus, StartError> {
+        // The node may run already, and have its port.
+        let config = Self { broadcast: true, own_port: None, peers: Vec::new(), discovery: Vec::new(), ..self.clone() };
+        let (driver, ..) = config.start_probe_only_node().await?;
+        let began = tokio::time::Instant::now();
+        let mut found = Vec::new();
+        while let Some(examination) = examine(&driver, true).await {
+            let answered = examination.paths.iter().filter(|(_, seen)| seen.replica.is_some() && !seen.is_alias);
+            found.extend(answered.map(|(address, _)| *address));
+            if !found.is_empty() || began.elapsed() >= span {
+                break;
+            }
+        }
+        let status = driver.discovery_tasks().statuses().pop().unwrap_or_default();
+        Ok(StrategyStatus { name: "broadcast".to_owned(), found, ..status })
     }
 
     async fn start_probe_only_node(&self) -> Result<(Driver, DoctorLocalNode, KeySet, Option<Finding>), StartError> {
@@ -107,6 +131,42 @@ impl Config {
         });
         Ok((driver, own, settings.keys, ambiguity))
     }
+}
+
+impl Settings {
+    /// As [`Config::doctor`], for all settings. It also checks that this user could create and write the data
+    /// directory, which it neither creates nor reads.
+    pub async fn doctor(&self) -> Vec<Finding> {
+        if let Err(error) = self.check() {
+            return vec![start_error_to_doctor_finding(&error.into())];
+        }
+        let mut findings = self.config.doctor().await;
+        if let Some(path) = &self.storage.data_dir
+            && let Err(why) = check_writable(path)
+        {
+            let problem = format!("the data directory {path:?} cannot be created or written: {why}");
+            let remedy = "correct `storage.data_dir` or its owner, and run the doctor as the user of the node";
+            findings.push(Check::DiskFails.finding(Severity::Error, problem, remedy));
+        }
+        doctor::sort_by_severity(findings)
+    }
+}
+
+/// Creates and removes an entry in the nearest ancestor that exists. Permissions alone show no read-only mount.
+fn check_writable(directory: &Path) -> io::Result<()> {
+    let directory = std::path::absolute(directory)?;
+    let is_missing = |path: &&Path| path.symlink_metadata().is_err_and(|why| why.kind() == io::ErrorKind::NotFound);
+    let existing = directory.ancestors().find(|path| !is_missing(path)).unwrap_or(&directory);
+    let probe = existing.join(format!(".unisono-doctor-{:x}", entropy::try_os_random().unwrap_or_default()));
+    fs::create_dir(&probe)?;
+    fs::remove_dir(&probe)
+}
+
+async fn examine(driver: &Driver, beacons: bool) -> Option<Box<Examination>> {
+    let commander = driver.command_sender();
+    let asked = async { commander.request(|request| Command::Examine { request, beacons }).await.ok()?.next().await };
+    let reply = send_doctor_beacons_during(&driver.discovery_tasks(), asked).await?;
+    if let Reply::Examined(examination) = reply { Some(examination) } else { None }
 }
 
 fn start_error_to_doctor_finding(error: &StartError) -> Finding {

@@ -53,7 +53,8 @@ where
         }
     });
     let events = ReceiverStream::new(events).map(Ok::<_, Infallible>);
-    Ok(Sse::new(events).keep_alive(KeepAlive::default()).into_response())
+    // nginx would hold the events back until its buffer is full.
+    Ok(([("x-accel-buffering", "no")], Sse::new(events).keep_alive(KeepAlive::default())).into_response())
 }
 
 /// Sends `event` for the events that are kept and for all later ones, and with `with_state` also `state` after each

@@ -87,6 +87,11 @@ impl Cgroups {
         self.cpu.iter_mut().filter_map(|group| group.cpu_percent(now)).reduce(f64::max)
     }
 
+    /// The CPU time of the outermost cgroup. Outside a container, that is the whole host.
+    pub(super) fn outermost_cpu_time(&self) -> Option<Duration> {
+        self.cpu.iter().rev().find_map(Cgroup::cpu_time_used)
+    }
+
     /// How much of the tightest memory limit is used, in percent. `None` without a limit.
     pub(super) fn memory_percent(&self) -> Option<f64> {
         self.memory

@@ -9,6 +9,7 @@ use std::path::Path;
 use sysinfo::System;
 
 use super::cgroup::{Cgroups, percent};
+use super::sysfs::{self, CpuTimeSampler};
 use super::usage_source::CpuAndMemoryUsageSource;
 use crate::time::Instant;
 
@@ -18,6 +19,7 @@ pub(super) struct HostUsageSampler {
     cgroups: Cgroups,
     /// The cores that this process may run on, by number, if that is known.
     cores: Option<BTreeSet<usize>>,
+    cpu_time: CpuTimeSampler,
     has_baseline: bool,
 }
 
@@ -27,11 +29,20 @@ const MAX_CPU_CORES: usize = 65_536;
 impl HostUsageSampler {
     pub(super) fn for_this_host() -> Self {
         let root = Path::new("/");
-        Self { system: System::new(), cgroups: Cgroups::find(root), cores: allowed_cores(root), has_baseline: false }
+        Self {
+            system: System::new(),
+            cgroups: Cgroups::find(root),
+            cores: allowed_cores(root),
+            cpu_time: CpuTimeSampler::default(),
+            has_baseline: false,
+        }
     }
 
     /// The mean usage of the cores that this process may run on.
-    fn cpu_percent(&self) -> f64 {
+    fn cpu_percent(&mut self, now: Instant) -> f64 {
+        if self.system.cpus().is_empty() {
+            return self.cpu_time.percent(now, Path::new("/"), &self.cgroups).unwrap_or_default();
+        }
         let number = |name: &str| name.strip_prefix("cpu").and_then(|number| number.parse::<usize>().ok());
         let counts = |name: &str| match (&self.cores, number(name)) {
             (Some(cores), Some(number)) => cores.contains(&number),
@@ -45,6 +56,9 @@ impl HostUsageSampler {
 
     fn memory_percent(&self) -> f64 {
         let total = self.system.total_memory();
+        if total == 0 {
+            return sysfs::memory_percent(Path::new("/")).unwrap_or_default();
+        }
         let available = self.system.available_memory();
         percent(total.saturating_sub(available), total)
     }
@@ -53,13 +67,14 @@ impl HostUsageSampler {
 impl CpuAndMemoryUsageSource for HostUsageSampler {
     fn sample_usage(&mut self, now: Instant) -> Option<(f64, f64)> {
         self.system.refresh_cpu_usage();
+        let of_host = self.cpu_percent(now);
         let of_quota = self.cgroups.cpu_percent(now);
         if !std::mem::replace(&mut self.has_baseline, true) {
             return None;
         }
         self.system.refresh_memory();
         let most = |host: f64, limited: Option<f64>| host.max(limited.unwrap_or_default()).clamp(0.0, 100.0);
-        Some((most(self.cpu_percent(), of_quota), most(self.memory_percent(), self.cgroups.memory_percent())))
+        Some((most(of_host, of_quota), most(self.memory_percent(), self.cgroups.memory_percent())))
     }
 }
 

@@ -14,6 +14,8 @@ mod cgroup;
 pub(super) mod free_memory;
 #[cfg(feature = "monitor")]
 mod host_sampler;
+#[cfg(feature = "monitor")]
+mod sysfs;
 pub(crate) mod task;
 #[cfg(any(test, feature = "monitor"))]
 mod usage_source;
