@@ -11,5 +11,7 @@ RUN cargo build --release --locked --package unisono --example parking_lot --bin
 FROM debian:${DEBIAN}-slim
 COPY --from=build /unisono/target/release/examples/parking_lot /usr/local/bin/parking_lot
 COPY --from=build /unisono/target/release/unisono /usr/local/bin/unisono
+# A new volume takes the owner of this directory.
+RUN install -d -o 65534 /data
 USER 65534
 ENTRYPOINT ["parking_lot"]

@@ -30,6 +30,9 @@
 //! If the inspector has no token, every program on its host can do all that it allows. A token is required for an
 //! address other than loopback, and for a [router](Inspector::router) that you add to your own web server.
 //!
+//! **Behind a reverse proxy, set a token even on loopback.** nginx rewrites `Host`, so every host that reaches the
+//! proxy counts as local. `docs/service.md` has a recipe.
+//!
 //! Tokens travel unencrypted, so use a proxy with TLS on a network that others can read. Give Prometheus only the
 //! metrics token. Then a reader of the scrape configuration cannot change rows or drain a node.
 //!

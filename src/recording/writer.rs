@@ -84,7 +84,7 @@ impl RecordingWriter {
             hash_values: config.hash_values,
         });
         let writer = Arc::clone(&recording_writer);
-        let log = LogScope::new(tracing::Span::none());
+        let log = LogScope::new(tracing::Span::none);
         let run = move || log.in_scope(|| writer.run_writer_thread(to));
         #[expect(clippy::disallowed_methods, reason = "a slow disk must not block the event loop")]
         std::thread::Builder::new().name("unisono-record".to_owned()).spawn(run)?;

@@ -11,15 +11,15 @@ const PAIR: [&str; 2] = [NODES[0], NODES[1]];
 const NO_BROADCAST: (&str, &str) = ("UNISONO_BROADCAST", "false");
 
 /// Two hosts, whose nodes log their warnings to files.
-struct TwoHosts {
-    stage: ProcessHarness,
-    lab: Lab,
-    logs: ScratchDir,
-    key: Option<String>,
+pub(super) struct TwoHosts {
+    pub(super) stage: ProcessHarness,
+    pub(super) lab: Lab,
+    pub(super) logs: ScratchDir,
+    pub(super) key: Option<String>,
 }
 
 /// Runs a test without and with a key, in two labs at the same time.
-fn run_plain_and_keyed(test: impl AsyncFn(&mut TwoHosts) -> Result<(), Failure>) {
+pub(super) fn run_plain_and_keyed(test: impl AsyncFn(&mut TwoHosts) -> Result<(), Failure>) {
     let _alone = lock_lab();
     let (Some(plain), Some(keyed)) = (lab(2), lab(2)) else { return };
     let run = async |lab: Lab, key| {
@@ -32,7 +32,7 @@ fn run_plain_and_keyed(test: impl AsyncFn(&mut TwoHosts) -> Result<(), Failure>)
 }
 
 impl TwoHosts {
-    fn start(&mut self, node: &str, net: &str, env: Env<'_>) -> Result<Instant, Failure> {
+    pub(super) fn start(&mut self, node: &str, net: &str, env: Env<'_>) -> Result<Instant, Failure> {
         self.start_on(host_of(node), node, net, env)
     }
 
@@ -52,7 +52,7 @@ impl TwoHosts {
     }
 
     /// Waits until the two share a cluster, in which they have these addresses.
-    async fn assert_joined_at(&mut self, addresses: [&str; 2]) -> Result<(), Failure> {
+    pub(super) async fn assert_joined_at(&mut self, addresses: [&str; 2]) -> Result<(), Failure> {
         self.stage.wait_settled("the two share a cluster", TIMEOUT, &PAIR, 1).await?;
         enter(&mut self.stage, "bela", "JOINED", &PAIR).await?;
         assert_eq!(PAIR.map(|node| self.stage.observed()[node].address.as_deref()), addresses.map(Some));
@@ -60,7 +60,7 @@ impl TwoHosts {
     }
 
     /// Waits until the log and the doctor of a node both have these words. Returns when the log had them.
-    async fn assert_warns(&mut self, node: &str, words: &str) -> Result<Instant, Failure> {
+    pub(super) async fn assert_warns(&mut self, node: &str, words: &str) -> Result<Instant, Failure> {
         self.logs.poll_until(&format!("{node} logs {words:?}"), || self.logs.contains_text(node, words)).await;
         let logged = Instant::now();
         loop {
@@ -97,7 +97,7 @@ impl TwoHosts {
     }
 
     /// Waits until the kernel reports this state of an interface on both hosts, which takes up to a second.
-    async fn wait_for_link_state(&self, interface: &str, state: &str) {
+    pub(super) async fn wait_for_link_state(&self, interface: &str, state: &str) {
         let has_state = |host| {
             let shown = self.lab.command_on(host, "ip").args(["link", "show", interface]).output().unwrap();
             String::from_utf8_lossy(&shown.stdout).contains(&format!("state {state}"))

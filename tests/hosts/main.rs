@@ -25,9 +25,12 @@ mod joining;
 mod keys;
 mod memory;
 mod middleboxes;
+mod misconfiguration;
 mod names;
 mod recorder;
 mod roles;
+#[cfg(all(feature = "inspector", feature = "storage"))]
+mod service;
 #[path = "../support/mod.rs"]
 mod support;
 
@@ -67,6 +70,27 @@ fn lab(hosts: u8) -> Option<Lab> {
             None
         }
     }
+}
+
+/// The command `unisono` on a host.
+fn unisono(lab: &Lab, host: u8, words: &str) -> tokio::process::Command {
+    let mut command = tokio::process::Command::from(lab.command_on(host, parking_lot().with_file_name("unisono")));
+    command.args(words.split(' ')).env_remove("UNISONO_HOSTS").env_remove("UNISONO_LONG").kill_on_drop(true);
+    command
+}
+
+/// Runs a command that must end with this status. Returns all that it has printed.
+async fn output_of(command: &mut tokio::process::Command, status: i32) -> String {
+    let output = tokio::time::timeout(LONG, command.output()).await.unwrap().unwrap();
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert_eq!(output.status.code(), Some(status), "{command:?}: {text}");
+    text
+}
+
+/// The first block of code on the page about services that contains this text.
+fn recipe(part: &str) -> &'static str {
+    let mut blocks = include_str!("../../docs/service.md").split("```").skip(1).step_by(2);
+    blocks.find(|block| block.contains(part)).unwrap().split_once('\n').unwrap().1
 }
 
 /// How often each fault is repeated.

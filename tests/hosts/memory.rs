@@ -53,3 +53,22 @@ fn the_doctor_warns_while_a_start_would_exceed_the_limit() {
     child.args(["--mount", "sh", "-ec", ENTER_CGROUP]).arg(&*cgroup);
     assert_passes(rerun_within(&mut child).env(CHILD_ENV, &*cgroup));
 }
+
+#[test]
+fn a_node_reports_its_load_if_proc_shows_only_processes() {
+    if std::env::var_os(CHILD_ENV).is_some() {
+        let runtime = tokio::runtime::Runtime::new().unwrap();
+        let node = runtime.block_on(Cluster::builder().port(0).start()).unwrap();
+        let began = std::time::Instant::now();
+        // This loop is the load.
+        while !node.usage().is_some_and(|usage| usage.cpu_percent > 0.0 && usage.memory_percent > 0.0) {
+            assert!(began.elapsed() < TIMEOUT, "{:?}", node.usage());
+        }
+        return assert!(!Path::new("/proc/stat").exists());
+    }
+    let _turn = lock_lab();
+    let Some(_may_mount) = lab(1) else { return };
+    let mut child = Command::new("unshare");
+    child.args(["--mount", "sh", "-ec", r#"mount -t proc -o subset=pid proc /proc; exec "$0" "$@""#]);
+    assert_passes(rerun_within(&mut child).env(CHILD_ENV, "/"));
+}

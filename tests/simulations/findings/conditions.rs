@@ -72,7 +72,7 @@ async fn simulate(condition: &str, cluster: &TestCluster) -> DuringAndAfter {
     }
 }
 
-struct Cart;
+pub(super) struct Cart;
 
 impl RoleProtocol for Cart {
     type Call = ();

@@ -3,6 +3,7 @@
 mod conditions;
 mod guide;
 mod starts;
+mod warnings;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

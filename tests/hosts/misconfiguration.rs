@@ -1,0 +1,144 @@
+//! A forgotten subnet, NAT, and interfaces that come and go.
+
+use unisono::doctor::Check;
+
+use super::address_choice::run_plain_and_keyed;
+use super::*;
+
+#[test]
+fn a_node_on_loopback_names_net_if_its_peer_is_elsewhere() {
+    run_plain_and_keyed(async |hosts| {
+        hosts.start("anna", "127.0.0.0/8", &[("UNISONO_PEERS", "10.77.0.2:4871")])?;
+        hosts.assert_warns("anna", "listens on loopback, so it cannot reach 10.77.0.2:4871; set `net`").await?;
+        let findings = hosts.stage.query("anna", "doctor").await?.to_string();
+        assert!(findings.contains(&format!("({})", Check::Subnet)) && !findings.contains("open UDP"), "{findings}");
+        Ok(())
+    });
+}
+
+#[test]
+fn a_lone_node_returns_from_a_vpn_when_its_lease_is_back() {
+    run_plain_and_keyed(async |hosts| {
+        for change in ["link add vpn up type veth peer name far", "link set far up", "address add 10.99.0.2/24 dev vpn"]
+        {
+            hosts.lab.ip(2, change)?;
+        }
+        hosts.wait_for_link_state("eth0", "UP").await;
+        for node in ["anna", "bela"] {
+            hosts.start(node, "10.0.0.0/8", &[])?;
+        }
+        hosts.stage.wait_settled("they meet", TIMEOUT, &["anna", "bela"], 1).await?;
+        hosts.lab.ip(2, "address del 10.77.0.2/24 dev eth0")?;
+        let is_on_vpn = |seen: &ObservedNodes| seen["bela"].address.as_deref() == Some("10.99.0.2");
+        hosts.stage.wait_until("bela moves", TIMEOUT, is_on_vpn).await?;
+        hosts.stage.wait_settled("bela is alone", TIMEOUT, &["bela"], 1).await?;
+        hosts.lab.ip(2, "address add 10.77.0.2/24 broadcast 10.77.0.255 dev eth0")?;
+        hosts.assert_joined_at(["10.77.0.1", "10.77.0.2"]).await
+    });
+}
+
+#[test]
+fn the_finding_about_several_interfaces_ends_with_the_second() {
+    run_plain_and_keyed(async |hosts| {
+        for host in 1..=2 {
+            for change in
+                ["link add vpn up type veth peer name far", "link set far up", "address add 10.99.0.2/24 dev vpn"]
+            {
+                hosts.lab.ip(host, change)?;
+            }
+        }
+        hosts.wait_for_link_state("vpn", "UP").await;
+        hosts.start("anna", "10.0.0.0/8", &[])?;
+        hosts.assert_warns("anna", "several interfaces").await?;
+        hosts.lab.ip(1, "link del vpn")?;
+        assert!(!hosts.stage.query("anna", "doctor").await?.to_string().contains("several interfaces"));
+        Ok(())
+    });
+}
+
+/// Each host is a container, whose published address no interface has.
+#[test]
+fn the_errors_behind_nat_name_the_recipe_and_that_warns_of_nothing() {
+    run_plain_and_keyed(async |hosts| {
+        for net in [NET, "10.20.0.0/24"] {
+            let mut doctor = unisono(&hosts.lab, 1, &format!("doctor --net {net}"));
+            let error = output_of(doctor.env("UNISONO_ADVERTISE", "10.20.0.1"), 1).await;
+            assert!(error.contains("`bind` to \"0.0.0.0\""), "{error}");
+        }
+        for (host, node) in [(1, "anna"), (2, "bela")] {
+            let published = format!("10.20.0.{host}");
+            let inward = format!("type nat hook prerouting priority -100; ip daddr {published} dnat to 10.77.0.{host}");
+            let outward = format!("type nat hook postrouting priority 100; oifname eth0 snat to {published}");
+            hosts
+                .lab
+                .nft(host, &[&format!("table ip nat {{ chain a {{ {inward}; }}; chain b {{ {outward}; }}; }}")])?;
+            hosts.lab.ip(host, &format!("route add 10.20.0.0/24 via 10.77.0.{}", 3 - host))?;
+            let mut variables: Vec<_> =
+                recipe("UNISONO_BIND").lines().filter_map(|line| line.split_once('=')).collect();
+            variables.push(("UNISONO_ADVERTISE", &published));
+            hosts.start(node, "10.20.0.0/24", &variables)?;
+        }
+        hosts.assert_joined_at(["10.20.0.1", "10.20.0.2"]).await?;
+        let findings = hosts.stage.query("anna", "doctor").await?.to_string();
+        assert!(!findings.contains("0.0.0.0") && !hosts.logs.contains_text("anna", "0.0.0.0"), "{findings}");
+        Ok(())
+    });
+}
+
+#[test]
+fn multicast_joins_its_group_after_thirty_interfaces_have_gone() {
+    run_plain_and_keyed(async |hosts| {
+        hosts.start("anna", NET, &[("UNISONO_DISCOVERY", r#"[{ kind = "multicast" }]"#)])?;
+        let joins = || {
+            let shown = hosts.lab.command_on(1, "ip").args(["-4", "maddress"]).output().unwrap().stdout;
+            let group = unisono::discovery::MulticastConfig::default().group;
+            String::from_utf8_lossy(&shown).matches(&group.to_string()).count()
+        };
+        for _ in 0..4 {
+            for link in 0..10 {
+                hosts.lab.ip(1, &format!("link add pod{link} group 7 up type bridge"))?;
+                hosts.lab.ip(1, &format!("address add 10.99.{link}.1/24 dev pod{link}"))?;
+            }
+            hosts.logs.poll_until("it joins on these, eth0 and lo", || joins() == 12).await;
+            hosts.lab.ip(1, "link del group 7")?;
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn discover_finds_a_node_only_while_it_runs() {
+    run_plain_and_keyed(async |hosts| {
+        for status in [1, 0] {
+            if status == 0 {
+                hosts.start("anna", NET, &[])?;
+                hosts.stage.wait_settled("anna runs", TIMEOUT, &["anna"], 1).await?;
+            }
+            for (host, kind) in [(1, "local"), (2, "broadcast")] {
+                let mut discover =
+                    unisono(&hosts.lab, host, &format!("discover {kind} --for 1s --cluster parking --net {NET}"));
+                let found = output_of(discover.envs(hosts.key.iter().map(|key| ("UNISONO_KEYS", key))), status).await;
+                assert!(found.contains("10.77.0.1:4871") == (status == 0) && !found.contains(":4872"), "{found}");
+            }
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn the_offline_doctor_checks_the_data_directory_and_hints_at_net() {
+    run_plain_and_keyed(async |hosts| {
+        let doctor = async |host, directory: &std::path::Path, status| {
+            let mut command = unisono(&hosts.lab, host, "doctor --cluster parking");
+            command.env("UNISONO_STORAGE_DATA_DIR", directory).env("UNISONO_SECURITY_KEY_FILE", "key");
+            output_of(&mut command, status).await
+        };
+        let new = hosts.logs.join("new/data");
+        let (good, bad) = tokio::join!(doctor(1, &new, 0), doctor(2, "/dev/null/data".as_ref(), 1));
+        assert!(good.contains("hint: this node is alone on loopback"), "{good}");
+        assert!(good.contains("have no cluster key; did you mean UNISONO_KEY_FILE?"), "{good}");
+        assert!(bad.contains("cannot be created or written"), "{bad}");
+        assert_eq!(hosts.logs.read_dir().unwrap().count(), 0);
+        Ok(())
+    });
+}

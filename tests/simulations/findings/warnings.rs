@@ -1,0 +1,185 @@
+//! Provokes each warning on which `docs/operations.md` tells operators to alert.
+
+use std::collections::BTreeSet;
+
+use tracing::subscriber::NoSubscriber;
+use unisono::Lww;
+use unisono::entity::{EntityContext, EntitySpec};
+use unisono::internal::engine::Features;
+use unisono::security::Key;
+use unisono::testkit::{NodeOptions, Skew};
+
+use super::conditions::{Cart, provoke};
+use super::*;
+use crate::scratch::ScratchDir;
+use crate::web_nodes::{join, non_voter};
+use crate::workloads::jobs::{Reminder, Wish, Work, reminder, reminder_spec};
+use crate::workloads::saved::site::Site;
+
+/// Each event, and a part of its line in the log.
+const PROVOKED_HERE: &[(&str, &str)] = &[
+    ("Down", "went down"),
+    ("Unready", "takes no roles for"),
+    ("Unconfirmed", "may have missed a running cluster"),
+    ("FoundedAfterEmptyLookup", "names no node"),
+    ("CannotJoin", "cannot be joined"),
+    ("Unanswered", "answers small datagrams only"),
+    ("DisksAwaited", "wait for the disks of gary"),
+    ("MajorityLost", "no majority without gary"),
+    ("EvictedStillCount", "evicted nodes still count"),
+    ("VotersWithoutDisk", "members without a disk vote"),
+    ("NonVotersVote", "non-voting members vote"),
+    ("TablesDiffer", "some rows have differed"),
+    ("StorageFailed", "cannot write to its data directory"),
+    ("HostDiskFails", "fails or hangs"),
+    ("RoleUnplaced", "has no place"),
+    ("RoleGap", "has lacked 1 instance"),
+    ("RoleOverlap", "has run 2 times at once"),
+    ("RoleStopped", "stopped on this node"),
+    ("RoleGaveUp", "gave up role"),
+    ("RoleStartSlow", "has been starting on this node"),
+    ("EntityRetries", "has to try again"),
+    ("EntityAborted", "type cart was aborted"),
+    ("RoleSpecDiffers", "runs by another spec"),
+    ("RoleRemoved", "removed it"),
+    ("BalanceDiffers", "uses the balance"),
+    ("EntityShardsDiffer", "keeps its 4 shards"),
+    ("SchemaDiffers", "neither reads"),
+    ("NoCommonProtocol", "speaks protocol"),
+    ("NameTaken", "the name or the address"),
+    ("DirectoryCopied", "copies of one data directory"),
+    ("NotAuthentic", "which this node lacks"),
+    ("KeyRefused", "requires a key"),
+    ("KeyFileIgnored", "keeps its keys"),
+    ("ClockAhead", "set the clock of its host"),
+];
+
+/// Each event, and the text by which another test requires that a node emits it.
+const PROVOKED_ELSEWHERE: &[(&str, &str, &str)] = &[
+    ("Stalled", "Event::Stalled", include_str!("../../realtime/stalled/mod.rs")),
+    ("FoundedWithoutCarrier", "had no carrier", include_str!("../../hosts/address_choice.rs")),
+    ("LoopbackOnly", "listens on loopback", include_str!("../../hosts/misconfiguration.rs")),
+    ("AddressLost", "this host lost", include_str!("../../hosts/addresses.rs")),
+    ("LinkBroken", "Event::LinkBroken", include_str!("../../all/messages/links.rs")),
+    ("RowsLost", "Event::RowsLost", include_str!("../../realtime/founding.rs")),
+    ("CastsDropped", "Event::CastsDropped", include_str!("../../all/messages/casts.rs")),
+    ("HandoverIncomplete", "Event::HandoverIncomplete", include_str!("../../workloads/successors.rs")),
+    ("DisksGivenUp", "go on without the disks", include_str!("../../all/starts/waits.rs")),
+    ("DiskReplaced", "is back without the disk", include_str!("../../simulations/web_nodes.rs")),
+    ("TableCreatedTwice", "have both created", include_str!("../../all/servers/lone_starts.rs")),
+    ("Evicted", "Event::Evicted", include_str!("../../all/engines.rs")),
+    ("DiskListLags", "has not stored a new member", include_str!("../../all/starts/waits.rs")),
+    ("DataSetAside", "Event::DataSetAside", include_str!("../../hosts/disks.rs")),
+    ("HandoverTimedOut", "`leave_timeout`", include_str!("../../simulations/slow_roles/mod.rs")),
+    ("RoleAborted", "Event::RoleAborted", include_str!("../../all/test_cluster/leaving.rs")),
+    ("RoleCleanupFailed", "while it was stopping", include_str!("../../simulations/slow_roles/mod.rs")),
+    ("EntityStartSlow", "has been starting for", include_str!("../../all/entities/isolation.rs")),
+    ("EntityConflicts", "Event::EntityConflicts", include_str!("../../all/entities/saved_faults.rs")),
+    ("JobFailed", "has failed for good", include_str!("../../all/jobs/lifecycle.rs")),
+    ("JobsMayRepeat", "may run again", include_str!("../../all/jobs/faults.rs")),
+    ("RolesUndeclared", "no member declares", include_str!("../../simulations/deployments.rs")),
+    ("StoredTypesDiffer", "were stored as", include_str!("../../all/durable/changed_types.rs")),
+    ("ReplicaChanged", "Event::ReplicaChanged", include_str!("../../simulations/duplicate_replica_ids.rs")),
+    ("Rekeyed", "Event::Rekeyed", include_str!("../../all/keys/rotation.rs")),
+    ("TimeCorrected", "Event::TimeCorrected", include_str!("../../workloads/wrong_clocks.rs")),
+    ("TimerRewound", "may repeat its slots", include_str!("../../workloads/wrong_clocks.rs")),
+];
+
+fn log_of(event: &str) -> String {
+    let directory = ScratchDir::new("warnings");
+    let file = Arc::new(std::fs::File::create(directory.join("log")).unwrap());
+    // With only one subscriber, `tracing` would let a thread without any disable a line for all.
+    let _second = tracing::Dispatch::new(NoSubscriber::new());
+    let subscriber = tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_writer(file).finish();
+    tracing::subscriber::with_default(subscriber, || {
+        if !TestCluster::run(1, |cluster| simulate(event, Site::new(cluster).with_majority())) {
+            provoke(match event {
+                "MajorityLost" => "Down",
+                "TablesDiffer" => "table_difference_seconds",
+                "StorageFailed" => "HostDiskFails",
+                "RoleStopped" => "RoleGaveUp",
+                other => other,
+            });
+        }
+    });
+    std::fs::read_to_string(directory.join("log")).unwrap()
+}
+
+async fn hang_in_cleanup(context: EntityContext<u8>) -> unisono::role::RoleResult {
+    let mut mailbox = context.mailbox::<Cart>();
+    while mailbox.next().await.is_some() {}
+    std::future::pending().await
+}
+
+/// Returns `false` if the scenario of a finding provokes this event.
+async fn simulate(event: &str, site: Site) -> bool {
+    let cluster = &site.cluster;
+    match event {
+        "DisksAwaited" => {
+            site.open(&["larry", "gary"]).await;
+            site.unplug(&["larry", "gary"]);
+            site.start("larry").await;
+        }
+        "VotersWithoutDisk" => {
+            let larry = site.start("larry").await;
+            for (name, warnings) in [("w1", 0), ("w2", 1), ("w3", 1), ("w4", 1)] {
+                join(&site, site.caller(name)).await;
+                cluster.advance(7 * SECOND).await;
+                assert_eq!(larry.story().to_string().matches("without a disk vote").count(), warnings);
+            }
+        }
+        "NonVotersVote" => {
+            cluster.set_engine_options("larry", NodeOptions::named("larry").features(Features::RELEASE_0_1_3));
+            site.start("larry").await;
+            join(&site, non_voter(&site, "web")).await;
+        }
+        "DirectoryCopied" => {
+            site.open(&["larry"]).await;
+            cluster.disk("copy").put_back(&cluster.disk("larry").copy());
+            let copy = site.host("copy").start().await.unwrap();
+            assert_eq!(copy.wait_ended().await, Err(unisono::member::Ended::DirectoryCopied));
+        }
+        "EntityRetries" => {
+            let larry = join(&site, site.caller("larry").saved_entity::<Reminder>(reminder_spec())).await;
+            reminder(&larry, 1).call(Wish::Remind(Work::new(1).failing(4), SECOND)).await.unwrap();
+        }
+        "EntityAborted" => {
+            let carts = EntitySpec::new("cart").shards(1).idle(SECOND);
+            let larry = join(&site, site.caller("larry").entity_kind(carts, hang_in_cleanup)).await;
+            larry.entity::<Cart>("cart", &1_u8).unwrap().call(()).await.unwrap_err();
+        }
+        "RoleSpecDiffers" => {
+            for (name, count) in [("larry", 1), ("gary", 2)] {
+                join(&site, with_gate_kind(site.caller(name)).role(RoleSpec::new("gate").count(count))).await;
+            }
+        }
+        "ClockAhead" => {
+            let [_, gary] = cluster.start_all(["larry", "gary"], plain).await.unwrap();
+            cluster.set_skew("gary", Skew::from_millis(60_000));
+            gary.table::<u8, Lww<u8>>("cars").unwrap().insert(&1, &1).unwrap();
+        }
+        "KeyRefused" => {
+            let larry = join(&site, site.caller("larry").key(Key::generate().unwrap())).await;
+            join(&site, site.caller("gary").peer(larry.address())).await;
+        }
+        _ => return false,
+    }
+    cluster.advance(20 * SECOND).await;
+    true
+}
+
+#[test]
+fn each_warning_reaches_the_log() {
+    let logs = PROVOKED_HERE.iter().map(|(event, part)| (event, part, log_of(event)));
+    let missing: Vec<_> = logs.filter(|(_, part, log)| !log.contains(**part)).collect();
+    assert!(missing.is_empty(), "{missing:#?}");
+}
+
+#[test]
+fn each_warning_of_the_page_has_a_test() {
+    let (_, page) = include_str!("../../../docs/operations.md").split_once("| What is wrong | Events |").unwrap();
+    let listed: BTreeSet<_> = page.split("##").next().unwrap().split('`').skip(1).step_by(2).collect();
+    let mut tested: BTreeSet<_> = PROVOKED_HERE.iter().map(|(event, _)| *event).collect();
+    tested.extend(PROVOKED_ELSEWHERE.iter().filter(|(_, part, test)| test.contains(part)).map(|(event, ..)| *event));
+    assert_eq!(&listed ^ &tested, BTreeSet::new());
+}
