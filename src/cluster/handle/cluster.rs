@@ -71,8 +71,9 @@ impl Cluster {
     /// The reason, unless the node has left, by `leave` or by `unisono drain`. Cancel safe.
     ///
     /// ```no_run
-    /// # async fn f(cluster: unisono::Cluster, stop: impl Future<Output = ()>) -> Result<(), Box<dyn
-    /// std::error::Error>> { let ended = tokio::select! {
+    /// # use std::error::Error;
+    /// # async fn f(cluster: unisono::Cluster, stop: impl Future<Output = ()>) -> Result<(), Box<dyn Error>> {
+    /// let ended = tokio::select! {
     ///     () = stop => Ok(()),
     ///     ended = cluster.wait_ended() => ended,
     /// };

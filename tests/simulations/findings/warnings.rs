@@ -49,7 +49,7 @@ const PROVOKED_HERE: &[(&str, &str)] = &[
     ("NameTaken", "the name or the address"),
     ("DirectoryCopied", "copies of one data directory"),
     ("NotAuthentic", "which this node lacks"),
-    ("KeyRefused", "requires a key"),
+    ("KeyRefused", "uses no key"),
     ("KeyFileIgnored", "keeps its keys"),
     ("ClockAhead", "set the clock of its host"),
 ];
@@ -154,8 +154,13 @@ async fn simulate(event: &str, site: Site) -> bool {
             }
         }
         "ClockAhead" => {
-            let [_, gary] = cluster.start_all(["larry", "gary"], plain).await.unwrap();
+            cluster.start_all(["larry", "gary"], plain).await.unwrap();
+            cluster.settle().await.unwrap();
+            // A node follows the time of its cluster, unless it starts without one.
+            let _partition = cluster.partition(&[&["larry"], &["gary"]]);
             cluster.set_skew("gary", Skew::from_millis(60_000));
+            let gary = cluster.restart("gary").await.unwrap();
+            cluster.settle().await.unwrap();
             gary.table::<u8, Lww<u8>>("cars").unwrap().insert(&1, &1).unwrap();
         }
         "KeyRefused" => {
