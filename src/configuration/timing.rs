@@ -98,7 +98,8 @@ pub struct TimingConfig {
     #[serde(with = "crate::time::span::option")]
     pub digest_busy: Option<Duration>,
     /// How long a missing write may be overtaken by later writes of its author before it is fetched: 50, 50 or 200 ms,
-    /// or three round trips if that is longer.
+    /// or three round trips if that is longer. The author is asked to resend it, and a repair session follows after the
+    /// same time again.
     #[serde(with = "crate::time::span::option")]
     pub gap_timeout: Option<Duration>,
     /// How long a member stays Down before it is evicted from the roster: an hour. Until then tombstones are kept for

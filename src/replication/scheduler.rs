@@ -223,6 +223,11 @@ impl RepairScheduler {
         old
     }
 
+    /// Since when an author has had a gap without interruption.
+    pub fn gap_since(&self, author: ReplicaId) -> Option<Instant> {
+        self.gaps_since.get(&author).copied()
+    }
+
     /// When the oldest gap becomes older than `timeout`.
     pub fn next_gap_deadline(&self, timeout: Duration) -> Option<Instant> {
         self.gaps_since.values().min().map(|since| *since + timeout)

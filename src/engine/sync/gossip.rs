@@ -162,6 +162,9 @@ impl Replication {
             return;
         }
         let mut targets = std::mem::take(&mut self.gossip.recheck);
+        if !targets.is_empty() {
+            self.probe_tail_loss(net);
+        }
         let is_at_rest = std::mem::take(&mut self.gossip.has_equal_answer)
             && !busy
             && !self.gossip.has_steady_writes(now)

@@ -1,7 +1,10 @@
-//! Repairs a lost datagram of a member whose pull is slow.
+//! Repairs a lost datagram by sending its rows again. A session would cost a connection, and a scan of all rows.
 //!
-//! The full link of such a member drops datagrams, and its other sessions are postponed. Without the lost rows it could
-//! neither agree on roles nor confirm a save before the pull is over. So it asks their author to send them again.
+//! | Trigger | Who acts |
+//! |---|---|
+//! | a gap in the dots of an author | the receiver sends a NACK, and starts a session if that fails |
+//! | a slow pull postpones all other sessions, and its full link drops datagrams | the receiver repeats its NACK |
+//! | no later row reveals the loss, in a large cluster | the author sends a tail loss probe, as in RFC 8985 |
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -23,11 +26,15 @@ const MAX_SENT_ROWS_BYTES: usize = 512 << 10;
 /// How many datagrams follow each dot of a request.
 const MAX_RESENT_DATAGRAMS: usize = 6;
 
+/// For how long an author is quiet before its tail loss probe. A faster writer reveals a loss by its next row.
+const TAIL_LOSS_PROBE_DELAY: Duration = Duration::from_secs(1);
+
 /// The rows that this node has sent last, also those that it has replaced since: their dots leave gaps too.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct SentRows {
     batches: VecDeque<SentBatch>,
     bytes: usize,
+    is_tail_probed: bool,
 }
 
 #[derive(Debug)]
@@ -43,7 +50,19 @@ impl SentRows {
         let bytes = rows.capacity() * size_of::<Row>() + rows.iter().map(Row::max_encoded_bytes).sum::<usize>();
         self.bytes += bytes;
         self.batches.push_back(SentBatch { sent_at: now, rows, groups, bytes });
+        self.is_tail_probed = false;
         self.prune(now);
+    }
+
+    /// The last row or transaction, once, if it is the application's and its probe is due.
+    fn take_tail(&mut self, now: Instant) -> Option<Vec<Row>> {
+        let batch = self.batches.back()?;
+        if self.is_tail_probed || now.since(batch.sent_at) < TAIL_LOSS_PROBE_DELAY {
+            return None;
+        }
+        self.is_tail_probed = true;
+        let tail = batch.groups.split(&batch.rows).last()?;
+        tail.iter().all(|row| !row.table.is_reserved()).then(|| tail.to_vec())
     }
 
     pub(in crate::engine) fn prune(&mut self, now: Instant) {
@@ -76,12 +95,50 @@ impl SentRows {
 }
 
 impl Replication {
-    /// If a slow pull keeps this node from a session with `author`: asks for its rows after the first gap, and after
-    /// the last one that is here. At most once in a round trip.
+    /// Sends a NACK if a slow pull keeps this node from a session with `author`.
     pub(super) fn request_resend(&mut self, net: &mut NetContext<'_>, author: ReplicaId) {
-        if self.scheduler.can_pull_from(author) || !net.streams.open.values().any(Stream::is_slow_repair_pull) {
+        if !self.scheduler.can_pull_from(author) && net.streams.open.values().any(Stream::is_slow_repair_pull) {
+            self.send_nack(net, author);
+        }
+    }
+
+    /// Sends one NACK for the present gap of `author`. Returns whether the answer is still worth waiting for. None
+    /// comes from a release before 0.1.3, for a row that fits no datagram, or for one that is no longer kept.
+    pub(super) fn await_resend(&mut self, net: &mut NetContext<'_>, author: ReplicaId) -> bool {
+        let Some(peer) = self.peers.get(author) else { return false };
+        // A NACK names the dot before the gap.
+        if !net.members.uses_direct_broadcast() || net.cx.store.base_of(author) == 0 {
+            return false;
+        }
+        match peer.resend_requested_at.filter(|at| Some(*at) > self.scheduler.gap_since(author)) {
+            Some(requested_at) => net.cx.now.instant.since(requested_at) < self.loss_timeout(net.cx, author),
+            None => {
+                self.send_nack(net, author);
+                true
+            }
+        }
+    }
+
+    /// Sends the last write of a quiet application to all members again. Call this while digests differ. Beside busy
+    /// writers they always do, and a large cluster seldom compares one pair for long enough to start a session.
+    pub(super) fn probe_tail_loss(&mut self, net: &mut NetContext<'_>) {
+        if !net.members.is_large_cluster() || !net.members.uses_direct_broadcast() {
             return;
         }
+        let Some(tail) = self.sent.take_tail(net.cx.now.instant) else { return };
+        let mut groups = RowGroups::default();
+        groups.insert(&tail);
+        let bodies = self.pack_rows(net.cx, kind::ROWS, &tail, &groups).bodies;
+        // More than one datagram would split a transaction.
+        if bodies.len() == 1 {
+            let targets = net.members.broadcast_targets(net.cx, None);
+            self.send_packed_rows(net, bodies, &targets);
+        }
+    }
+
+    /// Asks `author` for its rows after the first gap, and after the last one that is here. At most once in a round
+    /// trip.
+    fn send_nack(&mut self, net: &mut NetContext<'_>, author: ReplicaId) {
         let now = net.cx.now.instant;
         let pause = self.loss_timeout(net.cx, author);
         let Some(peer) = self.peers.get_mut(author) else { return };

@@ -30,6 +30,9 @@ use crate::wire::Malformed;
 /// For how long a takeover waits for the comparison with a member. The link to it may be broken.
 const MAX_COMPARISON_TIME: Duration = Duration::from_secs(60);
 
+/// If more authors have gaps at once, one session is cheaper than a NACK to each.
+const MAX_NACKED_AUTHORS: usize = 4;
+
 /// The result of a session that this node requested.
 #[derive(Debug)]
 pub(in crate::engine) struct PullOutcome {
@@ -260,15 +263,19 @@ impl Replication {
         }
     }
 
-    /// Repairs holes that did not close by themselves, with a session with their authors.
+    /// Repairs holes that did not close by themselves: by a NACK to their authors, and then by a session.
     pub(in crate::engine) fn repair_gaps(&mut self, net: &mut NetContext<'_>) {
         let now = net.cx.now.instant;
         let gaps = self.live_replicas_with_dot_gaps(net.cx, net.members);
-        for author in self.scheduler.authors_with_overdue_gaps(now, &gaps, net.cx.config.timing.gap_timeout) {
+        let overdue = self.scheduler.authors_with_overdue_gaps(now, &gaps, net.cx.config.timing.gap_timeout);
+        for &author in &overdue {
             let distance = self.peers.get(author).and_then(|peer| peer.clock.round_trip()).unwrap_or_default() * 3;
             if distance > net.cx.config.timing.gap_timeout
                 && !self.scheduler.authors_with_overdue_gaps(now, &gaps, distance).contains(&author)
             {
+                continue;
+            }
+            if overdue.len() <= MAX_NACKED_AUTHORS && self.await_resend(net, author) {
                 continue;
             }
             self.pull_from(net, author, RepairKind::Rows);
