@@ -24,7 +24,9 @@ impl Engine {
     /// Evicts a member, and sends the change to the other members. Reports nothing if the member stays.
     pub(in crate::engine) fn evict_from_roster(&mut self, replica: ReplicaId, why: EvictionReason) {
         if let Some(evicted) = self.members.eviction_delta(replica) {
-            self.merge_and_broadcast_roster(None, &evicted);
+            // A leaver repeats its goodbye to each member, unless the members have to forward it.
+            let reaches_all = why == EvictionReason::Left && self.members.uses_direct_broadcast();
+            self.merge_and_spread_roster(None, &evicted, reaches_all);
             if !self.members.roster.is_admitted(replica) {
                 self.cx.emit_event(Event::Evicted { replica, why });
             }

@@ -44,7 +44,7 @@ impl LeaveState {
         if let Some(leaving) = &mut self.progress {
             let until = cx.now.instant + GOODBYE_ACK_TIMEOUT;
             let until = leaving.deadline.map_or(until, |deadline| deadline.min(until));
-            leaving.stage = LeaveStage::Goodbye { until, unsaved, alone, acknowledged_at: None };
+            leaving.stage = LeaveStage::Goodbye { until, unsaved, alone, acknowledged_at: None, rounds: 0 };
             cx.departure = OwnDepartureState::Goodbye;
         }
         LeaveStep::EvictSelf
@@ -110,16 +110,20 @@ impl LeaveState {
         Some(LeaveStep::Finish { request: leaving.request, reply })
     }
 
-    pub(super) fn send_goodbye(net: &mut NetContext<'_>, replication: &Replication, peer: ReplicaId) {
+    pub(super) fn send_goodbye(net: &mut NetContext<'_>, replication: &Replication, peer: ReplicaId, round: u32) {
         net.send_to_member(peer, &DatagramMessage::Leave);
-        send_own_roster_admissions(net, replication, peer);
+        // Exponential backoff: during concurrent leaves, no member may ever answer with this node's roster.
+        if round.is_power_of_two() {
+            send_own_roster_admissions(net, replication, peer);
+        }
     }
 }
 
 /// Members can no longer fetch the admissions of this node, so it sends them to members that may have missed some. In a
 /// large cluster, the members forward them to each other.
 fn send_own_roster_admissions(net: &mut NetContext<'_>, replication: &Replication, peer: ReplicaId) {
-    if !has_acknowledged_goodbye(net.members, replication, peer) && net.members.uses_direct_broadcast() {
+    let knows_them = replication.peers.get(peer).is_some_and(|peer| peer.knows_all_admissions);
+    if !knows_them && net.members.uses_direct_broadcast() {
         for part in net.members.roster.admitted_subset().split_into_chunks(MAX_ROSTER_ENTRIES_PER_DATAGRAM) {
             net.send_to_member(peer, &DatagramMessage::RosterDelta(part));
         }

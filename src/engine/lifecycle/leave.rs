@@ -258,13 +258,17 @@ impl LeaveState {
     }
 
     /// Asks again for what the present stage waits for.
-    pub(in crate::engine) fn poll_members_for_acks(&self, net: &mut NetContext<'_>, replication: &mut Replication) {
-        let is_over = |leaving: &&LeaveProgress| matches!(leaving.stage, LeaveStage::Gone);
-        let Some(leaving) = self.progress.as_ref().filter(|leaving| !is_over(leaving)) else { return };
+    pub(in crate::engine) fn poll_members_for_acks(&mut self, net: &mut NetContext<'_>, replication: &mut Replication) {
+        let Some(leaving) = &mut self.progress else { return };
+        match &mut leaving.stage {
+            LeaveStage::Gone => return,
+            LeaveStage::Goodbye { rounds, .. } => *rounds += 1,
+            _ => {}
+        }
         let peers: Vec<ReplicaId> = net.members.live_roster_peers().iter().copied().collect();
         for peer in peers {
             match leaving.stage {
-                LeaveStage::Goodbye { .. } => Self::send_goodbye(net, replication, peer),
+                LeaveStage::Goodbye { rounds, .. } => Self::send_goodbye(net, replication, peer, rounds),
                 LeaveStage::YieldingName { until, .. } => replication.send_row_offer(net, peer, until),
                 _ => {}
             }

@@ -59,6 +59,8 @@ pub(super) enum LeaveStage {
         alone: bool,
         /// When all members had acknowledged the goodbye.
         acknowledged_at: Option<Instant>,
+        /// How often the goodbye was sent.
+        rounds: u32,
     },
     /// This node yields its name to another process. `Gone` follows.
     YieldingName {

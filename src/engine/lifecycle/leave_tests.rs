@@ -4,8 +4,12 @@ use std::time::Duration;
 
 use super::leave::{LeaveState, LeaveStep};
 use super::leave_stages::LeaveTimeouts;
+use crate::crdt::DepartureProof;
 use crate::engine::net_context::net;
-use crate::engine::tests::{EngineParts, NOW, OWN, PEER, engine_parts, now_plus_millis};
+use crate::engine::protocol::message::DigestMessage;
+use crate::engine::tests::{
+    EngineParts, NOW, OUTSIDER, OWN, PEER, digest_message, engine_parts, gary, identity, now_plus_millis,
+};
 use crate::engine::{Reply, RequestId};
 use crate::id::ReplicaId;
 use crate::store::TableName;
@@ -90,6 +94,30 @@ fn rows_that_no_other_member_took_are_named() {
         Some(LeaveStep::Finish { reply: Reply::LeftWithUnsaved(lost), .. }) => assert_eq!(lost.names, ["cars/ABC 123"]),
         other => panic!("{other:?}"),
     }
+}
+
+#[test]
+fn a_goodbye_repeats_only_admissions_that_the_member_may_lack_and_backs_off() {
+    let rounds_with_roster = |parts: &mut EngineParts| {
+        let mut rounds = Vec::new();
+        for round in 1..=25 {
+            parts.cx.take_outputs();
+            LeaveState::send_goodbye(net!(parts), &parts.replication, PEER, round);
+            if parts.cx.take_outputs().len() > 1 {
+                rounds.push(round);
+            }
+        }
+        rounds
+    };
+    let mut parts = engine_parts();
+    let digest = DigestMessage { roster_fingerprint: parts.members.roster.fingerprint(), ..digest_message() };
+    parts.replication.on_digest(net!(parts), gary().address, PEER, digest);
+    assert!(rounds_with_roster(&mut parts).is_empty());
+
+    let admission = parts.members.admission_delta(&parts.cx, &identity("harry", OUTSIDER, 4_873), DepartureProof::Left);
+    let (_, news) = parts.members.merge_roster(&parts.cx, &admission);
+    parts.replication.on_roster_changed(&news.unwrap());
+    assert_eq!(rounds_with_roster(&mut parts), [1, 2, 4, 8, 16]);
 }
 
 /// The application may ask to leave because another process has the name. It must not wait in vain.

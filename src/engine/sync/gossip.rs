@@ -275,6 +275,9 @@ impl Replication {
             return;
         }
         let own = self.own_digest_summary(net.cx, net.members);
+        if let Some(peer) = self.peers.get_mut(sender) {
+            peer.knows_all_admissions |= own.roster == theirs.roster;
+        }
         self.gossip.has_equal_answer |= is_answer && own == theirs;
         self.audits.on_digest(net.cx.now.instant, sender, own == theirs);
         if own == theirs {

@@ -83,6 +83,9 @@ impl Replication {
     /// Follows members that came back or were evicted.
     pub(in crate::engine) fn on_roster_changed(&mut self, news: &RosterChange) {
         self.needs_bucket_repair.extend(&news.readmitted);
+        if news.delta.members().next().is_some() {
+            self.peers.on_admission();
+        }
         for replica in &news.evicted {
             self.peers.forget(*replica);
             self.needs_bucket_repair.remove(replica);

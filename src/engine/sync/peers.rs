@@ -33,6 +33,8 @@ pub(in crate::engine) struct PeerSyncState {
     /// The clock of its own report in the last answer that had one, and when that question was sent.
     pub(in crate::engine) last_promise: Option<(Instant, Stamp)>,
     pub(in crate::engine) last_pull: Option<CompletePull>,
+    /// Whether its roster has equalled that of this node since this node last learned of an admission.
+    pub(in crate::engine) knows_all_admissions: bool,
     pub(super) resend_requested_at: Option<Instant>,
     /// When a datagram last brought its next write, and how many of its writes this node held then.
     last_eager_write: Option<(Instant, u64)>,
@@ -138,6 +140,12 @@ impl PeerSyncStates {
         }
         authors.sort_unstable();
         authors.into_iter().map(|(_, author)| author).collect()
+    }
+
+    pub(super) fn on_admission(&mut self) {
+        for peer in self.known.values_mut() {
+            peer.knows_all_admissions = false;
+        }
     }
 
     pub(in crate::engine) fn forget(&mut self, peer: ReplicaId) {
