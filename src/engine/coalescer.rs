@@ -22,6 +22,10 @@ use crate::time::Instant;
 /// deadline of the agreement, so that no deadline acts on outdated assignment input.
 const SETTLE_TO_COALESCE_DELAY_DIVISOR: u32 = 10;
 
+/// A small cluster that batches fewer roles than this pauses proportionally less. Its batches cost less, and each step
+/// of a failover may wait for a pause.
+const ROLES_FOR_FULL_COALESCE_DELAY: u32 = 256;
+
 /// During a join burst, the pause grows by this for each newcomer. Its limit is [`MAX_JOIN_COALESCE_DELAY`], or
 /// [`MAX_JOIN_COALESCE_DELAY_PER_MEMBER`] times the number of members if that is more.
 const COALESCE_DELAY_PER_JOIN: Duration = Duration::from_millis(10);
@@ -104,6 +108,16 @@ pub(in crate::engine) struct MemberAndRoleCounts {
     pub(in crate::engine) members: usize,
     /// The number of roles, or 0 if they are few.
     pub(in crate::engine) roles: usize,
+}
+
+impl MemberAndRoleCounts {
+    fn base_pause(self, settle: Duration) -> Duration {
+        let full = settle / SETTLE_TO_COALESCE_DELAY_DIVISOR;
+        if self.members > 0 || self.roles == 0 {
+            return full;
+        }
+        full.min(saturating_mul_duration(full, self.roles) / ROLES_FOR_FULL_COALESCE_DELAY)
+    }
 }
 
 fn saturating_mul_duration(time: Duration, count: usize) -> Duration {
@@ -206,7 +220,7 @@ impl ChangeCoalescer {
         if over.is_some_and(|joins| joins.ends_at(limits) < joins.quiet_period_ends_at(limits)) {
             self.urgent_until = now + JOIN_BURST_COOLDOWN.max(settle.saturating_mul(2));
         }
-        self.min_pause = for_all.max(settle / SETTLE_TO_COALESCE_DELAY_DIVISOR).max(self.measured_lateness * 2);
+        self.min_pause = for_all.max(size.base_pause(settle)).max(self.measured_lateness * 2);
         let others = self.join_burst.map_or(0, |joins| joins.count.saturating_sub(1));
         let longest = self.scale_delay_by_cluster_size(MAX_JOIN_COALESCE_DELAY, MAX_JOIN_COALESCE_DELAY_PER_MEMBER);
         self.pause = self.min_pause.max(COALESCE_DELAY_PER_JOIN.saturating_mul(others).min(longest));

@@ -39,6 +39,12 @@ fn the_pause_grows_while_members_join_and_not_for_a_single_one() {
 }
 
 #[test]
+fn a_small_cluster_pauses_in_proportion_to_its_roles() {
+    let pause = |members, roles| MemberAndRoleCounts { members, roles }.base_pause(SETTLE);
+    assert_eq!([pause(0, 128), pause(0, 256), pause(0, 4_096), pause(20, 128)], [5, 10, 10, 10].map(|ms| MS * ms));
+}
+
+#[test]
 fn a_death_does_not_wait_for_joining_members() {
     let mut coalescer = ChangeCoalescer::new();
     processing_times(&mut coalescer, 1_000, 1_300, 10);

@@ -107,6 +107,14 @@ impl IssuedFencingTokens {
         affected.matching_keys(&self.roles)
     }
 
+    /// The roles with a token that was issued to one of these replicas.
+    pub(crate) fn roles_with_tokens_of(&self, replicas: &BTreeSet<ReplicaId>) -> impl Iterator<Item = &str> {
+        let is_theirs = |(token, instance): (&FencingToken, &InstanceId)| {
+            replicas.contains(&token.replica) || replicas.contains(&instance.replica)
+        };
+        self.roles.iter().filter(move |(_, tokens)| tokens.iter().any(is_theirs)).map(|(role, _)| role.as_str())
+    }
+
     /// Every role with its tokens, in order.
     pub fn iter(&self) -> impl Iterator<Item = (&str, impl Iterator<Item = FencingToken>)> {
         self.roles.iter().map(|(role, tokens)| (role.as_str(), tokens.keys().copied()))

@@ -35,7 +35,7 @@ pub use assign::{
     Assignment, ClaimInfo, Explanation, Obstacle, PlacementReason, PolicyBlock, RankedCandidate, RemovalReason,
     assign_roles, rendezvous_ranking,
 };
-pub(crate) use assign::{explain_placement, unmet_requirement};
+pub(crate) use assign::{explain_placement, host_requirements, unmet_requirement};
 pub use balance::Balance;
 pub use change::{Outranked, RoleChange, RoleOrigin};
 pub use claim::{Claim, ClaimState, FencingToken, InstanceId};

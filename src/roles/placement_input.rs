@@ -33,12 +33,10 @@ impl Candidate {
         may_host && self.kinds.contains(&spec.kind) && spec.accepts_labels(&self.labels)
     }
 
-    /// Whether the assignment treats both candidates as equal. `uses_loads`: whether it reads loads.
-    pub(crate) fn is_equal_for_placement(&self, other: &Self, uses_loads: bool) -> bool {
-        let Self { node, replica, kinds, labels, load, is_voter } = self;
+    pub(crate) fn is_equal_except_for_load(&self, other: &Self) -> bool {
+        let Self { node, replica, kinds, labels, load: _, is_voter } = self;
         (node, replica, kinds, labels) == (&other.node, &other.replica, &other.kinds, &other.labels)
             && *is_voter == other.is_voter
-            && (!uses_loads || *load == other.load)
     }
 }
 
@@ -203,10 +201,19 @@ impl<'a> PlacementInput<'a> {
 }
 
 /// The claims on a role, from a list that is sorted by role.
-pub(crate) fn claims_for_role<'a>(holdings: &'a [ClaimWithHolder], role: &str) -> &'a [ClaimWithHolder] {
-    let start = holdings.partition_point(|holding| holding.role.as_str() < role);
-    let rest = &holdings[start..];
-    &rest[..rest.partition_point(|holding| holding.role == role)]
+pub(crate) fn claims_for_role<'a>(mut holdings: &'a [ClaimWithHolder], role: &str) -> &'a [ClaimWithHolder] {
+    split_off_claims(&mut holdings, role)
+}
+
+/// Like [`claims_for_role`], and leaves only the claims on later roles. So a walk over all roles needs no search.
+pub(crate) fn split_off_claims<'a>(holdings: &mut &'a [ClaimWithHolder], role: &str) -> &'a [ClaimWithHolder] {
+    let is_earlier = |holding: &ClaimWithHolder| holding.role.as_str() < role;
+    if holdings.first().is_some_and(is_earlier) {
+        *holdings = &holdings[holdings.partition_point(is_earlier)..];
+    }
+    let (claims, later) = holdings.split_at(holdings.iter().take_while(|holding| holding.role == role).count());
+    *holdings = later;
+    claims
 }
 
 impl ClaimWithHolder {

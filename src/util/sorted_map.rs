@@ -333,7 +333,13 @@ impl<K, V> IntoIterator for SortedMap<K, V> {
 impl<K: Ord, V> Extend<(K, V)> for SortedMap<K, V> {
     fn extend<I: IntoIterator<Item = (K, V)>>(&mut self, entries: I) {
         for (key, value) in entries {
-            self.insert(key, value);
+            // Most maps are built in order, which needs no search.
+            if self.last_key_value().is_some_and(|(last, _)| *last < key) {
+                let page = self.pages.len() - 1;
+                self.insert_at(Position { page, index: self.pages[page].len() }, key, value);
+            } else {
+                self.insert(key, value);
+            }
         }
     }
 }

@@ -52,9 +52,9 @@ impl Cluster {
     /// timeout, and a second; two more if a subscriber of a [topic](crate::topic) does not answer. If the machine is
     /// taken away earlier than that, use [`Cluster::leave_within`].
     ///
-    /// With up to 256 roles in the cluster, the node acts at once on each task that ends, so that no successor waits.
-    /// Each time it plans all roles that lack an instance, so the work grows with the square of the number of roles
-    /// here. With more roles, it works in batches.
+    /// With up to 16 roles in the cluster, the node acts at once on each task that ends, so that no successor waits.
+    /// With more roles it works in batches, and each step of a handover may wait for the next one. In the preset `lan`
+    /// that is 2.5 ms with 64 roles, and 10 ms from 256 to 2,000.
     ///
     /// # Errors
     ///

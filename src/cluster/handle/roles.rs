@@ -118,7 +118,7 @@ impl Cluster {
     ///
     /// # Cost
     ///
-    /// With more than 256 roles, changes that follow each other closely are placed in batches, 10 to 50 ms apart in the
+    /// With more than 16 roles, changes that follow each other closely are placed in batches, up to 50 ms apart in the
     /// preset `lan`. Until its batch, [`RoleStatus::assigned`] has the nodes that the role would get if it were the
     /// only one. A change in a converged cluster is placed at once.
     ///

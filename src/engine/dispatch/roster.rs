@@ -185,14 +185,15 @@ impl Engine {
         }
         if !news.evicted.is_empty() {
             self.roles.on_evictions(&self.cx, &self.members, &news.evicted);
-            // The store deletes the owner rows of evicted members.
-            self.roles.invalidate_system_tables();
         }
         let is_alone = self.members.roster.members().all(|member| member == self.cx.own_id);
         self.replication.peers.has_synced &= !is_alone;
         // The store comes first: it refuses owner rows of replicas outside its roster.
         self.cx.store.set_alone(is_alone);
-        self.cx.store.change_roster(&news.members, &news.non_members, self.members.roster.fingerprint());
+        let deleted = self.cx.store.change_roster(&news.members, &news.non_members, self.members.roster.fingerprint());
+        if !news.evicted.is_empty() || !deleted.is_empty() {
+            self.roles.on_owner_rows_deleted(&deleted);
+        }
         debug_assert!(self.cx.store.has_roster(&self.members.roster.member_set()));
         self.on_members_changed(news.members.iter().chain(&news.non_members).copied());
         self.replication.speed_up_digests(&mut self.cx);

@@ -13,6 +13,7 @@ use crate::engine::protocol::message::MemberInfo;
 use crate::engine::scheduling::RoleManager;
 use crate::engine::scheduling::fingerprints::PlacementFingerprints;
 use crate::engine::scheduling::system_table_cache::SystemTableCache;
+use crate::engine::scheduling::view_change::ViewChange;
 use crate::engine::{Event, MemberSets};
 use crate::id::{MemberSetId, NodeId, ReplicaId};
 use crate::membership::SwimState;
@@ -98,6 +99,13 @@ impl RoleAssignmentInput {
         roles::rebuild_affected_role_entries(&mut self.holdings, affected, |holding| &holding.role, of, all);
     }
 
+    fn on_view_changed(&mut self) {
+        let mut fingerprints = std::mem::take(&mut self.fingerprints);
+        fingerprints.update_view(&self.placement_input());
+        self.fingerprints = fingerprints;
+        self.cached_assignment.on_view_changed();
+    }
+
     /// Updates the assignment, and returns the roles whose hosts changed.
     fn update_assignment(&mut self, own: ReplicaId, specs: &AffectedRoles, affected: &AffectedRoles) -> AffectedRoles {
         let mut kept = std::mem::take(&mut self.cached_assignment);
@@ -158,8 +166,18 @@ impl RoleManager {
         self.refresh_system_tables(cx);
         let touched = self.system.changed_roles_mut();
         let (specs, mut affected) = (std::mem::take(&mut touched.specs), std::mem::take(&mut touched.claims));
-        if whole && self.update_candidates(cx, members) {
-            affected = AffectedRoles::All;
+        let mut to_check = AffectedRoles::default();
+        match if whole { self.update_candidates(cx, members) } else { ViewChange::None } {
+            ViewChange::None => {}
+            ViewChange::Members { changed, affects_planner } => {
+                affected.merge(&self.roles_claimed_by(&changed));
+                to_check = self.roles_sensitive_to(&changed);
+                if affects_planner {
+                    self.input.on_view_changed();
+                    self.update_candidate_counts();
+                }
+            }
+            ViewChange::Rules => affected = AffectedRoles::All,
         }
         self.configured.is_stale |= whole || !specs.is_empty();
         self.update_own_arguments(cx, &specs);
@@ -168,6 +186,7 @@ impl RoleManager {
         affected.merge(&specs);
         let moved = self.input.update_assignment(cx.own_id, &specs, &affected);
         affected.merge(&moved);
+        affected.merge(&to_check);
         affected
     }
 
@@ -206,9 +225,8 @@ impl RoleManager {
         Some(QueueHost { replica: candidate.replica, serves_workers, kinds, labels: candidate.labels.clone() })
     }
 
-    /// Builds the list of candidates from membership and from what the
-    /// members declare. Returns whether a change concerns every role.
-    fn update_candidates(&mut self, cx: &mut Context, members: &mut Members) -> bool {
+    /// Builds the list of candidates from membership and from what the members declare.
+    fn update_candidates(&mut self, cx: &mut Context, members: &mut Members) -> ViewChange {
         self.input.roster_features = self.system.common_protocol_features(self.system.members().keys());
         self.update_non_voters(members);
         let system = &self.system;
@@ -249,7 +267,8 @@ impl RoleManager {
         self.rebalance_delay.ignores_declaration = told && !calm;
         let outside = members.live_members_outside_view(&in_view);
         let common = self.system.common_protocol_features(&in_view);
-        self.input.has_role_agreement = common.contains(Features::ROLE_AGREEMENT);
+        let had_role_agreement =
+            std::mem::replace(&mut self.input.has_role_agreement, common.contains(Features::ROLE_AGREEMENT));
         members.common_features = common;
         self.take_disk_census(cx, members, &in_view);
         let voters = candidates.iter().filter(|candidate| candidate.is_voter).count();
@@ -267,16 +286,23 @@ impl RoleManager {
         self.input.member_features =
             in_view.iter().map(|member| (*member, self.system.protocol_features_of(*member))).collect();
         self.input.queue_hosts = candidates.iter().filter_map(|candidate| self.queue_host(candidate)).collect();
+        // The first member removes the obsolete tokens of all roles.
+        let becomes_first = first == Some(cx.own_id) && !self.is_first_in_view(cx);
+        let is_roster_read = self.has_majority_roles();
         let input = &mut self.input;
         let awaits_starts = common.contains(Features::AWAITS_STARTS);
-        let is_same = input.electorate.protocol_size() == electorate.protocol_size()
-            && (input.awaits_starts, input.balance, input.allows_rebalance) == (awaits_starts, balance, calm)
-            && input.live_outside_view == outside
+        let has_same_rules = input.awaits_starts == awaits_starts
+            && input.has_role_agreement == had_role_agreement
             && input.has_majority_only_with_newcomers == has_majority_only_with_newcomers
+            && !becomes_first;
+        let has_same_plan = (!is_roster_read || input.electorate.protocol_size() == electorate.protocol_size())
+            && (input.balance, input.allows_rebalance) == (balance, calm)
             && input.candidates.len() == candidates.len()
-            && input.candidates.iter().zip(&candidates).all(|(one, other)| {
-                one.is_equal_for_placement(other, input.cached_assignment.computation_info().uses_loads)
-            });
+            && input.candidates.iter().zip(&candidates).all(|(one, other)| one.is_equal_except_for_load(other));
+        let changed = &(&input.in_view ^ &in_view) | &(&input.live_outside_view ^ &outside);
+        if input.candidates.iter().zip(&candidates).any(|(one, other)| one.load != other.load) {
+            input.cached_assignment.on_load_changed();
+        }
         (input.electorate, input.balance, input.allows_rebalance) = (electorate, balance, calm);
         (input.candidates, input.live_outside_view) = (candidates, outside);
         input.has_majority_only_with_newcomers = has_majority_only_with_newcomers;
@@ -300,7 +326,13 @@ impl RoleManager {
             }
         }
         self.input.missing_voters = self.voters_missing_for_majority(members);
-        !is_same
+        if !has_same_rules {
+            ViewChange::Rules
+        } else if has_same_plan && changed.is_empty() {
+            ViewChange::None
+        } else {
+            ViewChange::Members { changed, affects_planner: !has_same_plan }
+        }
     }
 
     fn member_sets(&self, members: &Members, in_view: &BTreeSet<ReplicaId>) -> MemberSets {
@@ -317,12 +349,13 @@ impl RoleManager {
     pub(in crate::engine) fn refresh_member_loads(&mut self, cx: &Context) -> bool {
         self.refresh_system_tables(cx);
         let RoleManager { system, input, .. } = self;
-        let load = |candidate: &Candidate| system.member_load_bucket(candidate.replica);
-        if input.cached_assignment.computation_info().uses_loads {
-            // The update of the whole assignment input reads the loads, and notices the change.
-            return input.candidates.iter().any(|candidate| candidate.load != load(candidate));
+        let mut is_outdated = false;
+        for candidate in &mut input.candidates {
+            let load = system.member_load_bucket(candidate.replica);
+            if std::mem::replace(&mut candidate.load, load) != load {
+                is_outdated |= input.cached_assignment.on_load_changed();
+            }
         }
-        input.candidates.iter_mut().for_each(|candidate| candidate.load = load(candidate));
-        false
+        is_outdated
     }
 }

@@ -121,7 +121,7 @@ impl RoleManager {
     }
 
     /// Whether this node is the first member of its view, which does the work that only one member has to do.
-    fn is_first_in_view(&self, cx: &Context) -> bool {
+    pub(super) fn is_first_in_view(&self, cx: &Context) -> bool {
         self.view().next() == Some(cx.own_id)
     }
 

@@ -53,21 +53,25 @@ impl OrderIndependentRoleHash {
 }
 
 impl PlacementFingerprints {
-    /// Updates the hashes after a change of the assignment input: `specs` are the roles with a new
-    /// spec, `affected` those with new claims. After any other change, all roles are affected.
+    /// Updates the hashes of the view, after any change of the assignment input but of specs, claims and loads.
+    pub(in crate::engine) fn update_view(&mut self, input: &PlacementInput<'_>) {
+        self.view = hash_described_fields(|piece| input.fingerprint_view(piece));
+        self.view_without_roles = Fingerprint(hash_described_fields(|piece| {
+            PlacementInput { roles: &[], ..*input }.fingerprint_view(piece);
+        }));
+    }
+
+    /// Updates the hashes of the roles with a new spec, and of the `affected` ones, which have new claims.
     pub(in crate::engine) fn update_input(
         &mut self,
         input: &PlacementInput<'_>,
         specs: &AffectedRoles,
         affected: &AffectedRoles,
     ) {
-        if *affected == AffectedRoles::All || !specs.is_empty() {
-            self.view = hash_described_fields(|piece| input.fingerprint_view(piece));
-        }
         if *affected == AffectedRoles::All {
-            self.view_without_roles = Fingerprint(hash_described_fields(|piece| {
-                PlacementInput { roles: &[], ..*input }.fingerprint_view(piece);
-            }));
+            self.update_view(input);
+        } else if !specs.is_empty() {
+            self.view = hash_described_fields(|piece| input.fingerprint_view(piece));
         }
         let all = || input.roles.iter().map(|spec| spec.name.clone()).collect();
         self.specs.update(specs, all, |role| {

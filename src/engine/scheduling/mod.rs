@@ -30,6 +30,7 @@ pub(super) mod role_rows;
 pub(super) mod signals;
 mod statuses;
 pub(super) mod system_table_cache;
+mod view_change;
 mod voters;
 
 use std::collections::BTreeSet;

@@ -119,7 +119,7 @@ impl RoleManager {
         };
         let reads_loads = stale > RoleManagerDirtyFlags::Nothing && std::mem::take(&mut self.are_loads_stale);
         if reads_loads && stale < RoleManagerDirtyFlags::Members && self.refresh_member_loads(cx) {
-            stale = RoleManagerDirtyFlags::Members;
+            stale = RoleManagerDirtyFlags::Roles;
         }
         if stale >= RoleManagerDirtyFlags::Roles {
             cx.status.dirty = true;
@@ -140,6 +140,10 @@ impl RoleManager {
             self.emit_placement_events(cx, &affected);
             self.track_availability(cx, &affected);
             self.update_statuses(&affected);
+            debug_assert!(
+                self.input.fingerprints.view_without_roles == before.1 || self.are_statuses_current(),
+                "a change of the view has affected a role that was not checked"
+            );
             self.pending.add(&affected);
             self.pending.limit_settled_checks(self.input.roles.len());
             self.report_fingerprint(cx, members);

@@ -19,6 +19,29 @@ impl RoleManager {
         rebuild_statuses(&mut self.statuses, &self.input, &self.system, affected);
     }
 
+    /// Updates the one field of a steady role's status that depends on the candidates.
+    pub(super) fn update_candidate_counts(&mut self) {
+        let is_alike = |one: &Arc<RoleStatus>, next: &Arc<RoleStatus>| {
+            roles::host_requirements(&one.spec) == roles::host_requirements(&next.spec)
+        };
+        for alike in self.statuses.chunk_by_mut(is_alike) {
+            let candidates = self.input.eligible_host_count(&alike[0].spec);
+            for status in alike.iter_mut().filter(|status| status.candidates != candidates) {
+                Arc::make_mut(status).candidates = candidates;
+            }
+        }
+    }
+
+    /// Whether the statuses, which were updated role by role, equal new ones.
+    pub(super) fn are_statuses_current(&self) -> bool {
+        let mut fresh = Vec::new();
+        rebuild_statuses(&mut fresh, &self.input, &self.system, &AffectedRoles::All);
+        // What a role on every node lacks is not tracked between changes of the view.
+        let is_current =
+            |(kept, fresh): (&Arc<RoleStatus>, &Arc<RoleStatus>)| kept == fresh || kept.spec.is_on_every_node();
+        fresh.len() == self.statuses.len() && self.statuses.iter().zip(&fresh).all(is_current)
+    }
+
     /// Shows the new spec of a role, or its removal, while the assignment waits for the end of a pause. Until then, the
     /// status has the hosts that the role would get if it were the only one. Nothing acts on these hosts.
     pub(in crate::engine) fn preview_role_status(&mut self, cx: &mut Context, role: &str) {

@@ -26,6 +26,8 @@ pub(crate) struct RoleAssignmentCache {
     /// Whether the age of instances can matter for any role: some roles exclude each other, or two processes of one
     /// node are in the view.
     depends_on_age: bool,
+    /// Whether the view has changed, or a load that the last plan has read.
+    is_outdated: bool,
     /// The sum of the numbers of roles over all runs of the planner.
     planned_roles: usize,
 }
@@ -49,8 +51,21 @@ impl RoleAssignmentCache {
         self.claim_hashes.len()
     }
 
+    /// Call this when the load of a candidate changes. Returns whether the assignment needs an update.
+    pub(crate) fn on_load_changed(&mut self) -> bool {
+        self.is_outdated |= self.notes.uses_loads;
+        self.is_outdated
+    }
+
+    /// Call this when the candidates, the roster, the balance or `calm` change. The next update plans all roles.
+    pub(crate) fn on_view_changed(&mut self) {
+        self.is_outdated = true;
+        self.summary = None;
+    }
+
     /// Updates the assignment for a new input. `specs` are the roles with new specs, and `affected` the roles with new
-    /// claims. After any other change, all roles are affected. Returns the roles whose hosts have changed.
+    /// claims. After a change of `awaits_starts`, all roles are affected.
+    /// Returns the roles whose hosts have changed.
     pub(crate) fn update(
         &mut self,
         input: &PlacementInput<'_>,
@@ -84,9 +99,9 @@ impl RoleAssignmentCache {
         let mut last = self.summary.take().filter(|_| !self.depends_on_age)?;
         let (AffectedRoles::Roles(specs), AffectedRoles::Roles(affected)) = (specs, affected) else { return None };
         let mut roles = std::mem::take(&mut last.unsettled);
-        roles.extend(specs.union(affected).cloned());
+        roles.extend(specs.union(affected).chain(&last.movable).cloned());
         self.count_planned_roles(roles.len());
-        let plan = SummarizedPlan::of_roles(input, &roles, &self.assignment, last)?;
+        let plan = SummarizedPlan::of_roles(input, &roles, !specs.is_empty(), &self.assignment, last)?;
         (self.notes, self.summary) = (plan.info, Some(plan.summary));
         Some(self.assignment.replace_roles(&roles, plan.assignment))
     }
@@ -109,7 +124,7 @@ impl RoleAssignmentCache {
         specs: &AffectedRoles,
         affected: &AffectedRoles,
     ) -> bool {
-        let mut matters = *affected == AffectedRoles::All || !specs.is_empty();
+        let mut matters = std::mem::take(&mut self.is_outdated) || *affected == AffectedRoles::All || !specs.is_empty();
         if matters {
             let one_run_each = input.candidates.is_sorted_by(|one, other| one.node < other.node);
             let by_age = !one_run_each || input.roles.iter().any(|spec| !spec.apart_from.is_empty());

@@ -1,10 +1,11 @@
 //! The constraints that a spec sets: which candidates can host a role, and which must not.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Candidate, ClaimState, ClaimWithHolder, PartitionPolicy, PlacementInput, RoleSpec};
+use super::{Candidate, PartitionPolicy, PlacementInput, RoleSpec};
 use crate::id::ReplicaId;
 use crate::roles::majority::Electorate;
 use crate::time::WallTime;
@@ -76,36 +77,50 @@ pub(crate) fn unmet_requirement(spec: &RoleSpec, candidate: &Candidate) -> Optio
 }
 
 /// The kind and the labels that a role asks for, and whether it needs a voter.
-type RoleHostRequirements<'a> = (&'a str, &'a BTreeMap<String, String>, bool);
+pub(crate) type RoleHostRequirements<'a> = (&'a str, &'a BTreeMap<String, String>, bool);
 
-/// For each role, the candidates that can host it, without regard to claims, and the lowest load among them. Roles with
-/// the same kind and labels are computed once.
-pub(super) fn eligible_candidates<'a>(
-    roles: &[&'a RoleSpec],
-    candidates: &[&Candidate],
-) -> Vec<(Vec<CandidateIndex>, u8)> {
-    let mut known: SortedMap<RoleHostRequirements<'a>, (Vec<CandidateIndex>, u8)> = SortedMap::new();
-    let one = |spec: &&'a RoleSpec| {
-        let needs_voter = spec.partition == PartitionPolicy::Majority;
-        let found = known.entry((&spec.kind, &spec.requires, needs_voter)).or_insert_with(|| {
-            let candidate_indexes = (0..candidates.len())
-                .filter(|candidate_index| unmet_requirement(spec, candidates[*candidate_index]).is_none());
-            let candidate_indexes: Vec<CandidateIndex> = candidate_indexes.collect();
-            let least = candidate_indexes
-                .iter()
-                .map(|candidate_index| candidates[*candidate_index].load)
-                .min()
-                .unwrap_or_default();
-            (candidate_indexes, least)
-        });
-        found.clone()
-    };
-    roles.iter().map(one).collect()
+/// Roles with equal requirements have the same eligible candidates, as the shards of one entity type do.
+pub(crate) fn host_requirements(spec: &RoleSpec) -> RoleHostRequirements<'_> {
+    (&spec.kind, &spec.requires, spec.partition == PartitionPolicy::Majority)
 }
 
-/// The replicas that gave the role up because it failed too often.
-pub(super) fn replicas_that_gave_up_role(claims: &[ClaimWithHolder]) -> BTreeSet<ReplicaId> {
-    claims.iter().filter(|h| matches!(h.claim.state, ClaimState::Failed { .. })).map(|h| h.holder).collect()
+/// The candidates that can host the roles with the same requirements, without regard to claims.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) struct HostPool {
+    pub(super) candidates: Arc<[CandidateIndex]>,
+    /// The number of distinct nodes among them.
+    pub(super) nodes: usize,
+}
+
+impl HostPool {
+    pub(super) fn new(candidates: impl Iterator<Item = CandidateIndex>, node_of: &[usize]) -> Self {
+        let candidates: Arc<[CandidateIndex]> = candidates.collect();
+        let nodes = candidates.chunk_by(|one, next| node_of[*one] == node_of[*next]).count();
+        Self { candidates, nodes }
+    }
+
+    pub(super) fn lowest_load(&self, candidates: &[&Candidate]) -> u8 {
+        self.candidates.iter().map(|index| candidates[*index].load).min().unwrap_or_default()
+    }
+}
+
+/// The distinct pools of these roles, and for each role the index of its pool.
+pub(super) fn host_pools(
+    roles: &[&RoleSpec],
+    candidates: &[&Candidate],
+    node_of: &[usize],
+) -> (Vec<HostPool>, Vec<usize>) {
+    let mut pools = Vec::new();
+    let mut known: SortedMap<RoleHostRequirements<'_>, usize> = SortedMap::new();
+    let mut pool_of_role = Vec::with_capacity(roles.len());
+    for spec in roles {
+        pool_of_role.push(*known.entry(host_requirements(spec)).or_insert_with(|| {
+            let suited = (0..candidates.len()).filter(|index| candidates[*index].can_host(spec));
+            pools.push(HostPool::new(suited, node_of));
+            pools.len() - 1
+        }));
+    }
+    (pools, pool_of_role)
 }
 
 /// Whether a side with this number of voters, out of the roster, may run a role with this policy.

@@ -123,7 +123,7 @@ impl PlacementPlanner<'_> {
         let mut candidate_indexes: Vec<CandidateIndex> = (0..self.candidates.len()).collect();
         // The hosts first, then the others in the order in which they would get the next instance.
         candidate_indexes.sort_by_key(|candidate_index| {
-            let able = row.eligible.contains(candidate_index);
+            let able = row.eligible.candidates.contains(candidate_index);
             (
                 !row.hosts.contains_key(candidate_index),
                 !row.waits.contains(candidate_index),

@@ -2,12 +2,15 @@
 //!
 //! A role is *settled* if its claims are exactly the instances that it wants, and it is not spread over zones. If no
 //! roles exclude each other, only a move for balance changes a settled role, and other roles see only how many
-//! instances it adds to each node. So the planner gets these numbers instead of the settled roles. If it then looks for
-//! a role to move for balance, its result is discarded. A role that may move to a higher hash is not settled, and
-//! neither is one with a move in flight.
+//! instances it adds to each node. So the planner gets these numbers instead of the settled roles. A role that may move
+//! to a higher hash is not settled, and neither is one with a move in flight.
+//!
+//! If the loads of two nodes permit a move, the best one may be that of a settled role, so the result is discarded.
+//! But while the cluster is not calm, it matters only whether any role could move, and one example proves that.
 
 use std::collections::BTreeSet;
 
+use super::eligibility::HostPool;
 use super::planner::{PlacementPlanner, fair_share};
 use super::role_plan::RolePlacementPlan;
 use super::{Assignment, AssignmentComputationInfo, Candidate, PlacementInput, RoleSpec, run_placement_steps};
@@ -15,11 +18,15 @@ use super::{Assignment, AssignmentComputationInfo, Candidate, PlacementInput, Ro
 /// What the next run of the planner has to know about the last one.
 ///
 /// It requires a sorted input with one candidate for each node, and without roles that exclude each other. It is valid
-/// as long as only specs and claims change.
+/// as long as only specs, claims and loads change.
 #[derive(Debug)]
 pub(super) struct PlanSummary {
     /// The roles that are not settled, or that were moved.
     pub(super) unsettled: BTreeSet<String>,
+    /// The role that was last found to be movable. It probably still is.
+    pub(super) movable: Option<String>,
+    /// The pools of all roles, and perhaps of removed ones.
+    pools: BTreeSet<HostPool>,
     /// Assigned instances per node.
     instance_counts: Vec<usize>,
     /// The nodes that can host at least one role.
@@ -48,6 +55,7 @@ impl SummarizedPlan {
     pub(super) fn of_roles(
         input: &PlacementInput<'_>,
         roles: &BTreeSet<String>,
+        has_new_specs: bool,
         before: &Assignment,
         last: PlanSummary,
     ) -> Option<Self> {
@@ -59,14 +67,20 @@ impl SummarizedPlan {
         let specs: Vec<&RoleSpec> = roles.iter().filter_map(|role| input.spec(role)).collect();
         let mut planner = PlacementPlanner::new(&candidates, &specs, input);
         // It is unknown whether a settled role could run on a node that hosts none of them.
-        if last.eligible_nodes.difference(&planner.eligible_nodes).any(|node| settled_counts[*node] == 0) {
+        let may_have_lost_nodes = has_new_specs || planner.rows.iter().any(|row| row.excluded_nodes > 0);
+        if may_have_lost_nodes
+            && last.eligible_nodes.difference(&planner.eligible_nodes).any(|node| settled_counts[*node] == 0)
+        {
             return None;
         }
+        planner.pools.extend(last.pools);
         planner.eligible_nodes.extend(last.eligible_nodes);
         planner.instance_counts.iter_mut().zip(&settled_counts).for_each(|(count, settled)| *count += settled);
         let instances = planner.rows.iter().map(|row| row.wanted).chain(settled_counts).sum();
         planner.cap = fair_share(input.balance, instances, planner.eligible_nodes.len());
-        Some(Self::run(planner, input)).filter(|plan| !plan.has_searched_for_move)
+        let mut plan = Self::run(planner, input);
+        plan.summary.movable = plan.summary.movable.or(last.movable);
+        (!plan.has_searched_for_move || plan.info.uneven).then_some(plan)
     }
 
     fn run(mut planner: PlacementPlanner<'_>, input: &PlacementInput<'_>) -> Self {
@@ -77,6 +91,8 @@ impl SummarizedPlan {
         let unsettled = planner.rows.iter().zip(were_settled).filter(|(row, was)| !was || !row.given_up.is_empty());
         let summary = PlanSummary {
             unsettled: unsettled.map(|(row, _)| row.spec.name.clone()).collect(),
+            movable: planner.movable_row.map(|row| planner.role_name(row)),
+            pools: std::mem::take(&mut planner.pools),
             instance_counts: planner.instance_counts.clone(),
             eligible_nodes: planner.eligible_nodes.clone(),
         };

@@ -76,7 +76,7 @@ use std::collections::BTreeSet;
 
 pub(crate) use cache::RoleAssignmentCache;
 pub use eligibility::Obstacle;
-pub(crate) use eligibility::unmet_requirement;
+pub(crate) use eligibility::{host_requirements, unmet_requirement};
 pub(crate) use explain::explain_placement;
 pub use explain::{ClaimInfo, Explanation, PolicyBlock, RankedCandidate};
 use planner::PlacementPlanner;

@@ -75,7 +75,11 @@ impl PlacementPlanner<'_> {
         let own = &self.rows[row];
         let candidate_indexes = own.hosts.keys().chain(&own.waits);
         let taken: BTreeSet<usize> = candidate_indexes.map(|candidate_index| self.node_of[*candidate_index]).collect();
-        own.eligible.iter().copied().filter(move |candidate_index| !taken.contains(&self.node_of[*candidate_index]))
+        own.eligible
+            .candidates
+            .iter()
+            .copied()
+            .filter(move |candidate_index| !taken.contains(&self.node_of[*candidate_index]))
     }
 
     /// A role that prevents this one from being placed on the node: it is assigned there, or its task may

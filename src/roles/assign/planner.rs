@@ -4,13 +4,15 @@
 use std::cell::Cell;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use super::eligibility::{self, AntiAffinity, CandidateIndex};
+use super::eligibility::{self, AntiAffinity, CandidateIndex, HostPool};
 use super::reasons::{PlacementReason, RemovalReason};
-use super::role_plan::{PlacedInstance, RolePlacementPlan, count_distinct_nodes, role_plan_from_claims};
+use super::role_plan::{PlacedInstance, RolePlacementPlan, role_plan_from_claims};
 use super::score;
 use super::{Assignment, AssignmentComputationInfo, Balance, Candidate, InstanceId, PlacementInput, RoleSpec};
 use crate::id::{NodeId, ReplicaId};
+use crate::roles::placement_input::split_off_claims;
 use crate::time::Stamp;
 use crate::util::sorted_map::SortedMap;
 
@@ -36,17 +38,21 @@ pub(super) struct PlacementPlanner<'a> {
     pub(super) voters: usize,
     /// The nodes that can host at least one role.
     pub(super) eligible_nodes: BTreeSet<usize>,
+    /// The pools of all roles, including those that a partial plan leaves out.
+    pub(super) pools: BTreeSet<HostPool>,
     pub(super) balance: Balance,
     pub(super) awaits_starts: bool,
     /// See [`AssignmentComputationInfo`].
     pub(super) uneven: bool,
+    /// The role that [`Balance::Even`] would move next if the cluster were calm.
+    pub(super) movable_row: Option<usize>,
     uses_loads: Cell<bool>,
     /// Whether a step looked among all roles of a node for one to move.
     pub(super) has_searched_for_move: Cell<bool>,
 }
 
 impl<'a> PlacementPlanner<'a> {
-    /// Creates the planner from the claims, including surplus instances.
+    /// Creates the planner from the claims, including surplus instances. `roles` are sorted by name.
     pub(super) fn new(candidates: &'a [&'a Candidate], roles: &[&'a RoleSpec], input: &PlacementInput<'_>) -> Self {
         let mut node_of: Vec<usize> = Vec::with_capacity(candidates.len());
         for (candidate_index, candidate) in candidates.iter().enumerate() {
@@ -55,8 +61,7 @@ impl<'a> PlacementPlanner<'a> {
             node_of.push(last);
         }
         let nodes = node_of.last().map_or(0, |last| last + 1);
-        let voting: Vec<_> = (0..candidates.len()).filter(|index| candidates[*index].is_voter).collect();
-        let voters = count_distinct_nodes(&voting, &node_of);
+        let voters = HostPool::new((0..candidates.len()).filter(|index| candidates[*index].is_voter), &node_of).nodes;
         let seat_of: SortedMap<ReplicaId, CandidateIndex> =
             candidates.iter().enumerate().map(|(s, c)| (c.replica, s)).collect();
         let apart = AntiAffinity::new(roles, input, nodes, |holder| {
@@ -64,22 +69,28 @@ impl<'a> PlacementPlanner<'a> {
         });
         let labels: BTreeSet<&str> = roles.iter().filter_map(|spec| spec.spread_over.as_deref()).collect();
         let zones = labels.iter().map(|label| zone_index_per_candidate(label, candidates, &node_of)).collect();
+        let (pools, pool_of_role) = eligibility::host_pools(roles, candidates, &node_of);
+        let lowest_loads: Vec<u8> = pools.iter().map(|pool| pool.lowest_load(candidates)).collect();
         let mut rows = Vec::with_capacity(roles.len());
-        for (spec, (suited, base)) in roles.iter().zip(eligibility::eligible_candidates(roles, candidates)) {
+        let mut holdings = input.holdings;
+        for (spec, pool) in roles.iter().zip(pool_of_role) {
             let spread = spec.spread_over.as_deref().and_then(|own| labels.iter().position(|label| *label == own));
             let policy_block = !eligibility::is_allowed_by_partition_policy(spec.partition, voters, input.roster);
+            let claims = split_off_claims(&mut holdings, &spec.name);
             rows.push(RolePlacementPlan {
                 spread_label: spread,
-                lowest_load: base,
-                ..role_plan_from_claims(spec, suited, input, &seat_of, &node_of, policy_block)
+                lowest_load: lowest_loads[pool],
+                ..role_plan_from_claims(spec, claims, &pools[pool], input, &seat_of, &node_of, policy_block)
             });
         }
         // The mean covers only nodes that can host a role, because no role can move to a member without a factory.
-        let useful: BTreeSet<usize> =
-            rows.iter().flat_map(|row| &row.eligible).map(|candidate_index| node_of[*candidate_index]).collect();
+        let mut useful = BTreeSet::new();
+        for alike in rows.chunk_by(|one, next| Arc::ptr_eq(&one.eligible.candidates, &next.eligible.candidates)) {
+            useful.extend(alike[0].eligible.candidates.iter().map(|candidate_index| node_of[*candidate_index]));
+        }
         let cap = fair_share(input.balance, rows.iter().map(|row| row.wanted).sum(), useful.len());
         let mut order: Vec<usize> = (0..rows.len()).collect();
-        order.sort_by_key(|index| count_distinct_nodes(&rows[*index].eligible, &node_of));
+        order.sort_by_key(|index| rows[*index].eligible.nodes);
         let mut board = Self {
             candidates,
             node_of,
@@ -92,9 +103,11 @@ impl<'a> PlacementPlanner<'a> {
             cap,
             voters,
             eligible_nodes: useful,
+            pools: pools.into_iter().collect(),
             balance: input.balance,
             awaits_starts: input.awaits_starts,
             uneven: false,
+            movable_row: None,
             uses_loads: Cell::new(false),
             has_searched_for_move: Cell::new(false),
         };

@@ -80,7 +80,8 @@ impl PlacementPlanner<'_> {
             return self.move_to_higher_hashes(calm, at_once);
         }
         if !calm {
-            self.uneven = self.next_rebalance_move().is_some();
+            self.movable_row = self.next_rebalance_move().map(|(row, ..)| row);
+            self.uneven = self.movable_row.is_some();
             return;
         }
         for _ in 0..at_once {
@@ -106,8 +107,7 @@ impl PlacementPlanner<'_> {
         if nodes.first().is_none_or(|node| self.instance_counts[*node] < least + 2) {
             return None;
         }
-        self.has_searched_for_move.set(true);
-        let bases: BTreeSet<u8> = self.rows.iter().map(|row| row.lowest_load).collect();
+        let bases: BTreeSet<u8> = self.pools.iter().map(|pool| pool.lowest_load(self.candidates)).collect();
         for from in nodes.iter().copied().take_while(|node| self.instance_counts[*node] >= least + 2) {
             for to in nodes
                 .iter()
@@ -118,6 +118,7 @@ impl PlacementPlanner<'_> {
                 if !bases.iter().any(|base| self.is_source_as_busy_after_move(from, to, *base)) {
                     continue;
                 }
+                self.has_searched_for_move.set(true);
                 if let Some(best) = self.best_move_between(from, to) {
                     return Some(best);
                 }
@@ -172,8 +173,9 @@ impl PlacementPlanner<'_> {
         let candidate_index = self
             .candidates_of_node(from)
             .find(|candidate_index| own.hosts.get(candidate_index).is_some_and(PlacedInstance::can_rebalance))?;
-        let target =
-            self.candidates_of_node(to).find(|candidate_index| own.eligible.binary_search(candidate_index).is_ok())?;
+        let target = self
+            .candidates_of_node(to)
+            .find(|candidate_index| own.eligible.candidates.binary_search(candidate_index).is_ok())?;
         let may = self.allows_move(row, candidate_index, target)
             && self.are_other_instances_up(row, candidate_index)
             && self.effective_load_of_node(row, target) + 2 <= self.effective_load_of_node(row, candidate_index);

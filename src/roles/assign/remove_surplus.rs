@@ -18,8 +18,9 @@ impl PlacementPlanner<'_> {
     pub(super) fn remove_surplus_instances(&mut self) {
         for row in 0..self.rows.len() {
             let hosts = &self.rows[row].hosts;
-            let nodes: BTreeSet<usize> = hosts.keys().map(|candidate_index| self.node_of[*candidate_index]).collect();
-            if hosts.len() <= self.rows[row].wanted && nodes.len() == hosts.len() {
+            let has_one_for_each_node =
+                hosts.keys().is_sorted_by(|one, next| self.node_of[**one] < self.node_of[**next]);
+            if hosts.len() <= self.rows[row].wanted && has_one_for_each_node {
                 continue;
             }
             let kept = self.instances_to_keep(row);

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::eligibility::{self, CandidateIndex};
+use super::eligibility::{CandidateIndex, HostPool};
 use super::reasons::{PlacementReason, RemovalReason};
-use super::{InstanceId, PlacementInput, RoleSpec, has_successor_taken_over};
+use super::{ClaimState, ClaimWithHolder, InstanceId, PlacementInput, RoleSpec, has_successor_taken_over};
 use crate::id::ReplicaId;
 use crate::util::sorted_map::SortedMap;
 
@@ -44,7 +44,7 @@ impl PlacedInstance {
 pub(super) struct RolePlacementPlan<'a> {
     pub(super) spec: &'a RoleSpec,
     /// The candidates that can build it, have the labels and are not excluded.
-    pub(super) eligible: Vec<CandidateIndex>,
+    pub(super) eligible: HostPool,
     /// The lowest load of the candidates that have the kind and the labels.
     pub(super) lowest_load: u8,
     /// The number of instances that can run: at most one per eligible node.
@@ -75,31 +75,25 @@ impl RolePlacementPlan<'_> {
     }
 }
 
-/// The number of nodes that these candidates belong to.
-pub(super) fn count_distinct_nodes(able: &[CandidateIndex], node_of: &[usize]) -> usize {
-    able.chunk_by(|a, b| node_of[*a] == node_of[*b]).count()
-}
-
 pub(super) fn role_plan_from_claims<'a>(
     spec: &'a RoleSpec,
-    suited: Vec<CandidateIndex>,
+    claims: &[ClaimWithHolder],
+    suited: &HostPool,
     input: &PlacementInput<'_>,
     seat_of: &SortedMap<ReplicaId, CandidateIndex>,
     node_of: &[usize],
     policy_block: bool,
 ) -> RolePlacementPlan<'a> {
-    let claims = input.claims_on_role(&spec.name);
-    let excluded: BTreeSet<CandidateIndex> = eligibility::replicas_that_gave_up_role(claims)
-        .iter()
-        .filter_map(|holder| seat_of.get(holder).copied())
-        .collect();
-    let suited_nodes = if excluded.is_empty() { 0 } else { count_distinct_nodes(&suited, node_of) };
-    let able: Vec<CandidateIndex> =
-        suited.into_iter().filter(|candidate_index| !excluded.contains(candidate_index)).collect();
-    let able_nodes = count_distinct_nodes(&able, node_of);
-    let wanted = if policy_block { 0 } else { able_nodes.min(spec.count as usize) };
+    let failed = claims.iter().filter(|holding| matches!(holding.claim.state, ClaimState::Failed { .. }));
+    let excluded: Vec<CandidateIndex> = failed.filter_map(|holding| seat_of.get(&holding.holder).copied()).collect();
+    let able = if excluded.is_empty() {
+        suited.clone()
+    } else {
+        HostPool::new(suited.candidates.iter().copied().filter(|index| !excluded.contains(index)), node_of)
+    };
+    let wanted = if policy_block { 0 } else { able.nodes.min(spec.count as usize) };
     let candidate_index = |replica: &ReplicaId| {
-        seat_of.get(replica).copied().filter(|candidate_index| able.binary_search(candidate_index).is_ok())
+        seat_of.get(replica).copied().filter(|candidate_index| able.candidates.binary_search(candidate_index).is_ok())
     };
 
     let mut hosts = SortedMap::new();
@@ -138,10 +132,10 @@ pub(super) fn role_plan_from_claims<'a>(
     let given_up = SortedMap::new();
     RolePlacementPlan {
         spec,
+        excluded_nodes: suited.nodes - able.nodes,
         eligible: able,
         lowest_load: 0,
         wanted,
-        excluded_nodes: suited_nodes.saturating_sub(able_nodes),
         policy_block,
         hosts,
         waits,

@@ -38,7 +38,14 @@ pub(super) fn rendezvous_hash(role: &str, node: &NodeId) -> u64 {
 }
 
 fn hash_of_key_and_node(key: &[u8], node: &str) -> u64 {
-    xxh3_64(&[key, &[0], node.as_bytes()].concat())
+    // The planner hashes each pair of a role and a node, and an allocation would cost more than the hash.
+    let mut buffer = [0; 128];
+    let Some(bytes) = buffer.get_mut(..key.len() + 1 + node.len()) else {
+        return xxh3_64(&[key, &[0], node.as_bytes()].concat());
+    };
+    bytes[..key.len()].copy_from_slice(key);
+    bytes[key.len() + 1..].copy_from_slice(node.as_bytes());
+    xxh3_64(bytes)
 }
 
 /// Orders the names of nodes for a key, by rendezvous hashing. If a node comes or goes, the others keep their order.

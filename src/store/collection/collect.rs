@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use crate::crdt::RowKey;
 use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};
 use crate::store::Store;
 use crate::store::rows::changes::Origin;
-use crate::store::rows::row;
+use crate::store::rows::row::{self, TableName};
 use crate::store::state::core::{HashedTableKey, StoreState, TimeIndexEntry};
 use crate::store::state::stability::StabilityReport;
 use crate::time::{Now, Stamp};
@@ -156,15 +157,22 @@ impl Store {
     }
 
     /// As [`set_roster`](Self::set_roster), for a difference: adds the members in `come`, removes those in `gone`, and
-    /// keeps all others as they are.
-    pub fn change_roster(&self, come: &[ReplicaId], gone: &[ReplicaId], fingerprint: u64) {
-        self.apply_roster_change(&mut self.lock(), come, gone, fingerprint);
+    /// keeps all others as they are. Returns the owner rows that it has deleted.
+    pub fn change_roster(&self, come: &[ReplicaId], gone: &[ReplicaId], fingerprint: u64) -> Vec<(TableName, RowKey)> {
+        self.apply_roster_change(&mut self.lock(), come, gone, fingerprint)
     }
 
-    fn apply_roster_change(&self, core: &mut StoreState, come: &[ReplicaId], gone: &[ReplicaId], fingerprint: u64) {
-        if core.change_roster(come, gone, fingerprint) {
-            self.delete_rows_of_owners(core, |core, owner| owner != core.replica && !core.roster.contains(&owner));
+    fn apply_roster_change(
+        &self,
+        core: &mut StoreState,
+        come: &[ReplicaId],
+        gone: &[ReplicaId],
+        fingerprint: u64,
+    ) -> Vec<(TableName, RowKey)> {
+        if !core.change_roster(come, gone, fingerprint) {
+            return Vec::new();
         }
+        self.delete_rows_of_owners(core, |core, owner| owner != core.replica && !core.roster.contains(&owner))
     }
 
     /// Whether the roster consists of exactly these members.
@@ -176,7 +184,8 @@ impl Store {
         &self,
         core: &mut StoreState,
         is_gone: impl Fn(&StoreState, ReplicaId) -> bool,
-    ) {
+    ) -> Vec<(TableName, RowKey)> {
+        let mut deleted = Vec::new();
         for table in self.all_tables().into_iter().filter(|table| table.name().is_owner()) {
             let shards = table.snapshot_shards();
             let mut gone: Vec<_> = shards
@@ -191,8 +200,10 @@ impl Store {
             gone.sort_unstable();
             for (owner, key) in gone {
                 core.set_record(HashedTableKey::new(&table, &key), None, Origin::Remote(owner));
+                deleted.push((table.name().clone(), key));
             }
         }
+        deleted
     }
 }
 

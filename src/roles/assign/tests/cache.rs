@@ -95,6 +95,59 @@ proptest! {
     }
 }
 
+proptest! {
+    /// Random claims are seldom settled, and the shortcuts for loads apply only if they are.
+    #[cfg(feature = "slow-tests")]
+    #[test]
+    fn a_kept_assignment_follows_loads_and_members(
+        mut world in any_constrained_case(false, false, false),
+        steps in prop::collection::vec((0_u8..10, 0_usize..9, 0_u8..14), 1..60),
+        balance in prop::sample::select(vec![Balance::Off, Balance::Sticky, Balance::Even, Balance::Even, Balance::Rendezvous]),
+    ) {
+        let mut kept = RoleAssignmentCache::default();
+        let mut calm = false;
+        let mut absent = Vec::new();
+        kept.update(&PlacementInput { balance, calm, ..world.placement_input() }, &AffectedRoles::All, &AffectedRoles::All);
+        for (step, number, load) in steps {
+            let place = number % world.candidates.len();
+            let mut affected = AffectedRoles::default();
+            match step {
+                0 => {
+                    calm = !calm;
+                    kept.on_view_changed();
+                }
+                1 if world.candidates.len() > 1 => {
+                    let gone = world.candidates.remove(place);
+                    for holding in world.holdings.extract_if(.., |holding| holding.holder == gone.replica) {
+                        affected.add(&holding.role);
+                    }
+                    absent.push(gone);
+                    kept.on_view_changed();
+                }
+                2 => {
+                    world.candidates.append(&mut absent);
+                    world.candidates.sort_by(|one, other| one.node.cmp(&other.node));
+                    kept.on_view_changed();
+                }
+                3 | 4 => {
+                    for spec in world.roles.clone() {
+                        world.mutate_role(&spec.name, RoleMutation::Settle, &world.clone(), kept.assignment());
+                        affected.add(&spec.name);
+                    }
+                }
+                _ => {
+                    world.candidates[place].load = load;
+                    kept.on_load_changed();
+                }
+            }
+            let input = PlacementInput { balance, calm, ..world.placement_input() };
+            kept.update(&input, &AffectedRoles::default(), &affected);
+            let (assignment, info) = assign_roles_with_info(&input);
+            prop_assert_eq!((kept.assignment(), kept.computation_info()), (&assignment, info));
+        }
+    }
+}
+
 #[test]
 fn a_restart_does_not_cause_a_new_assignment() {
     let candidates: Vec<_> = (0..3).map(|n| candidate(n, &["k"])).collect();
