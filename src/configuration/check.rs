@@ -30,7 +30,7 @@ pub(super) fn check_duration_up_to(
     check_duration_between(MIN_CONFIG_DURATION, max, field, value)
 }
 
-fn check_duration_between(
+pub(super) fn check_duration_between(
     min: Duration,
     max: Duration,
     field: &'static str,

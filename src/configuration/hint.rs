@@ -8,7 +8,7 @@ pub(super) fn toml_error_hint(key: &str, message: &str) -> String {
     if let Some((_, names)) = message.split_once("unknown field `") {
         // The message names the unknown field first, then the known ones.
         let mut names = names.split('`').step_by(2);
-        if message.contains("`cluster`") && ["data_dir", "adopt_stale", "detach"].contains(&key) {
+        if message.contains("`cluster`") && ["data_dir", "adopt_stale", "detach", "commit_interval"].contains(&key) {
             return "\nwrite it below `[storage]`".to_owned();
         }
         let meant = names.next().and_then(|unknown| {

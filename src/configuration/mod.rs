@@ -31,5 +31,5 @@ pub use node_config::{Config, Preset};
 pub use security::SecurityConfig;
 pub(crate) use security::read_key_file;
 pub use settings::Settings;
-pub(crate) use settings::check_founding_config;
+pub(crate) use settings::{check_commit_interval, check_founding_config};
 pub use timing::TimingConfig;

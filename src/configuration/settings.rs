@@ -1,8 +1,10 @@
 //! [`Settings`]: a [`Config`], and the settings that do not fit into it.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
-use super::check::check_duration_or_zero;
+use super::check::{check_duration_between, check_duration_or_zero};
 use super::error::ConfigError;
 use super::node_config::Config;
 use crate::engine::FoundingConfig;
@@ -45,6 +47,7 @@ impl Settings {
     pub fn check(&self) -> Result<(), ConfigError> {
         self.config.check()?;
         check_founding_config(&self.founding)?;
+        check_commit_interval(&self.storage)?;
         self.storage.check().map_err(|error| ConfigError::DataDir { why: error.to_string() })
     }
 }
@@ -53,6 +56,13 @@ impl From<Config> for Settings {
     fn from(config: Config) -> Self {
         Self { config, ..Self::default() }
     }
+}
+
+/// The longest [`StorageConfig::commit_interval`]. A longer one would save little more, and put more writes at risk.
+const MAX_COMMIT_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(crate) fn check_commit_interval(storage: &StorageConfig) -> Result<Duration, ConfigError> {
+    check_duration_between(Duration::ZERO, MAX_COMMIT_INTERVAL, "storage.commit_interval", storage.commit_interval)
 }
 
 pub(crate) fn check_founding_config(founding: &FoundingConfig) -> Result<(), ConfigError> {

@@ -168,7 +168,8 @@ impl Settings {
     /// Applies the environment variables of [`Config::with_env`], and those for [`founding`](Self::founding):
     /// `UNISONO_FOUNDING_WAIT`, `_FOUNDING_WAIT_FOR_DISKS`, `_FOUNDING_JOIN_ONLY`, `_FOUNDING_NON_VOTING`,
     /// `_FOUNDING_MIN_NODES` and `_FOUNDING_CONFIRM_ALONE`; and for [`storage`](Self::storage):
-    /// `UNISONO_STORAGE_DATA_DIR`, `_STORAGE_ADOPT_STALE` and `_STORAGE_DETACH`; and `UNISONO_DECLARATIVE_ROLES`.
+    /// `UNISONO_STORAGE_DATA_DIR`, `_STORAGE_COMMIT_INTERVAL`, `_STORAGE_ADOPT_STALE` and `_STORAGE_DETACH`; and
+    /// `UNISONO_DECLARATIVE_ROLES`.
     pub fn with_env<N, V>(mut self, variables: impl IntoIterator<Item = (N, V)>) -> Result<Self, ConfigError>
     where
         N: AsRef<OsStr>,

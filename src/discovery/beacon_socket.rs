@@ -74,8 +74,7 @@ impl BeaconSocket {
     }
 
     /// Leaves all groups if one of their interfaces is gone, and the caller joins the others again. Linux allows a
-    /// socket
-    /// 20 groups, and not every system can leave a single one without its interface.
+    /// socket 20 groups, and not every system can leave a single one without its interface.
     pub(super) fn retain_interfaces(&mut self, links: &[InterfaceAddress]) {
         if !self.joined.iter().all(|(_, index)| links.iter().any(|link| link.index == *index)) {
             self.joined.clear();

@@ -90,7 +90,7 @@
 //! | crash of a node, pause of any length, leave, move, rolling restart | no answered change is lost | the same |
 //! | crash of several nodes at once | their last answers may be lost | nothing is lost if they are a minority |
 //! | network split | both sides answer, which causes [conflicts](#conflicts) | only the majority accepts changes |
-//! | power cut of all nodes | about 10 ms are lost; nothing with [`wait_for_disk`] | the same |
+//! | power cut of all nodes | the [last writes](crate::storage#what-is-promised) are lost; nothing with [`wait_for_disk`] | the same |
 //!
 //! The first row holds while the live members reach each other, and the last one needs
 //! [data directories](crate::storage). Where [two majorities](crate::guide) can exist, `Majority` promises no more than

@@ -110,7 +110,7 @@
 //! | its node crashes, or pauses until it is Down | the attempts that had begun; a paused one also goes on later |
 //! | the network splits | each due job, on each side, even if the other side cancels it; with `Majority`, only begun attempts |
 //! | an evicted member returns, or a disk comes too late after a stop of all nodes | the jobs that it holds, even if they were finished or cancelled meanwhile |
-//! | all nodes lose power | the jobs of the last 10 ms, unless the queue [waits for the disk](QueueSpec::wait_for_disk) |
+//! | all nodes lose power | the jobs that are [not committed yet](crate::storage#what-is-promised), unless the queue [waits for the disk](QueueSpec::wait_for_disk) |
 //! | you [restore](crate::Cluster::restore) a backup | all jobs in the backup; later jobs are removed |
 //! | a job passes from an entity to a queue, and one of them is away for 25 s longer than the other | that job, even if it was finished or cancelled |
 //! | members change while the node that keeps the job crashes or is Down | a job with a key, even if it was finished or cancelled |

@@ -22,8 +22,8 @@
 //! - **When [`Cluster::wait_durable`] returns `Ok`, this node's disk has every write to a durable table that the node
 //!   had made or received before**, including removals. These writes outlast a power cut of all nodes. To also outlast
 //!   the loss of this disk, call [`Cluster::wait_replicated`].
-//! - **Without `wait_durable`, a crash of all nodes loses the last writes**: on a healthy disk, those of about 10 ms.
-//!   [`Cluster::leave`] waits for the disk.
+//! - **Without `wait_durable`, a crash of all nodes loses the last writes**: on a healthy disk, those of about 10 ms,
+//!   or of the [commit interval](#commit-interval). [`Cluster::leave`] waits for the disk.
 //! - **A disk always holds the state of one instant.**
 //! - **After a restart, the tables are the merge of all disks.** A removed row stays removed, the later of two values
 //!   wins, and no counter counts twice.
@@ -182,6 +182,20 @@
 //! | The disk is slow. | It goes on, and `wait_durable` may time out. |
 //! | The data file is damaged. | It renames the file, emits [`Event::DataSetAside`], and gets the rows from the members. Rows that only this disk held are lost. |
 //! | The directory is in use, not writable, or of another cluster. | It does not start, and leaves the rows untouched. |
+//!
+//! ## Commit interval
+//!
+//! A node commits 5 ms after each change, and each commit copies whole pages. To write far fewer bytes under a steady
+//! load, set [`commit_interval`](StorageConfig::commit_interval) to at most 1 s. **If all processes are killed or lose
+//! power, the writes of that interval are lost, including acknowledged saves and jobs.** A crash of one node loses no
+//! more than it does without the setting.
+//!
+//! These never wait for the interval:
+//!
+//! - `wait_durable` and `leave`;
+//! - fencing tokens, the disk list and other system rows;
+//! - entity types and queues with `wait_for_disk`, also on their witnesses, and those that the node does not declare;
+//! - a backlog of 1,024 rows or 512 KiB.
 //!
 //! ## Stale disks
 //!

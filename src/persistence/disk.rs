@@ -20,7 +20,8 @@ pub struct StorageStatus {
     pub file_bytes: u64,
     /// How many changes of rows wait for the next commit.
     pub backlog: u64,
-    /// For how long the oldest change has been missing on the disk; zero if none is.
+    /// For how long the oldest change has been missing on the disk; zero if none is. Time within the
+    /// [commit interval](crate::storage::StorageConfig::commit_interval) does not count.
     pub lag: Duration,
     /// How many commits have succeeded since the node started.
     pub commits: u64,
@@ -77,6 +78,9 @@ pub struct Disk {
     /// A row has changed.
     #[cfg_attr(not(feature = "storage"), allow(dead_code, reason = "only the writer reads it"))]
     pub(super) changed: Notify,
+    /// A row has changed that may wait for the commit interval.
+    #[cfg_attr(not(feature = "storage"), allow(dead_code, reason = "only the writer reads it"))]
+    pub(super) deferred: Notify,
     /// A round or the writer has ended. Unlike `progress`, it wakes callers in order, so that a simulation repeats.
     pub(super) round_ended: Notify,
     /// A caller waits, so the next round begins at once.

@@ -28,6 +28,7 @@ pub struct OpenedVolume {
     volume: Box<dyn Volume>,
     rows: [LoadedRows; 2],
     summary: DiskSummary,
+    commit_interval: Duration,
 }
 
 impl OpenedVolume {
@@ -57,7 +58,7 @@ impl OpenedVolume {
                     let adopt_stale = config.adopt_stale;
                     let summary =
                         DiskSummary { checkpoint, local_checkpoint, adopt_stale, set_aside, ..DiskSummary::default() };
-                    return Ok(Self { volume, file, rows, summary });
+                    return Ok(Self { volume, file, rows, summary, commit_interval: config.commit_interval });
                 }
                 Err(DataFileError::Damaged(why)) if set_aside.is_none() => SetAsideReason::Damaged { why },
                 Err(DataFileError::Damaged(why)) => return Err(io_error(std::io::Error::other(why))),
@@ -87,7 +88,7 @@ impl OpenedVolume {
 
     /// Splits this into the first inputs of the engine of a node, and the writer for its store.
     pub fn attach(self, owner: Owner, store: Arc<Store>) -> (impl Iterator<Item = DiskInput> + use<>, DiskWriter) {
-        let Self { volume, file, rows: [replicated, local], mut summary } = self;
+        let Self { volume, file, rows: [replicated, local], mut summary, commit_interval } = self;
         summary.is_own = file.owner() == Some(&owner);
         summary.owner = file.owner().map(|owner| owner.node.clone());
         // All copies of a directory of release 0.1.1 get the same id.
@@ -103,12 +104,16 @@ impl OpenedVolume {
         set_aside_files::list(&*volume, &disk);
         for (store, types) in [&store, store.unsent()].into_iter().zip(&file.types) {
             store.load_types(types.clone());
+            if !commit_interval.is_zero() {
+                let disk = Arc::clone(&disk);
+                store.on_deferrable_disk_changes(Arc::new(move || disk.deferred.notify_one()));
+            }
             let disk = Arc::clone(&disk);
             store.on_disk_changes(Arc::new(move || disk.changed.notify_one()));
         }
         let rows = in_batches(replicated).map(DiskInput::Rows).chain(in_batches(local).map(DiskInput::LocalRows));
         let inputs = rows.chain([DiskInput::End(Box::new(summary))]);
-        (inputs, DiskWriter::new(file, volume, owner, directory, store, disk))
+        (inputs, DiskWriter::new(file, volume, owner, directory, store, disk, commit_interval))
     }
 }
 

@@ -37,6 +37,7 @@ pub struct DiskWriter {
     /// Whether the last round failed for lack of room.
     is_full: bool,
     compaction: Compaction,
+    commit_interval: Duration,
     owner: Owner,
     directory: u64,
     store: Arc<Store>,
@@ -51,6 +52,7 @@ impl DiskWriter {
         directory: u64,
         store: Arc<Store>,
         disk: Arc<Disk>,
+        commit_interval: Duration,
     ) -> Self {
         Self {
             file: Some(file),
@@ -59,6 +61,7 @@ impl DiskWriter {
             is_creating: false,
             is_full: false,
             compaction: Compaction::new(),
+            commit_interval,
             owner,
             directory,
             store,
@@ -82,8 +85,12 @@ impl DiskWriter {
                 if let Some(pause) = retry_pause {
                     return sleep(pause).await;
                 }
+                let interval_over = async {
+                    disk.deferred.notified().await;
+                    sleep(self.commit_interval.saturating_sub(COMMIT_DELAY)).await;
+                };
                 let collected = async {
-                    disk.changed.notified().await;
+                    tokio::select! { biased; () = disk.changed.notified() => {}, () = interval_over => {} }
                     disk.progress.send_if_modified(|progress| {
                         progress.behind_since.get_or_insert_with(Instant::now);
                         false

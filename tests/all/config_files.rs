@@ -297,6 +297,10 @@ fn storage_is_set_by_a_file_and_by_variables() {
     }
     let data_dir = |value| load_variable("STORAGE_DATA_DIR", value).unwrap().storage.data_dir;
     assert_eq!(["/data", " \"/data\"\r", ""].map(data_dir), [Some("/data".into()), Some("/data".into()), None]);
+    for (form, bytes) in saved_forms("[storage]\ncommit_interval = '1s'\n") {
+        assert_eq!(load_file(&scratch, bytes).unwrap().storage.commit_interval.as_millis(), 1_000, "{form}");
+    }
+    assert_eq!(load_variable("STORAGE_COMMIT_INTERVAL", "250ms").unwrap().storage.commit_interval.as_millis(), 250);
     assert!(load_variable("STORAGE_DETACH", "true").unwrap().storage.detach);
     assert!(load_variable("STORAGE_ADOPT_STALE", "Yes").unwrap().storage.adopt_stale);
 }
@@ -309,6 +313,8 @@ fn a_wrong_setting_of_storage_is_named() {
         (in_file("[storgae]\ndata_dir = '/data'"), "did you mean `storage`?"),
         (in_file("data_dir = '/data'"), "below `[storage]`"),
         (in_file("[storage]\nadopt_stale = 'true'"), "without quotes"),
+        (in_file("[storage]\ncommit_interval = '2s'"), "storage.commit_interval"),
+        (in_file("commit_interval = '1s'"), "below `[storage]`"),
         (in_file("[storage]\ndata_dir = 7"), "data_dir = 7"),
         (Config::from_toml_str("[storage]\ndata_dir = '/data'").unwrap_err(), "Settings::from_toml_str"),
         (load_variable("STORAGE_ADOPT_STALE", "maybe").unwrap_err(), "`true` or `false`"),

@@ -2,6 +2,7 @@
 
 mod bad_disks;
 mod changed_types;
+mod commit_interval;
 mod compaction;
 mod returning_disks;
 mod unused_files;

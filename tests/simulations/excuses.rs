@@ -41,7 +41,7 @@ excuses! {
     ALONE = "alone", ENTITIES, "A node that sees no other member answers with one copy";
     FRESH_VERSION_LOSES = "fresh-version-loses", ENTITIES, "stays, unless a lone node has made it from Default.";
     ONLY_COPY_DIES = "only-copy-dies", ENTITIES, "each answered change is in some version, unless its only copy dies.";
-    POWER_CUT = "power-cut", ENTITIES, "power cut of all nodes | about 10 ms are lost";
+    POWER_CUT = "power-cut", ENTITIES, "power cut of all nodes | the last writes";
     LATE_DISK = "late-disk", ENTITIES, "The states of a disk that comes later are conflicts.";
     TWO_MAJORITIES = "two-majorities", GUIDE, "two sides can both have a majority if you add nodes to a minority";
     MEMBERS_CHANGE = "members-change", ENTITIES, "A conflict may be reported although nothing was lost";

@@ -70,6 +70,7 @@ pub(super) fn apply_to_settings(
         "FOUNDING_MIN_NODES" => settings.founding.min_nodes = variable.parse("a number of nodes")?,
         "FOUNDING_CONFIRM_ALONE" => settings.founding.confirm_alone = variable.boolean()?,
         "STORAGE_DATA_DIR" => settings.storage.data_dir = Some(variable.value.into()),
+        "STORAGE_COMMIT_INTERVAL" => settings.storage.commit_interval = variable.duration()?,
         "STORAGE_DETACH" => settings.storage.detach = variable.boolean()?,
         "STORAGE_ADOPT_STALE" => settings.storage.adopt_stale = variable.boolean()?,
         _ => apply_to_config(&mut settings.config, variable, unknown)?,
@@ -135,6 +136,7 @@ pub(super) fn apply_to_config(
         | "FOUNDING_CONFIRM_ALONE"
         | "STORAGE_DATA_DIR"
         | "STORAGE_DETACH"
+        | "STORAGE_COMMIT_INTERVAL"
         | "STORAGE_ADOPT_STALE" => {
             return Err(ConfigError::NeedsSettings { key: name.to_owned(), loader: "with_env" });
         }

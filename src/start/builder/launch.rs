@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::Builder;
 use crate::cluster::Cluster;
-use crate::configuration::{Config, ConfigError, check_duration, check_founding_config};
+use crate::configuration::{Config, ConfigError, check_commit_interval, check_duration, check_founding_config};
 use crate::discovery::Strategy;
 use crate::driver::panic_guard::catch_panic;
 use crate::engine::LookupProgress;
@@ -39,6 +39,7 @@ impl Builder {
         check_founding_config(&self.founding)?;
         self.check_role_factories()?;
         self.config.check_ports(&self.strategies)?;
+        check_commit_interval(&self.storage)?;
         self.storage.check()?;
         let draw = StartupRandomSeeds::new()?;
         let config = settings.bind_config(&self.config);
@@ -118,6 +119,7 @@ impl Builder {
         let settings = self.config.to_validated()?;
         check_founding_config(&self.founding)?;
         self.check_role_factories()?;
+        check_commit_interval(&self.storage)?;
         self.storage.check()?;
         let plan = NodeStartupPlan {
             declarative_roles: self.declarative_roles,

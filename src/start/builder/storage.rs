@@ -1,6 +1,7 @@
 //! The settings of a [`Builder`] for durable tables.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use super::Builder;
 
@@ -10,6 +11,14 @@ impl Builder {
     #[doc(alias("persistence", "storage_dir"))]
     pub fn data_dir(mut self, path: impl Into<PathBuf>) -> Self {
         self.storage.data_dir = Some(path.into());
+        self
+    }
+
+    /// For how long the application's rows are batched before they are committed, see
+    /// [`StorageConfig::commit_interval`](crate::storage::StorageConfig::commit_interval).
+    #[doc(alias("everysec", "group_commit", "fsync_interval"))]
+    pub fn commit_interval(mut self, interval: Duration) -> Self {
+        self.storage.commit_interval = interval;
         self
     }
 

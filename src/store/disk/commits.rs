@@ -9,7 +9,7 @@ use crate::store::Store;
 use crate::store::rows::row::{Row, TableName};
 use crate::store::rows::shard::Shard;
 use crate::store::state::core::StoreState;
-use crate::store::state::disk_log::{Checkpoint, DiskChanges, DiskWaker, RestorePhase};
+use crate::store::state::disk_log::{Checkpoint, CommitDue, DiskChanges, DiskWaker, RestorePhase};
 use crate::store::state::durable::CREATION_RECORDS;
 use crate::time::Now;
 
@@ -34,16 +34,29 @@ impl Store {
         self.lock().disk_log.get_or_insert_default().waker = Some(waker);
     }
 
+    /// Sets the function that is called instead while all changes may wait for the commit interval.
+    pub fn on_deferrable_disk_changes(&self, waker: DiskWaker) {
+        self.lock().disk_log.get_or_insert_default().deferred_waker = Some(waker);
+    }
+
+    /// Lets the saved versions in this table wait for the commit interval: their type does not wait for the disk.
+    pub(crate) fn allow_deferred_saves(&self, table: &str) {
+        if let Some(log) = &mut self.lock().disk_log {
+            log.deferrable_saved_tables.insert(table.as_bytes().into());
+        }
+    }
+
     /// Takes what the disk lacks; `None` if that is nothing. Commit all of it or nothing.
     pub fn take_disk_changes(&self, now: Now) -> Option<DiskChanges> {
         let mut core = self.lock();
         let log = core
             .disk_log
             .as_mut()
-            .filter(|log| log.phase == RestorePhase::Done && log.is_due && log.stale_age.is_none())?;
+            .filter(|log| log.phase == RestorePhase::Done && log.due != CommitDue::Never && log.stale_age.is_none())?;
         let (mut rows, new_tables) = (std::mem::take(&mut log.rows), std::mem::take(&mut log.new_tables));
         let (replaces_all, addresses) = (std::mem::take(&mut log.replaces_all), log.addresses.clone());
-        (log.bytes, log.is_due) = (0, false);
+        log.bytes = 0;
+        log.due = CommitDue::Never;
         let has_list = std::mem::take(&mut log.list.is_changed) || replaces_all;
         log.list.is_committing_newcomer = std::mem::take(&mut log.list.has_newcomer);
         let disk_list = (has_list && core.is_replicated).then(|| self.disk_list_records());
@@ -75,7 +88,7 @@ impl Store {
     pub fn rewrite_disk(&self) {
         if let Some(log) = &mut self.lock().disk_log {
             log.replace_all();
-            log.is_due = true;
+            log.due = CommitDue::Now;
         }
     }
 

@@ -6,7 +6,7 @@
 //!
 //! The log never holds more than the store does. If it would, it is dropped, and the next commit writes all rows.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::durable::{SAVED_TABLE_SUFFIX, application_table};
 use crate::crdt::{CausalContext, Record, RowKey};
 use crate::id::ReplicaId;
 use crate::store::StoreStats;
@@ -23,6 +24,11 @@ use crate::time::Stamp;
 /// By how many rows, and how many bytes, the log may exceed the store. Beyond that, the next commit writes all rows.
 const MAX_SURPLUS_ROWS: u64 = 4_096;
 const MAX_SURPLUS_BYTES: u64 = 1 << 20;
+
+/// From this backlog on, no commit waits for the commit interval. A larger one could abort a compaction, or exceed the
+/// limits above.
+const MAX_DEFERRED_ROWS: usize = 1_024;
+const MAX_DEFERRED_BYTES: u64 = 512 << 10;
 
 /// What a disk holds of a store besides the rows. Data directories have these fields in this order.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -72,6 +78,17 @@ pub struct DiskChanges {
 /// Called under the store's lock when there is something to write.
 pub type DiskWaker = Arc<dyn Fn() + Send + Sync>;
 
+/// When the log has to be committed.
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+pub(in crate::store) enum CommitDue {
+    /// Nothing has changed.
+    #[default]
+    Never,
+    /// After the commit interval: only rows of the application have changed.
+    Later,
+    Now,
+}
+
 /// How far the rows of the disk have been merged into the store.
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
 pub(in crate::store) enum RestorePhase {
@@ -110,12 +127,16 @@ pub(in crate::store) struct DiskLog {
     pub(in crate::store) replaces_all: bool,
     /// The age of a stale file. Nothing is committed until the writer has set it aside.
     pub(in crate::store) stale_age: Option<Duration>,
-    pub(in crate::store) is_due: bool,
+    pub(in crate::store) due: CommitDue,
     pub(in crate::store) phase: RestorePhase,
     pub(in crate::store) addresses: Vec<SocketAddr>,
     pub(in crate::store) list: DiskListProgress,
     pub(in crate::store) last_checkpoint: Stamp,
     pub(in crate::store) waker: Option<DiskWaker>,
+    /// Is called instead for changes that may wait. `None` without a commit interval.
+    pub(in crate::store) deferred_waker: Option<DiskWaker>,
+    /// The tables of saved versions that may wait. Any other may hold a witness's copies for `wait_for_disk`.
+    pub(in crate::store) deferrable_saved_tables: BTreeSet<Box<[u8]>>,
 }
 
 impl DiskLog {
@@ -123,6 +144,7 @@ impl DiskLog {
         if self.phase == RestorePhase::Pulling {
             return;
         }
+        let is_deferrable = self.deferred_waker.is_some() && self.is_deferrable(&change.0);
         if !self.replaces_all {
             self.bytes += change.2.as_ref().map_or(change.1.len(), Record::key_value_len) as u64;
             self.rows.push(change);
@@ -131,7 +153,23 @@ impl DiskLog {
         if is_too_long || self.bytes > store.bytes + MAX_SURPLUS_BYTES {
             self.replace_all();
         }
-        self.mark_due();
+        if !is_deferrable || self.has_large_backlog() {
+            self.mark_due();
+        } else if let (CommitDue::Never, Some(wake)) = (self.due, &self.deferred_waker) {
+            self.due = CommitDue::Later;
+            wake();
+        }
+    }
+
+    fn is_deferrable(&self, table: &TableName) -> bool {
+        if table.as_str().ends_with(SAVED_TABLE_SUFFIX) {
+            return application_table(table, &[]).is_some_and(|name| self.deferrable_saved_tables.contains(name));
+        }
+        !table.is_reserved()
+    }
+
+    fn has_large_backlog(&self) -> bool {
+        self.replaces_all || self.rows.len() >= MAX_DEFERRED_ROWS || self.bytes >= MAX_DEFERRED_BYTES
     }
 
     pub(in crate::store) fn add_table(&mut self, name: &[u8]) {
@@ -154,7 +192,8 @@ impl DiskLog {
     }
 
     pub(in crate::store) fn mark_restored(&mut self) {
-        (self.phase, self.is_due) = (RestorePhase::Done, false);
+        self.phase = RestorePhase::Done;
+        self.due = CommitDue::Never;
         self.list.is_changed = true;
         self.mark_due();
     }
@@ -164,8 +203,10 @@ impl DiskLog {
     }
 
     pub(in crate::store) fn mark_due(&mut self) {
-        if !std::mem::replace(&mut self.is_due, true) {
-            self.waker.iter().for_each(|wake| wake());
+        if std::mem::replace(&mut self.due, CommitDue::Now) != CommitDue::Now
+            && let Some(wake) = &self.waker
+        {
+            wake();
         }
     }
 }

@@ -31,7 +31,7 @@ pub(crate) const DISK_LIST_TABLE: &str = "_disks";
 
 /// Ends the name of a table of saved versions. A version that comes back would run its job again, so these tables are
 /// judged like durable ones also in memory.
-const SAVED_TABLE_SUFFIX: &str = "|saved";
+pub(super) const SAVED_TABLE_SUFFIX: &str = "|saved";
 
 /// The creation records of the tables of servers, by the name of the table.
 pub(in crate::store) const CREATION_RECORDS: &str = "_tables";

@@ -12,7 +12,7 @@ use unisono::testkit::CheckTally;
 use super::setup::{Disks, Setup};
 use crate::excuses::{self, Excuse};
 
-/// Within this time, a disk that works has each row of its node.
+/// Within this time, a disk that works has each row of its node, unless that waits for a commit interval.
 const WRITE_BEHIND: Duration = Duration::from_millis(50);
 
 /// A node follows a smaller difference of times at once, and counts it as elapsed.
@@ -83,6 +83,8 @@ struct Period {
 pub(super) struct FaultLog {
     needs_majority: bool,
     awaits_disk: bool,
+    /// [`WRITE_BEHIND`], and the commit interval if saves wait for it.
+    commit_delay: Duration,
     pub(super) hurts: Vec<Hurt>,
     pub(super) crashes_of_ledger_hosts: Vec<(usize, Instant)>,
     risks: Vec<Risk>,
@@ -124,6 +126,8 @@ impl FaultLog {
         Self {
             needs_majority: setup.needs_majority,
             awaits_disk: setup.disks == Disks::Awaited,
+            commit_delay: WRITE_BEHIND
+                + if setup.disks == Disks::Awaited { Duration::ZERO } else { setup.commit_interval },
             hurts: Vec::new(),
             crashes_of_ledger_hosts: Vec::new(),
             risks: Vec::new(),
@@ -175,7 +179,7 @@ impl FaultLog {
         self.calms.push(now);
         self.period = Period::new(members);
         if is_of_all {
-            self.last_calm_of_all = now - WRITE_BEHIND;
+            self.last_calm_of_all = now - self.commit_delay;
             for risk in &mut self.risks {
                 risk.until.get_or_insert(now);
             }
@@ -237,7 +241,7 @@ impl FaultLog {
     pub(super) fn note_stop_of_all(&mut self, disks_are_behind: bool, is_power_cut: bool) {
         let now = Instant::now();
         if is_power_cut && !self.awaits_disk {
-            let from = if disks_are_behind { self.last_calm_of_all } else { now - WRITE_BEHIND };
+            let from = if disks_are_behind { self.last_calm_of_all } else { now - self.commit_delay };
             self.risks.push(Risk { excuse: excuses::POWER_CUT, harm: Harm::Loss, from, until: Some(now) });
         }
         self.note_end_of_lone_copies();
@@ -249,7 +253,7 @@ impl FaultLog {
             self.risks.push(Risk {
                 excuse: excuses::POWER_CUT,
                 harm: Harm::Loss,
-                from: at - WRITE_BEHIND,
+                from: at - self.commit_delay,
                 until: Some(at),
             });
         }

@@ -121,6 +121,7 @@ pub(crate) struct Setup {
     pub(super) has_previous_release: bool,
     /// Whether all nodes write through the last heal and the last checks.
     pub(super) is_busy: bool,
+    pub(super) commit_interval: Duration,
     /// Whether `wait_for_disks` is longer than any start.
     pub(super) is_patient: bool,
     pub(super) evicts_soon: bool,
@@ -177,6 +178,7 @@ impl Setup {
             evicts_soon: rng.percent(if has_entities { 65 } else { 20 }),
             has_previous_release: false,
             is_busy: false,
+            commit_interval: Duration::ZERO,
             faults: Vec::new(),
         };
         setup.faults = Fault::draw(&setup, rng);
@@ -200,7 +202,8 @@ impl Setup {
     /// These choices go by turns, so that each run has its share of them.
     pub(super) fn with_turn_of(self, seed: u64) -> Self {
         let has_previous_release = seed.is_multiple_of(7) && !self.has_web_nodes;
-        Self { is_busy: seed.is_multiple_of(2), has_previous_release, ..self }
+        let commit_interval = Duration::from_secs(u64::from(seed.is_multiple_of(3)));
+        Self { is_busy: seed.is_multiple_of(2), has_previous_release, commit_interval, ..self }
     }
 
     pub(super) fn is_mixed(&self) -> bool {
@@ -235,7 +238,7 @@ impl Setup {
             founding.wait_for_disks = FIVE_MINUTES;
         }
         if self.has_disk(host) {
-            builder = builder.data_dir("/data");
+            builder = builder.data_dir("/data").commit_interval(self.commit_interval);
         }
         if self.has_entities && !self.is_caller(host) && program != Program::WitnessOnly {
             builder = self.with_entities(with_gate(builder), program);

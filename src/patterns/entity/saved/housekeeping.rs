@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::behaviour::SavedEntity;
-use super::saved_type::{SavedType, SavedTypes};
+use super::saved_type::{SavedType, SavedTypes, states_table};
 use crate::cluster::handle::Cluster;
 use crate::engine::Event;
 use crate::patterns::entity::EntitySpec;
@@ -42,6 +42,9 @@ pub(crate) fn host_type<E: SavedEntity>(cluster: &Cluster, spec: &EntitySpec, is
             return log!(error, "the saved entities of type {} cannot run here: {}", Escaped(name), Escaped(&why));
         }
     };
+    if !spec.waits_for_disk {
+        cluster.node.context.store.allow_deferred_saves(states_table(name).name());
+    }
     SavedTypes::of(&cluster.node).add(Arc::clone(&saved));
     let housekeeping = TypeHousekeeping {
         cluster: cluster.clone_non_owning(),
