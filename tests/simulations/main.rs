@@ -21,6 +21,7 @@ mod engines;
 mod entities;
 mod excuses;
 mod findings;
+mod fleet;
 mod folds;
 mod hostile_links;
 mod job_soak;

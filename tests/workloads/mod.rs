@@ -8,6 +8,7 @@ pub(crate) mod doctor;
 pub(crate) mod durable;
 pub(crate) mod engines;
 pub(crate) mod entities;
+pub(crate) mod fleet;
 pub(crate) mod folds;
 #[cfg(feature = "storage")]
 pub(crate) mod jobs;

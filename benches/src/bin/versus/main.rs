@@ -75,6 +75,7 @@ fn main() -> ExitCode {
     let arguments: Vec<_> = std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned()).collect();
     let result = match &arguments[..] {
         [flag, app, side] if flag == apps::FLAG => apps::run(app, side),
+        [flag, workload, size] if flag == apps::fleet::FLAG => apps::fleet::run(workload, size),
         _ => run(&arguments),
     };
     result.inspect_err(|error| eprintln!("versus: {error:#}")).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)

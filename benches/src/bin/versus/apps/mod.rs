@@ -7,6 +7,7 @@ mod calls;
 mod caster;
 mod durable;
 mod entities;
+pub mod fleet;
 mod jobs;
 mod load;
 mod local;
@@ -21,6 +22,7 @@ mod table;
 mod topics;
 
 use std::io::Write;
+use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail};
 use tokio::sync::mpsc;
@@ -106,7 +108,8 @@ async fn serve(app: String, side: Side) -> Result<()> {
         ("jobs", _) => jobs::serve(commands).await,
         ("load", _) => load::serve(commands).await,
         ("local", _) => local::serve(commands).await,
-        ("ordinary", _) => ordinary::serve(commands).await,
+        ("ordinary", _) => ordinary::serve(commands, Duration::ZERO).await,
+        ("ordinary-interval", _) => ordinary::serve(commands, Duration::from_secs(1)).await,
         ("presence", _) => presence::serve(commands).await,
         ("roles", _) => roles::serve(commands).await,
         ("saved", Side::Valkey) => saved::serve_valkey(commands).await,

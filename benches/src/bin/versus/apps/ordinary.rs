@@ -39,13 +39,14 @@ impl SavedEntity for Meter {
     }
 }
 
-pub async fn serve(mut commands: Commands) -> Result<()> {
+pub async fn serve(mut commands: Commands, commit_interval: Duration) -> Result<()> {
     let name = std::process::id().to_string();
     let directory = std::path::absolute(&name)?;
     let cluster = commands
         .start_node(|builder, _| {
             builder
                 .node(name)
+                .commit_interval(commit_interval)
                 .data_dir(directory)
                 .saved_entity::<Meter>(EntitySpec::new("meter").shards(6))
                 .job_queue(QueueSpec::new("jobs").shards(6), |_: u64, _: JobContext| async { Ok(()) })

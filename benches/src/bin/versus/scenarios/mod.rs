@@ -3,6 +3,7 @@
 mod calls;
 mod delivery;
 mod durable;
+mod fleet;
 mod jobs;
 mod local;
 mod members;
@@ -24,6 +25,7 @@ pub fn all() -> Vec<Scenario> {
         writes::all,
         members::all,
         ordinary::all,
+        fleet::all,
         topics::all,
         patterns::all,
         saved::all,

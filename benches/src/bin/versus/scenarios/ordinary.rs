@@ -19,7 +19,7 @@ pub fn all() -> Vec<Scenario> {
             Unit::Bytes,
             &[],
         ),
-        Scenario::new("ordinary-disk", disk)
+        Scenario::new("ordinary-disk", |lab, side| disk(lab, side, "ordinary"))
             .rounds(1)
             .row(
                 "bytes to a node's disk, at 18 rows, 3 saved calls, 3 alarms and 3 jobs a second",
@@ -51,8 +51,8 @@ fn traffic(lab: &Lab, side: Side) -> Result<Vec<Figure>> {
     Ok(vec![Figure::from((fleet.sent_bytes()? - before) / (end - first))])
 }
 
-fn disk(lab: &Lab, side: Side) -> Result<Vec<Figure>> {
-    let mut fleet = Fleet::start(lab, side, "ordinary", 3)?;
+pub fn disk(lab: &Lab, side: Side, app: &str) -> Result<Vec<Figure>> {
+    let mut fleet = Fleet::start(lab, side, app, 3)?;
     let mut work = |seconds: u64| -> Result<(u64, u64)> {
         for (place, node) in fleet.nodes.iter_mut().enumerate() {
             node.tell(&format!("work {place} {seconds}"))?;
