@@ -187,8 +187,8 @@
 //!
 //! A node commits 5 ms after each change, and each commit copies whole pages. To write far fewer bytes under a steady
 //! load, set [`commit_interval`](StorageConfig::commit_interval) to at most 1 s. **If all processes are killed or lose
-//! power, the writes of that interval are lost, including acknowledged saves and jobs.** A crash of one node loses no
-//! more than it does without the setting.
+//! power, the writes of that interval are lost, including acknowledged saves and jobs.** If one node crashes, that
+//! applies to its local tables, and to writes that have reached no other member.
 //!
 //! These never wait for the interval:
 //!

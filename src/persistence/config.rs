@@ -27,8 +27,7 @@ pub struct StorageConfig {
     ///
     /// Set this to run a copy of a directory by itself, and give that node no peers and no broadcast.
     pub detach: bool,
-    /// For how long the application's rows are batched before they are committed; at most 1 s. Default: 0, which
-    /// commits after 5 ms.
+    /// For how long after a commit the application's rows wait for the next one; at most 1 s. Default: 0.
     ///
     /// A longer interval writes far fewer bytes. But if all processes are killed, the writes of that interval are lost,
     /// including acknowledged saves and jobs; see [Commit interval](crate::storage#commit-interval).

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::compaction::Compaction;
 use super::data_file::{DataFile, DataFileError, FileState, Owner};
@@ -80,6 +80,7 @@ impl DiskWriter {
         let mut backoff = ExponentialBackoff::new(MIN_RETRY_PAUSE, MAX_RETRY_PAUSE);
         let mut retry_pause = None;
         let mut is_last = false;
+        let mut round_began = Instant::now();
         while !is_last {
             let due = async {
                 if let Some(pause) = retry_pause {
@@ -87,7 +88,8 @@ impl DiskWriter {
                 }
                 let interval_over = async {
                     disk.deferred.notified().await;
-                    sleep(self.commit_interval.saturating_sub(COMMIT_DELAY)).await;
+                    // The row may have waited since then, if that round was slow.
+                    sleep_until(round_began + self.commit_interval.saturating_sub(COMMIT_DELAY)).await;
                 };
                 let collected = async {
                     tokio::select! { biased; () = disk.changed.notified() => {}, () = interval_over => {} }
@@ -106,6 +108,7 @@ impl DiskWriter {
                 }
             };
             is_last = tokio::select! { biased; () = disk.closing.notified() => true, () = due => false };
+            round_began = Instant::now();
             if self.run_round(clock(), &emit) {
                 backoff.reset();
                 retry_pause = None;

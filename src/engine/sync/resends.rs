@@ -54,15 +54,14 @@ impl SentRows {
         self.prune(now);
     }
 
-    /// The last row or transaction, once, if it is the application's and its probe is due.
+    /// The application's last row or transaction in the last batch, once, if its probe is due.
     fn take_tail(&mut self, now: Instant) -> Option<Vec<Row>> {
         let batch = self.batches.back()?;
         if self.is_tail_probed || now.since(batch.sent_at) < TAIL_LOSS_PROBE_DELAY {
             return None;
         }
         self.is_tail_probed = true;
-        let tail = batch.groups.split(&batch.rows).last()?;
-        tail.iter().all(|row| !row.table.is_reserved()).then(|| tail.to_vec())
+        batch.groups.split(&batch.rows).filter(|group| !group[0].table.is_reserved()).last().map(<[Row]>::to_vec)
     }
 
     pub(in crate::engine) fn prune(&mut self, now: Instant) {
@@ -128,11 +127,11 @@ impl Replication {
         let Some(tail) = self.sent.take_tail(net.cx.now.instant) else { return };
         let mut groups = RowGroups::default();
         groups.insert(&tail);
-        let bodies = self.pack_rows(net.cx, kind::ROWS, &tail, &groups).bodies;
-        // More than one datagram would split a transaction.
-        if bodies.len() == 1 {
+        let packed = self.pack_rows(net.cx, kind::ROWS, &tail, &groups);
+        // Anything but one datagram would split a transaction.
+        if packed.bodies.len() == 1 && packed.too_large.is_empty() {
             let targets = net.members.broadcast_targets(net.cx, None);
-            self.send_packed_rows(net, bodies, &targets);
+            self.send_packed_rows(net, packed.bodies, &targets);
         }
     }
 

@@ -14,7 +14,7 @@ impl Builder {
         self
     }
 
-    /// For how long the application's rows are batched before they are committed, see
+    /// For how long after a commit the application's rows wait for the next one, see
     /// [`StorageConfig::commit_interval`](crate::storage::StorageConfig::commit_interval).
     #[doc(alias("everysec", "group_commit", "fsync_interval"))]
     pub fn commit_interval(mut self, interval: Duration) -> Self {

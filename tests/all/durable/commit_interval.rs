@@ -39,7 +39,7 @@ fn steady_writes_share_one_commit_a_second_and_a_power_cut_loses_at_most_that() 
             cluster.advance(MOMENT).await;
             assert!(node.storage().unwrap().lag < MOMENT);
         }
-        assert_eq!(node.storage().unwrap().commits - before, 3);
+        assert_eq!(node.storage().unwrap().commits - before, 4);
         cluster.unplug("a");
         let kept = settings(&start(&cluster, "a").await).len();
         assert!((126..176).contains(&kept), "{kept}");
@@ -74,6 +74,7 @@ fn a_large_backlog_does_not_wait() {
             let bulk = node.table::<u32, Lww<String>>(TableConfig::new("bulk").durable()).unwrap();
             bulk.insert(&0, &String::new()).unwrap();
             cluster.advance(3 * SECOND).await;
+            node.wait_durable(MOMENT).await.unwrap();
             bulk.insert_many((0..rows).map(|key| (key, "x".repeat(bytes)))).unwrap();
             cluster.advance(MOMENT).await;
             assert_eq!(backlog(&node), waiting);
@@ -92,8 +93,11 @@ fn copies_wait_only_on_nodes_that_know_that_their_type_may() {
             cluster.settle().await.unwrap();
             ledger(&a, 1).call(Order::Deposit(1)).await.unwrap();
             cluster.advance(3 * SECOND).await;
-            ledger(&a, 1).call(Order::Deposit(2)).await.unwrap();
-            cluster.advance(MOMENT).await;
+            // The first one begins the interval.
+            for deposit in [2, 3] {
+                ledger(&a, 1).call(Order::Deposit(deposit)).await.unwrap();
+                cluster.advance(MOMENT).await;
+            }
             assert_eq!([&a, &b, &witness].map(|node| backlog(node) == 0), [waits_for_disk, waits_for_disk, true]);
         });
     }
