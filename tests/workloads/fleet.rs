@@ -68,7 +68,7 @@ async fn write_step(nodes: &[Cluster], step: u64) {
     let began = tokio::time::Instant::now();
     for (place, node) in (1..).zip(nodes) {
         rows(node).insert(&(100 * u64::from(place) + step % 100), &step).unwrap();
-        tokio::time::sleep_until(began + STEP * place / nodes.len().try_into().unwrap()).await;
+        tokio::time::sleep_until(began + STEP * place / u32::try_from(nodes.len()).unwrap()).await;
     }
 }
 
