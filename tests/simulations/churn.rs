@@ -220,7 +220,8 @@ fn time_to_rebalance(seed: u64, churn: Churn) -> Duration {
     let gates = || (0..24).map(|number| RoleSpec::new(format!("gate-{number}")).kind("gate"));
     let mut site = ChurnFixture::new(seed, churn, 1, |_, options| options.roles(gates()));
     let new = site.simulation.add(NodeOptions::named("new").roles(gates()));
-    site.simulation.run_for(Balance::CALM - SECOND);
+    // The seed shifts the churn against the housekeeping, whose period is a multiple of the churn's.
+    site.simulation.run_for(Balance::CALM - SECOND + Duration::from_millis(seed));
     site.next = site.simulation.elapsed();
     let is_start = |event: &Event| matches!(event, Event::RoleStarted { .. });
     site.run_until(&[site.nodes[0]], STEP_TIMEOUT, |simulation| simulation.events(new).iter().any(is_start))
@@ -276,6 +277,13 @@ fn churn_does_not_hold_up_a_move() {
         1,
         &[("new arguments", time_to_restart), ("move", time_to_move), ("balance", time_to_rebalance)],
     );
+}
+
+#[test]
+fn churn_in_step_with_the_housekeeping_does_not_hold_up_balancing() {
+    for seed in 0..6 {
+        assert!(time_to_rebalance(seed, Churn::Jobs) < 3 * SECOND, "seed {seed}");
+    }
 }
 
 #[test]

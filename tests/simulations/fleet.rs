@@ -48,17 +48,15 @@ fn a_rolling_deployment_plans_all_roles_only_a_few_times_for_each_node() {
         })
     };
     let planned = TestCluster::run(1, |cluster| rolling_deployment(cluster, planned_by_new_nodes, 18));
-    println!("PLANNED {planned}");
     // On average, each of the 18 new nodes sees nine replacements.
-    assert!(planned < 18 * 9 * 10 * 256, "{planned}");
+    assert!(planned < 18 * 9 * 5 * 256, "{planned}");
 }
 
 #[test]
 fn lost_datagrams_start_few_sessions() {
     let sessions = TestCluster::run(1, |cluster| packet_loss(cluster, repair_sessions, 0));
-    println!("SESSIONS {sessions}");
     // About 150 datagrams with rows are lost.
-    assert!(sessions < 50, "{sessions}");
+    assert!(sessions < 15, "{sessions}");
 }
 
 #[test]

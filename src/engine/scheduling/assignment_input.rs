@@ -185,6 +185,7 @@ impl RoleManager {
         self.input.refresh_claims(&self.system, &affected);
         affected.merge(&specs);
         let moved = self.input.update_assignment(cx.own_id, &specs, &affected);
+        self.rebalance_delay.was_uneven |= self.input.cached_assignment.computation_info().uneven;
         affected.merge(&moved);
         affected.merge(&to_check);
         affected

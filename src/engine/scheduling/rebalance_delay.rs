@@ -21,6 +21,9 @@ pub(in crate::engine) struct RebalanceDelay {
     /// next housekeeping clears this flag: if the first member saw no change, it never withdraws its declaration,
     /// and the two nodes would never agree.
     pub(in crate::engine) ignores_declaration: bool,
+    /// Whether any plan since the last housekeeping had a role to move. No plan has one while another role is being
+    /// placed, and a periodic job may be at that point at each housekeeping.
+    pub(super) was_uneven: bool,
     /// Since when the members have been the same.
     stable_since: Option<Instant>,
     /// The members of the view, and the kinds that each can build.
@@ -62,8 +65,8 @@ impl RoleManager {
             return;
         }
         let first = self.view().next() == Some(cx.own_id);
-        let uneven = self.assignment_input().cached_assignment.computation_info().uneven;
         let delay = &mut self.rebalance_delay;
+        let uneven = std::mem::take(&mut delay.was_uneven) || self.input.cached_assignment.computation_info().uneven;
         let lasted = delay.stable_since.is_some_and(|since| cx.now.instant.since(since) >= Balance::CALM);
         if first && uneven && lasted && !delay.is_declared {
             delay.is_declared = true;

@@ -235,6 +235,9 @@ pub(crate) fn host_dies_after_a_read_in_its_next_term(seed: u64) -> Result<(), S
         let dropout = network.add(NetworkRule::no_datagrams().from(&bank.at("host")));
         ledger(&host, 7).call_within(Order::Deposit(2), 5 * MS).await.unwrap_err();
         drop(dropout);
+        // These rows displace the lost one from those that a NACK can fetch.
+        let ballast = host.table::<u8, Lww<String>>("ballast").unwrap();
+        ballast.insert_many((0..10).map(|key| (key, "x".repeat(60_000)))).unwrap();
         // The same number of shards in other words restarts the shard.
         let respelled = host.status().role(SHARD).unwrap().spec.clone().arguments("01").revision(1);
         host.add_role(respelled).await.unwrap();
