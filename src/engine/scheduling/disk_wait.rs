@@ -18,7 +18,7 @@ use crate::time::Instant;
 /// The bound is `wait_for_disks` after the last disk that arrived. A node writes its row when it is no longer
 /// `Waiting`, and all other members then take the same step.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) enum DiskWait<P = Progress> {
+pub(super) enum DiskWait<P = DiskWaitProgress> {
     /// Witnesses grant no term.
     Waiting(P),
     /// They grant those that need no majority. The others could not begin before the bound, and get it anew.
@@ -30,7 +30,7 @@ pub(super) enum DiskWait<P = Progress> {
 pub(super) type WaitStage = DiskWait<()>;
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
-pub(super) struct Progress {
+pub(super) struct DiskWaitProgress {
     pub(super) lists: ListFetch,
     /// Whether a takeover has had to wait in this state.
     pub(super) has_held_takeover: bool,
@@ -69,7 +69,7 @@ pub(super) struct Observation<'a> {
 
 impl Default for DiskWait {
     fn default() -> Self {
-        Self::Waiting(Progress::default())
+        Self::Waiting(DiskWaitProgress::default())
     }
 }
 
@@ -84,11 +84,11 @@ impl<P> DiskWait<P> {
 }
 
 impl DiskWait {
-    pub(super) fn progress(&self) -> Option<&Progress> {
+    pub(super) fn progress(&self) -> Option<&DiskWaitProgress> {
         if let Self::Waiting(progress) | Self::MajorityWaits(progress) = self { Some(progress) } else { None }
     }
 
-    pub(super) fn progress_mut(&mut self) -> Option<&mut Progress> {
+    pub(super) fn progress_mut(&mut self) -> Option<&mut DiskWaitProgress> {
         if let Self::Waiting(progress) | Self::MajorityWaits(progress) = self { Some(progress) } else { None }
     }
 
@@ -131,7 +131,7 @@ impl DiskWait {
     }
 }
 
-impl Progress {
+impl DiskWaitProgress {
     /// Returns the deadline.
     fn extend_for_arrivals(&mut self, until: Instant, seen: &Observation<'_>) -> Instant {
         debug_assert!(self.deadline <= Some(until), "an arrival must not shorten the wait");

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use super::disk_census::{DiskCensus, Whereabouts};
 use super::disk_wait::{DiskWait, ListFetch, Observation, WaitStage};
-use super::manager::RoleManagerDirtyFlags;
 use crate::crdt::DepartureProof;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
@@ -173,7 +172,7 @@ impl RoleManager {
         cx: &Context,
         members: &Members,
     ) -> Option<ReplicaId> {
-        if !cx.config.features.contains(Features::MOVED_DIRECTORIES) || self.stale >= RoleManagerDirtyFlags::Members {
+        if !cx.config.features.contains(Features::MOVED_DIRECTORIES) || self.is_view_stale() {
             return None;
         }
         let directories = self.system.directories();

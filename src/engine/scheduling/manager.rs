@@ -165,6 +165,11 @@ impl RoleManager {
         }
     }
 
+    /// Whether a change of the members is not processed yet.
+    pub(super) fn is_view_stale(&self) -> bool {
+        self.stale >= RoleManagerDirtyFlags::Members
+    }
+
     /// Whether a change is not processed yet.
     pub(in crate::engine) fn has_unprocessed_changes(&self) -> bool {
         self.stale > RoleManagerDirtyFlags::Nothing
