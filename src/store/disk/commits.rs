@@ -40,10 +40,9 @@ impl Store {
     }
 
     /// Lets the saved versions in this table wait for the commit interval: their type does not wait for the disk.
+    /// Call this only for a store with a disk, which may be attached later.
     pub(crate) fn allow_deferred_saves(&self, table: &str) {
-        if let Some(log) = &mut self.lock().disk_log {
-            log.deferrable_saved_tables.insert(table.as_bytes().into());
-        }
+        self.lock().disk_log.get_or_insert_default().deferrable_saved_tables.insert(table.as_bytes().into());
     }
 
     /// Takes what the disk lacks; `None` if that is nothing. Commit all of it or nothing.

@@ -18,6 +18,12 @@ fn block_repair(simulation: &Simulation, [host, next, third]: [NodeIndex; 3]) ->
     simulation.network().add(NetworkRule::streams_unanswered().between(&[next], &[host, third]))
 }
 
+/// The row fits no datagram, so no NACK can fetch it.
+fn write_large_row(simulation: &mut Simulation, host: NodeIndex) {
+    simulation.put(host, &table(), b"last", &[7; 2_000]).unwrap();
+    simulation.run_for(Duration::from_millis(2));
+}
+
 #[test]
 fn a_claim_that_overtakes_a_row_waits_for_it() {
     for seed in sample(0..5) {
@@ -48,7 +54,7 @@ fn a_successor_that_missed_the_release_waits_for_the_other_members() {
 fn the_wait_ends_after_three_seconds_with_an_event() {
     let (mut simulation, nodes @ [host, next, _]) = start(1, Handover::BreakBeforeMake);
     let _rule = block_repair(&simulation, nodes);
-    write_without_push(&mut simulation, host, next);
+    write_large_row(&mut simulation, host);
     simulation.leave(host, LONG);
     let took = await_start(&mut simulation, next);
     assert!((3 * SECOND..4 * SECOND).contains(&took) && reported_incomplete_handover(&simulation, next), "{took:?}");
@@ -123,7 +129,7 @@ fn after_a_crash_the_successor_does_not_wait_for_a_row_that_no_member_has() {
 fn after_a_crash_during_the_handover_another_member_ends_the_wait() {
     let (mut simulation, nodes @ [host, next, _]) = start(1, Handover::BreakBeforeMake);
     let rule = block_repair(&simulation, nodes);
-    write_without_push(&mut simulation, host, next);
+    write_large_row(&mut simulation, host);
     simulation.leave(host, LONG);
     simulation.run_for(SECOND / 5);
     assert_eq!(simulation.running("gate"), []);

@@ -42,7 +42,7 @@ pub(crate) fn host_type<E: SavedEntity>(cluster: &Cluster, spec: &EntitySpec, is
             return log!(error, "the saved entities of type {} cannot run here: {}", Escaped(name), Escaped(&why));
         }
     };
-    if !spec.waits_for_disk {
+    if is_durable && !spec.waits_for_disk {
         cluster.node.context.store.allow_deferred_saves(states_table(name).name());
     }
     SavedTypes::of(&cluster.node).add(Arc::clone(&saved));

@@ -51,7 +51,7 @@ fn traffic(lab: &Lab, side: Side) -> Result<Vec<Figure>> {
     Ok(vec![Figure::from((fleet.sent_bytes()? - before) / (end - first))])
 }
 
-pub fn disk(lab: &Lab, side: Side, app: &str) -> Result<Vec<Figure>> {
+pub fn disk(lab: &Lab, side: Side, app: &'static str) -> Result<Vec<Figure>> {
     let mut fleet = Fleet::start(lab, side, app, 3)?;
     let mut work = |seconds: u64| -> Result<(u64, u64)> {
         for (place, node) in fleet.nodes.iter_mut().enumerate() {
