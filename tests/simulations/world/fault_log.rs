@@ -100,9 +100,6 @@ pub(super) struct FaultLog {
     pub(super) clock_leads: Vec<(Instant, Duration)>,
     /// Whether a node has known of no other member after a fault, not even of one that is Down.
     pub(super) has_had_lone_node: bool,
-    /// Whether added nodes had given both sides a majority when all nodes stopped. Each side then has its own list of
-    /// disks, and starts again by it, until the sides have met.
-    pub(super) has_two_clusters: bool,
     /// When nodes reported that an evicted member may have brought finished jobs.
     pub(super) job_warnings: Vec<Instant>,
     pub(super) has_evicted_live_member: bool,
@@ -141,7 +138,6 @@ impl FaultLog {
             time_steps: Vec::new(),
             clock_leads: Vec::new(),
             has_had_lone_node: false,
-            has_two_clusters: false,
             job_warnings: Vec::new(),
             has_evicted_live_member: false,
             tally: RefCell::new(CheckTally::of_one_trial()),
@@ -182,7 +178,6 @@ impl FaultLog {
         let now = Instant::now();
         self.calms.push(now);
         self.period = Period::new(members);
-        self.has_two_clusters = false;
         if is_of_all {
             self.last_calm_of_all = now - self.commit_delay;
             for risk in &mut self.risks {

@@ -187,7 +187,6 @@ impl World {
             }
             return older;
         }
-        self.faults.has_two_clusters |= self.faults.has_new_member_in_split() && self.cluster.running("gate").len() > 1;
         let grows = self.setup.focus == Focus::Growth && self.hosts.iter().any(|host| !host.has_run);
         let is_shutdown = self.setup.focus == Focus::Shutdown;
         let leaves = is_shutdown || (!grows && self.rng.percent(40));
@@ -375,7 +374,7 @@ impl World {
         if !is_promised || self.cold_start.is_none() {
             return;
         }
-        let has_added_nodes = self.faults.has_new_member_in_split() || self.faults.has_two_clusters;
+        let has_added_nodes = self.faults.has_new_member_in_split();
         self.faults.note_check("a majority role runs once", !has_added_nodes);
         if self.cluster.running("gate").len() > 1 && !has_added_nodes {
             // The minority stops when it has noticed the split, and may do that after the others.
