@@ -254,7 +254,8 @@ pub(crate) fn witness_misses_the_token(seed: u64) -> Result<(), String> {
     in_bank(seed, async |bank| {
         let network = bank.cluster.network();
         let _no_repair = network.add(NetworkRule::no_streams());
-        let _lossy = network.add(NetworkRule::loss(0.4).from(&bank.at("next")).to(&bank.at("third")));
+        // The answer to a NACK has to be lost too.
+        let _lossy = network.add(NetworkRule::loss(0.6).from(&bank.at("next")).to(&bank.at("third")));
         let _apart = network.add(NetworkRule::cut().between(&bank.at("host"), &bank.at("next")));
         bank.cluster.freeze("host");
         bank.await_successor().await;
