@@ -109,7 +109,8 @@ fn a_paused_process_is_replaced_and_then_stops_its_gates() {
         let is_there = |seen: &ObservedNodes| agreed(seen, &processes, &NODES);
         let replaced = stage.wait_until("the successor is in the view", TIMEOUT, is_there).await? - began;
         let goes_on = stage.signal(still, "CONT").await?;
-        let is_over = |seen: &ObservedNodes| seen[still].keeps_name == Some(false) && seen[still].gates.is_empty();
+        // The process exits, and may do so before it has printed the end of each gate.
+        let is_over = |seen: &ObservedNodes| seen[still].keeps_name == Some(false) && seen[still].ended;
         let over = stage.wait_until("it says so, and its gates end", TIMEOUT, is_over).await?;
         let knows = |seen: &ObservedNodes| seen["successor"].keeps_name == Some(true);
         stage.wait_until("its successor knows of it", TIMEOUT, knows).await?;
