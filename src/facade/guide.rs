@@ -74,7 +74,7 @@
 //! - It founds no cluster, and no start waits for its disk. The end of the last voter is a stop of all.
 //!
 //! That holds from its admission on. While any node runs release 0.1.4, a non-voter counts as a missing voter until it
-//! is ready, also if it crashes before that.
+//! is ready, even if it crashes before that.
 //!
 //! Upgrade all nodes to 0.1.4 first, and then give the setting to one at a time. While a member has an earlier release,
 //! all vote, and the doctor says so. So do not start the first such node, or end the last, during a split: the two

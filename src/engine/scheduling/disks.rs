@@ -18,7 +18,7 @@ use crate::util::sorted_map::SortedMap;
 pub(in crate::engine) struct Disks {
     /// The id of this node's data directory, if it has one and keeps the list.
     pub(in crate::engine) own_directory: Option<u64>,
-    /// The same, also if it is not to be listed.
+    /// That directory, even if it is not to be listed.
     pub(in crate::engine) announced_directory: Option<u64>,
     /// The number of own writes up to the first row of this process in the list.
     pub(in crate::engine) writes_until_listed: u64,
