@@ -190,3 +190,33 @@ fn a_save_that_a_stuck_disk_has_missed_is_kept_if_a_split_begins_during_the_rest
         assert_eq!(kept_deposits(&a, 1), [1, 2].into());
     });
 }
+
+/// Seeds 71000035 and 73000541 of the trials with web nodes. An evicted disk is an added node, and nothing that `c` can
+/// see tells this partition from the loss of `a` and `b`. After a restart, each side's disks still say the same.
+#[test]
+fn two_disks_that_return_beside_a_minority_make_a_second_majority_only_after_their_eviction() {
+    const FIVE: [&str; 5] = ["a", "b", "c", "d", "e"];
+    for (evict_after, majorities) in [(60 * LONG, 1), (20 * SECOND, 2)] {
+        with_one_history(async |site| {
+            site.founding.wait_for_disks = 10 * SECOND;
+            site.timing.evict_after = Some(evict_after);
+            site.open(&FIVE).await;
+            site.unplug(&FIVE);
+            tokio::join!(site.start("a"), site.start("b"), site.start("c"));
+            site.cluster.advance(LONG).await;
+            let partition = site.cluster.partition(&[&["a", "b"], &["c", "d", "e"]]);
+            tokio::join!(site.start("d"), site.start("e"));
+            site.cluster.advance(LONG).await;
+            assert_eq!(site.gate_hosts().len(), majorities);
+            site.unplug(&FIVE);
+            for name in FIVE {
+                site.start(name).await;
+            }
+            site.cluster.advance(LONG).await;
+            assert_eq!(site.gate_hosts().len(), majorities);
+            partition.heal();
+            site.cluster.advance(LONG).await;
+            assert_eq!(site.gate_hosts().len(), 1);
+        });
+    }
+}

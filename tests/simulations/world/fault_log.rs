@@ -103,6 +103,8 @@ pub(super) struct FaultLog {
     /// When nodes reported that an evicted member may have brought finished jobs.
     pub(super) job_warnings: Vec<Instant>,
     pub(super) has_evicted_live_member: bool,
+    /// Whether added nodes were seen to make a second majority since the last calm. Its disks list only that side.
+    pub(super) has_two_majorities: bool,
     pub(super) tally: RefCell<CheckTally>,
 }
 
@@ -140,6 +142,7 @@ impl FaultLog {
             has_had_lone_node: false,
             job_warnings: Vec::new(),
             has_evicted_live_member: false,
+            has_two_majorities: false,
             tally: RefCell::new(CheckTally::of_one_trial()),
         }
     }
@@ -177,6 +180,7 @@ impl FaultLog {
     pub(super) fn note_calm(&mut self, members: usize, is_of_all: bool) {
         let now = Instant::now();
         self.calms.push(now);
+        self.has_two_majorities = false;
         self.period = Period::new(members);
         if is_of_all {
             self.last_calm_of_all = now - self.commit_delay;

@@ -359,6 +359,7 @@ impl World {
         if self.cold_start.is_none() || !self.rng.percent(if waiting.len() > 1 { 35 } else { 5 }) {
             return;
         }
+        self.check_majority_role().await;
         for host in &waiting {
             self.leave(&[*host]).await;
             self.pass(2 * SECOND).await;
@@ -374,7 +375,7 @@ impl World {
         if !is_promised || self.cold_start.is_none() {
             return;
         }
-        let has_added_nodes = self.faults.has_new_member_in_split();
+        let has_added_nodes = self.faults.has_new_member_in_split() || self.faults.has_two_majorities;
         self.faults.note_check("a majority role runs once", !has_added_nodes);
         if self.cluster.running("gate").len() > 1 && !has_added_nodes {
             // The minority stops when it has noticed the split, and may do that after the others.
@@ -384,6 +385,7 @@ impl World {
         if gates.len() > 1 {
             let excuse = has_added_nodes.then_some(excuses::TWO_MAJORITIES);
             self.faults.require(excuse, || format!("a majority role runs on {gates:?}"));
+            self.faults.has_two_majorities = true;
         }
     }
 
