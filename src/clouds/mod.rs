@@ -1,6 +1,6 @@
-//! What cloud providers report to a machine: its network, and that it will be taken away.
+//! Cloud instance metadata: network information and spot preemption notices.
 //!
-//! Leave the cluster before AWS takes a spot machine away:
+//! Leave the cluster gracefully before AWS reclaims a spot instance:
 //!
 //! ```no_run
 //! # async fn f(cluster: unisono::Cluster) -> Result<(), Box<dyn std::error::Error>> {
@@ -8,14 +8,14 @@
 //!
 //! let (notice, left) = cluster.leave_when_taken(&Preemption::aws()).await;
 //! println!("this machine is taken away: {}", notice.why);
-//! left?; // names what could not be moved to other nodes
+//! left?; // the error lists what could not be moved to other nodes
 //! # Ok(())
 //! # }
 //! ```
 //!
-//! To wait for other reasons to end too, see [`Cluster::leave_when_taken`](crate::Cluster::leave_when_taken).
-//! [`Azure`] also reports the subnets and the region of the machine. The services of the providers can be reached only
-//! from the machine itself, without a proxy.
+//! [`Cluster::leave_when_taken`](crate::Cluster::leave_when_taken) shows how to wait for a preemption notice and a
+//! shutdown signal together. [`Azure`] also reports the instance's subnets and region. Cloud metadata services are
+//! reachable only from the instance itself, not through a proxy.
 
 // A node runs without this module. No answer is trusted to be complete.
 //

@@ -1,6 +1,6 @@
-//! How nodes find each other where broadcast does not reach.
+//! Peer discovery for networks where UDP broadcast is unavailable.
 //!
-//! A strategy looks for addresses of other nodes as long as the node runs. Here it reads them from a file:
+//! A discovery strategy looks for peer addresses for as long as the node runs. This example reads them from a file:
 //!
 //! ```
 //! use unisono::{Cluster, discovery::File};
@@ -8,25 +8,25 @@
 //! let builder = Cluster::builder().own_port(4871).discovery(File::new("/etc/app/peers"));
 //! ```
 //!
-//! Several strategies can run at once. In a configuration file, each is a table `[[discovery]]`, see
+//! Several strategies can run at once. In a configuration file, each strategy is a `[[discovery]]` section; see
 //! [`DiscoveryKind`](crate::config::DiscoveryKind).
 //!
 //! | `kind` | Finds | Feature |
 //! |---|---|---|
 //! | `static`, `file` | hosts in a list, or in a file that may change | |
 //! | `local` | other nodes on this host | |
-//! | `self` | no other nodes, to try one node alone | |
+//! | `self` | no peers, for trying out a single node | |
 //! | `multicast` | nodes that send to a multicast group | |
-//! | `dns`, `srv` | the A and AAAA records of a name, or its SRV records | `dns` |
-//! | `kubernetes` | pods, as soon as they change | `kubernetes` |
-//! | `rancher` | the containers of the same service | `clouds` |
+//! | `dns`, `srv` | a DNS name's A and AAAA records, or its SRV records | `dns` |
+//! | `kubernetes` | pods, by watching the Kubernetes API | `kubernetes` |
+//! | `rancher` | containers of the same Rancher service | `clouds` |
 //!
-//! For a source of your own, implement [`Lookup`], or [`Strategy`] if the source reports addresses by itself. Both can
-//! learn [what became of an address](MemberEvent). In the repository, `docs/operations.md` has a complete configuration
-//! file, and `docs/kubernetes.md` explains the chart.
+//! For a custom address source, implement [`Lookup`] (polled) or [`Strategy`] (pushes addresses). Both traits can
+//! observe [whether a discovered node joined or left](MemberEvent). In the repository, `docs/operations.md` has a
+//! complete configuration file, and `docs/kubernetes.md` explains the Helm chart.
 //!
-//! A wrong address does no harm, and a strategy that fails disconnects no member: it is logged and tried again. But a
-//! new node waits for the first answer of each [`Lookup`] before it founds a cluster, see
+//! A wrong address is harmless, and a failing strategy disconnects no member: the node logs the failure and retries.
+//! However, a new node waits for each [`Lookup`]'s first result before it bootstraps a cluster; see
 //! [`FoundingConfig`](crate::config::FoundingConfig).
 
 // Input: an external source, such as a list, a subnet or a name server. Output: addresses at which a member *may*

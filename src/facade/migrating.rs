@@ -1,11 +1,15 @@
-//! Coming from elsewhere: what the terms of Beethoven, libcluster, peerage, Horde and others are called here.
+//! Coming from Beethoven, libcluster, peerage, Horde, Akka and others: their concepts in unisono.
 //!
-//! unisono has its own protocol, so its nodes cannot join a cluster of any of these libraries.
+//! unisono has its own wire protocol, so its nodes cannot join another library's cluster.
+//!
+//! In CAP terms, unisono is AP by default: every side of a network partition stays available, and tables are eventually
+//! consistent. For [leader election](crate::recipes#leader-election), run a singleton: a [role](crate::role) with one
+//! instance.
 //!
 //! # Beethoven
 //!
-//! This program has a complete configuration, and a server that reports its load. It starts two nodes in one process.
-//! The comments name what each part replaces in [Beethoven](https://github.com/jimurrito/Beethoven).
+//! The program below starts two nodes in one process, with a complete configuration and a server that reports its load.
+//! The comments name each part's equivalent in [Beethoven](https://github.com/jimurrito/Beethoven).
 //!
 //! ```
 //! use std::time::Duration;
@@ -85,7 +89,7 @@
 //!     println!("the least busy node is {}", gary.allocate().ok_or("no node is ready")?.node);
 //! #   assert_eq!(gary.allocate().ok_or("no node is ready")?.node.as_str(), "gary");
 //!
-//!     // The first car is still in the table when larry is gone.
+//!     // The first car is still in the table after larry has left.
 //!     larry.leave().await?;
 //!     assert_eq!(gary.role::<Gate>("entrance").call("XYZ 789".into()).await?, 2);
 //!     gary.leave().await?;
@@ -93,28 +97,28 @@
 //! }
 //! ```
 //!
-//! | In Beethoven | Here | What differs |
+//! | In Beethoven | In unisono | What differs |
 //! |---|---|---|
 //! | `cluster_net`, `cluster_net_mask` | [`net`](crate::Config::net) | A node sends a broadcast instead of trying each address. |
-//! | `listener_port` | [`port`](crate::Config::port) | It is a UDP port. Each node also has an [`own_port`](crate::Config::own_port) for all other traffic. |
-//! | `common_random_backoff` | [`alone_after_least`](crate::config::TimingConfig::alone_after_least), `alone_after_most` | The range is the whole time for which a new node looks for a cluster, not a pause between attempts. |
-//! | `use_az_net` | `Cluster::leave_when_taken` (feature `clouds`) | The node leaves before Azure, AWS or Google Cloud takes a spot machine away. You still set `net`. |
+//! | `listener_port` | [`port`](crate::Config::port) | The port is UDP. Each node also has an [`own_port`](crate::Config::own_port) for all other traffic. |
+//! | `common_random_backoff` | [`alone_after_least`](crate::config::TimingConfig::alone_after_least), `alone_after_most` | The range is a new node's total search time before it bootstraps a cluster, not a backoff between attempts. |
+//! | `use_az_net` | `Cluster::leave_when_taken` (feature `clouds`) | The node leaves before Azure, AWS or Google Cloud preempts its spot instance. You must still set `net`. |
 //! | `roles` | [roles](crate::role) | A role names a *kind* instead of a module. You register the code for each kind on the builder. |
-//! | `DistrServer` | [`DistrServer`](crate::server) | Its [table](crate::table) has typed keys and values. Unlike Mnesia, it has no transactions across nodes: concurrent writes are merged. |
+//! | `DistrServer` | [`DistrServer`](crate::server) | The server's [table](crate::table) has typed keys and values. Unlike Mnesia, it has no distributed transactions: concurrent writes are merged. |
 //! | `create_action`, `entry_point` | [`created`](crate::DistrServer::created), [`init`](crate::DistrServer::init) | Both methods are optional. |
-//! | `subscribe?: true` | [`ServerConfig::changes`](crate::server::ServerConfig::changes) | Changes arrive in `handle_change`. |
+//! | `subscribe?: true` | [`ServerConfig::changes`](crate::server::ServerConfig::changes) | Table changes arrive in `handle_change`. |
 //! | `signal` | [`signals!`](crate::signals!) | The generated functions are methods of a struct. |
 //! | `allocate`, `allocation_list` | [the same names](crate::load) | `allocate_spread` spreads a burst of requests over all nodes but the busiest. |
 //!
 //! # libcluster and peerage
 //!
-//! A topology of [libcluster](https://github.com/bitwalker/libcluster), or a provider of
-//! [peerage](https://github.com/mrluc/peerage), becomes a `[[discovery]]` table in the settings. See
-//! [`discovery`](crate::discovery) for the features that some kinds need.
+//! A [libcluster](https://github.com/bitwalker/libcluster) topology or a [peerage](https://github.com/mrluc/peerage)
+//! provider becomes a `[[discovery]]` section in the TOML settings. [`discovery`](crate::discovery) lists the Cargo
+//! feature that each strategy needs.
 //!
-//! | `Cluster.Strategy` | `Peerage.Via` | `kind` here |
+//! | `Cluster.Strategy` | `Peerage.Via` | unisono's discovery `kind` |
 //! |---|---|---|
-//! | `Epmd` | `List` | `static`, or the setting `peers` |
+//! | `Epmd` | `List` | `static`, or the `peers` setting |
 //! | `LocalEpmd` | | `local` |
 //! | `ErlangHosts` | | `file` |
 //! | `Gossip` | `Udp` | `multicast` |
@@ -125,27 +129,37 @@
 //! | | `Self` | `self` |
 //! | your own strategy | your own `poll` | implement [`Strategy`](crate::discovery::Strategy) or [`Lookup`](crate::discovery::Lookup) |
 //!
-//! A strategy finds addresses with ports, not names such as `app@host`, so there is no basename to configure. A
-//! [cluster key](crate::security) takes the place of the Erlang cookie, and also encrypts the traffic.
+//! A discovery strategy returns socket addresses, not node names such as `app@host`, so there is no basename to
+//! configure. A [cluster key](crate::security) replaces the Erlang cookie, and also encrypts the traffic.
 //!
 //! # Horde
 //!
-//! As with [Horde](https://github.com/derekkraan/horde), both sides of a network split keep working by default, so a
-//! task can run twice.
+//! As with [Horde](https://github.com/derekkraan/horde), both sides of a network partition keep working by default, so
+//! a singleton can run twice (split brain).
 //!
-//! | In Horde | Here | What differs |
+//! | In Horde | In unisono | What differs |
 //! |---|---|---|
 //! | `DynamicSupervisor.start_child` | [`add_role`](crate::Cluster::add_role) | Every role has a unique name. For one task per user or device, use [entities](crate::entity). |
 //! | `Horde.Registry` | [`role`](crate::Cluster::role), [`lookup`](crate::Cluster::lookup) | You call a role by its name, without registering it. |
-//! | `UniformQuorumDistribution` | [`Majority`](crate::role::PartitionPolicy::Majority) | You choose it for each role. |
-//! | `process_redistribution` | [`balance`](crate::Config::balance) | Running roles move to new nodes by default. `off` corresponds to `:passive`. |
-//! | `members: :auto` | no setting | Every node that has registered a kind can run its roles. |
+//! | `UniformQuorumDistribution` | [`Majority`](crate::role::PartitionPolicy::Majority) | The quorum requirement is set per role. |
+//! | `process_redistribution` | [`balance`](crate::Config::balance) | By default, running roles are rebalanced onto new nodes. `off` corresponds to `:passive`. |
+//! | `members: :auto` | no setting | Every node that has registered a role kind can run roles of that kind. |
+//!
+//! # Akka
+//!
+//! | In Akka | In unisono | What differs |
+//! |---|---|---|
+//! | Cluster Singleton | a [role](crate::role) with one instance | By default, each side of a partition runs an instance. |
+//! | Split Brain Resolver | [`PartitionPolicy`](crate::role::PartitionPolicy) | `Majority` and `Quorum(n)` stop a role on a side without quorum; the nodes keep running. |
+//! | Cluster Sharding | [entities](crate::entity) | The first call starts an entity, and `idle` sets its passivation timeout. |
+//! | Distributed Data | [tables](crate::table) | Table reads and writes always use the local replica. |
+//! | node roles | node labels, selected with [`only_on`](crate::RoleSpec::only_on) | In unisono, a role is a task, not a node tag. |
 //!
 //! # Others
 //!
-//! | Library | There | Here | What differs |
+//! | Library | Its concept | In unisono | What differs |
 //! |---|---|---|---|
-//! | [memberlist](https://github.com/hashicorp/memberlist) | the member list | [members](crate::member) | Both use SWIM. Within one subnet, a new node here needs no address of a member. |
+//! | [memberlist](https://github.com/hashicorp/memberlist) | the member list | [members](crate::member) | Both use SWIM. Within one subnet, a unisono node needs no seed address. |
 //! | [chitchat](https://github.com/quickwit-oss/chitchat) | node state | [presence](crate::presence), [tables](crate::table) | A presence entry belongs to its node, but any node can write any key of a table. |
-//! | [Orleans](https://github.com/dotnet/orleans) | a grain with persistent state | a [saved entity](crate::entity) | The nodes themselves keep the state, without a storage provider or a call of `WriteStateAsync`. |
-//! | [Oban](https://github.com/oban-bg/oban) | queues and workers | [job queues](crate::job) | The nodes themselves keep the jobs, so you cannot enqueue one within a transaction of your database. |
+//! | [Orleans](https://github.com/dotnet/orleans) | a grain with persistent state | a [saved entity](crate::entity) | The nodes themselves store the state, without a storage provider or a `WriteStateAsync` call. |
+//! | [Oban](https://github.com/oban-bg/oban) | queues and workers | [job queues](crate::job) | The nodes themselves store the jobs, so you cannot enqueue a job inside your database transaction. |

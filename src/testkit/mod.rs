@@ -1,21 +1,22 @@
-//! A simulated cluster on virtual time: the production engines, on a network that the test controls.
+//! Deterministic simulation testing: production node code on a test-controlled network, in virtual time.
 //!
 //! ```text
 //!   your test ──▶ TestCluster   complete nodes, with your roles and handles, on tokio's paused clock
 //!                      │
 //!   Trial ─────────────┼──▶ Simulation   one engine per host, one queue of events, one seed
-//!     ├ plan, nemesis  │        ├ Network   rules that compose, and end with their guards
-//!     ├ write history  │        ├ faults    kill, unplug, pause, restart, wrong clocks
-//!     └ invariants     │        └ Trace     the inputs of each engine, for a replay without a simulation
+//!     ├ plan, nemesis  │        ├ Network   composable rules, active until their guards drop
+//!     ├ write history  │        ├ faults    kill, unplug, freeze, restart, clock skew
+//!     └ invariants     │        └ Trace     each engine's inputs, for replay without a simulation
 //! ```
 //!
-//! There are four entry points:
+//! The test kit has four entry points:
 //!
-//! - [`TestCluster`] tests an application with its own roles and handles. Its page is a tutorial.
+//! - [`TestCluster`] tests your application, with its own roles and `Cluster` handles. The `TestCluster` documentation
+//!   is a tutorial.
 //! - [`LoopbackCluster`] starts real nodes, for an application that needs sockets or threads.
-//! - [`Simulation`] tests single nodes, step by step.
-//! - [`Trial`] injects faults that follow from a seed, ends them, and requires that the cluster heals. It checks
-//!   invariants all the time. `examples/simulate` runs thousands of trials.
+//! - [`Simulation`] drives individual nodes step by step.
+//! - [`Trial`] injects faults derived from a random seed, removes them, and asserts that the cluster recovers. A trial
+//!   checks invariants throughout the run. `examples/simulate` runs thousands of trials.
 //!
 //! ```
 //! use std::time::Duration;
@@ -31,7 +32,8 @@
 //! simulation.run_until(Duration::from_secs(10), |cluster| cluster.view(larry).len() == 2).unwrap();
 //! ```
 //!
-//! Nothing sleeps, and all randomness comes from the seed. A run of one minute takes milliseconds and repeats exactly.
+//! Simulations never really sleep, and all randomness comes from the seed. A simulated minute takes milliseconds and is
+//! exactly reproducible.
 
 mod cluster;
 mod fake_tasks;
