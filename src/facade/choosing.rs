@@ -1,51 +1,54 @@
-//! Which tool fits which task, and what happens to each in a crash or a network split.
+//! Which tool fits which task, and how each tool behaves in a crash or a network partition.
 //!
-//! | You need | Use | Its promise |
+//! | You need | Use | Guarantee |
 //! |---|---|---|
-//! | data that every node reads and writes | a [table] | All copies become equal. |
-//! | such data after all nodes have stopped | a [durable table] | The rows are also on disk. |
-//! | a task that always runs somewhere | a [role] | It starts on another node when its node fails. |
-//! | a task that answers calls from a table | a [server] | It handles one call at a time. |
-//! | a state for each cart, account or device | a [saved entity] | A change is kept once its call is answered. |
-//! | a task for each key, without a saved state | a [plain entity] | The first call starts it. |
+//! | data that every node reads and writes | a [table] | Replicas are eventually consistent. |
+//! | data that survives a full-cluster restart | a [durable table] | The rows are also on disk. |
+//! | a singleton or other long-running task | a [role] | The task fails over to another node. |
+//! | an actor with its state in a table | a [server] | It handles one call at a time. |
+//! | state for each cart, account or device | a [saved entity] | A change is saved before the reply. |
+//! | a virtual actor per key, without saved state | a [plain entity] | The first call starts it. |
 //! | background work with retries | a [job] | It runs at least once. |
-//! | work on a schedule | a [timer] | The newest due tick runs. |
-//! | live messages for many readers | a [topic] | A message arrives at most once, and losses are reported. |
-//! | to know who is online | a [presence] | An entry ends with its node. |
+//! | scheduled work | a [timer] | The latest due tick runs. |
+//! | publish/subscribe | a [topic] | Delivery is at-most-once, and losses are reported. |
+//! | to know who is online | a [presence] | An entry disappears when its node stops. |
 //! | the least busy node | [load signals] | Every node knows the recent load of all nodes. |
 //!
-//! # What a failure costs
+//! There are recipes for [leader election](crate::recipes#leader-election), [a cache](crate::recipes#a-cache) and
+//! [a rate limiter](crate::recipes#a-rate-limiter).
 //!
-//! A *crash* is the sudden end of one node. In a *split*, the network separates the nodes, and each side goes on by
-//! itself. The table shows the defaults.
+//! # Failure behaviour
 //!
-//! | Tool | After a crash | In a split |
+//! In a *crash*, one node stops abruptly. In a *network partition*, groups of nodes cannot reach each other, and each
+//! side keeps working. The table assumes default settings.
+//!
+//! | Tool | After a crash | During a partition |
 //! |---|---|---|
-//! | table | Writes that reached no other node are lost. | Of two writes to one [`Lww`] row, the earlier is lost. |
-//! | durable table | Such writes return with the node, if they reached its disk. | It behaves like any table. |
-//! | role, server, plain entity | Its memory is lost, and calls in progress fail. | It runs on each side. |
-//! | saved entity | Nothing is lost. | Each side makes a version, and both are kept. |
-//! | job, timer | Work that had begun may run again. | It runs on each side. |
-//! | topic | Messages that were not yet sent are lost. | Messages do not reach the other side. |
-//! | presence | The entries of that node disappear. | Each side sees only its own entries. |
-//! | load signals | The node can be chosen until its crash is noticed. | Each side chooses among its own nodes. |
+//! | table | Unreplicated writes are lost. | Of two writes to one [`Lww`] row, the later wins. |
+//! | durable table | Unreplicated writes that reached the disk reappear when the node restarts. | It behaves like any table. |
+//! | role, server, plain entity | In-memory state is lost, and in-flight calls fail. | It runs on each side (split brain). |
+//! | saved entity | No acknowledged change is lost. | The sides write conflicting versions, and both are kept. |
+//! | job, timer | Started work may run again. | It runs on each side. |
+//! | topic | Unsent messages are lost. | Messages do not reach the other side. |
+//! | presence | The crashed node's entries disappear. | Each side sees only its own entries. |
+//! | load signals | The node can be chosen until its crash is detected. | Each side chooses among its own nodes. |
 //!
 //! # If two tools seem to fit
 //!
-//! - **Table or entity?** Begin with a table: any node reads and writes it without a call, and a [`Counter`] or a
-//!   [`Set`] merges concurrent writes. Use a saved entity if the changes to one key must happen one after another.
-//! - **Role or entity?** A role is a task that you name in advance, such as the consumer of a queue. Entities are for
-//!   many keys that come and go.
-//! - **Job or load signals?** A job waits for a free worker, and is retried. If a caller waits for the answer, let
-//!   [`allocate_spread`](crate::Cluster::allocate_spread) choose a node by its CPU, its memory and your own signals.
-//!   Then send the request there with [`on_node`](crate::Cluster::on_node).
-//! - **Topic or table?** A topic has no history. If a reader that comes later needs the data, write it to a table and
+//! - **Table or entity?** Start with a table: any node reads and writes it locally, and a [`Counter`] or a [`Set`]
+//!   merges concurrent writes. Use a saved entity if updates to one key must be serialized.
+//! - **Role or entity?** A role is a task that you name in advance, such as a queue consumer. Entities suit large,
+//!   dynamic sets of keys.
+//! - **Job or load signals?** A job waits for a free worker, and is retried. If a caller is waiting for the result, let
+//!   [`allocate_spread`](crate::Cluster::allocate_spread) choose a node by CPU, memory and your own signals. Then send
+//!   the request to that node with [`on_node`](crate::Cluster::on_node).
+//! - **Topic or table?** A topic keeps no history. If late subscribers need the data, write it to a table and
 //!   [watch](crate::Table::watch) the table.
-//! - **Timer, alarm or job?** For a cron job, use a timer in a role with one instance. An alarm wakes one saved entity,
-//!   for example after a timeout. A job is one piece of work that may fail, such as sending a mail.
+//! - **Timer, alarm or job?** For a cron job, use a timer in a singleton role. An alarm wakes one saved entity, for
+//!   example after a timeout. A job is a unit of work that may fail, such as sending an email.
 //!
-//! None of these tools is a lock or a transaction. If several keys must change together, keep them in a database, and
-//! let it check the [fencing token](crate::role::FencingToken) of the role that writes.
+//! None of these tools provides locks or transactions. If several keys must change atomically, keep them in a database,
+//! and have the database check the writing role's [fencing token](crate::role::FencingToken).
 //!
 //! [table]: crate::table
 //! [durable table]: crate::storage

@@ -1,8 +1,8 @@
-//! Settings of a node: in code, from a TOML file, or from the environment.
+//! Node configuration: in code, from a TOML file, or from environment variables.
 //!
-//! With the defaults, nodes on one host find each other. For several hosts, set [`Config::net`] to their subnet. The
-//! fields of [`Settings`] are all settings; in the repository, `docs/reference/settings.md` lists them with their
-//! variables.
+//! With the defaults, nodes on one host discover each other. For several hosts, set [`Config::net`] to their subnet.
+//! [`Settings`] holds every setting; `docs/reference/settings.md` in the repository lists the settings and their
+//! environment variables.
 //!
 //! ```
 //! use unisono::{Cluster, config::Settings};
@@ -26,18 +26,19 @@
 //! # Ok::<(), unisono::error::ConfigError>(())
 //! ```
 //!
-//! # Rules that surprise
+//! # Caveats
 //!
-//! - **Nothing is read implicitly.** Call [`Settings::from_toml_file`] and [`Settings::with_env`]. The loaders of
-//!   [`Config`] refuse `[founding]` and `[storage]`.
-//! - **The later source wins.** Call [`Builder::settings`] first, because it replaces all earlier settings.
+//! - **No file or environment variable is loaded implicitly.** Call [`Settings::from_toml_file`] and
+//!   [`Settings::with_env`]. The loading methods of [`Config`] reject the `[founding]` and `[storage]` sections.
+//! - **Later configuration sources override earlier ones.** Call [`Builder::settings`] first, because it replaces all
+//!   earlier settings.
 //! - **A misspelt key in a file is an error**, but a misspelt environment variable is only logged. Install your
 //!   `tracing` subscriber before you load settings.
-//! - **A duration without a unit is in milliseconds.** `unisono doctor --config FILE` reports such doubtful values.
-//! - **All nodes need the same `cluster` and `port`** to meet by broadcast. They should also share one [`Preset`] of
-//!   timers.
-//! - **A running node can change** its timers ([`Cluster::set_timing`]), its discovery ([`Cluster::set_discovery`]) and
-//!   its roles ([`Cluster::add_role`]).
+//! - **A duration without a unit is in milliseconds.** `unisono doctor --config FILE` reports suspicious durations.
+//! - **All nodes need the same `cluster` and `port`** for broadcast discovery. All nodes should also use the same
+//!   timing [`Preset`].
+//! - **A running node can change** its timing settings ([`Cluster::set_timing`]), its discovery settings
+//!   ([`Cluster::set_discovery`]) and its roles ([`Cluster::add_role`]).
 
 #[cfg(doc)]
 use crate::{

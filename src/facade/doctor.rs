@@ -1,8 +1,8 @@
-//! Finds out why nodes do not meet or work badly together, and says what to do.
+//! The doctor diagnoses why nodes fail to form a cluster or misbehave, and suggests remedies.
 //!
 //! [`Cluster::doctor`](crate::Cluster::doctor) examines a running node, and [`Config::doctor`](crate::Config::doctor)
-//! one that has not started. [`Check`] lists what they look for. A healthy cluster has no findings, and a finding lasts
-//! as long as its cause.
+//! examines a configuration before startup. [`Check`] lists the doctor's checks. Each detected problem is a *finding*,
+//! which is reported until its cause is gone. A healthy cluster has no findings.
 //!
 //! ```
 //! # #[tokio::main(flavor = "current_thread")]
@@ -19,9 +19,9 @@
 //! # }
 //! ```
 //!
-//! The doctor checks the members and roles of the whole cluster. It checks settings, disks, types, timers, entities and
-//! presences only on its own node, and probes only the network paths of that node. So ask the node that has the
-//! problem. [`troubleshooting`](crate::troubleshooting) lists the remedies.
+//! The doctor checks membership and roles cluster-wide. Settings, disks, types, timers, entities, presence and network
+//! connectivity are checked only on the local node. So run the doctor on the node that has the problem.
+//! [`troubleshooting`](crate::troubleshooting) lists the remedies.
 
 pub use crate::cluster::RoundTripError;
 pub use crate::operator::doctor::{Check, Finding, Severity};

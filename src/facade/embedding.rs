@@ -1,6 +1,6 @@
-//! A node within your program: threads, runtimes, the log, signals and shutdown.
+//! Embedding a node in your program: threads, runtimes, logging, signals and shutdown.
 //!
-//! A program does not have to be asynchronous. It needs one tokio runtime that keeps running:
+//! Your program does not have to be asynchronous. It only needs one tokio runtime that keeps running:
 //!
 //! ```
 //! # fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -23,19 +23,21 @@
 //!
 //! # Threads and runtimes
 //!
-//! A node handles the network on its own thread, `unisono`, and files and name lookups on threads named `unisono-*`.
-//! Your roles, entities, servers and handlers run on the runtime that called [`start`](crate::Builder::start). If that
-//! runtime is blocked for [`stall_timeout`](crate::Config::stall_timeout), the roles move to other nodes. If it is
-//! dropped, the node ends. A single-threaded runtime runs only within `block_on`.
+//! A node does network I/O on its own thread, `unisono`, and file I/O and DNS lookups on threads named `unisono-*`.
+//! Your roles, entities, servers and handlers run on the runtime that called [`start`](crate::Builder::start). If your
+//! runtime is blocked for [`stall_timeout`](crate::Config::stall_timeout), the roles fail over to other nodes. If your
+//! runtime is dropped, the node stops. A single-threaded runtime runs only within `block_on`.
 //!
-//! Mailboxes spend tokio's cooperative budget, as its channels do, so a busy role lets other tasks run. Watches and
-//! subscriptions do not: in a loop that may fall behind, await `tokio::task::coop::consume_budget()` after each item.
+//! Mailboxes consume tokio's cooperative budget, as tokio's channels do, so a busy role yields to other tasks. Watches
+//! and subscriptions consume no budget: in a loop that may fall behind, await `tokio::task::coop::consume_budget()`
+//! after each item.
 //!
-//! Reads and writes of tables, casts, replies and `publish` need no runtime. They never wait for the network and never
-//! log, so even a logger or the destructor of a thread-local may use them.
+//! Table reads and writes, casts, replies and `publish` need no runtime. These operations never wait for the network
+//! and never log, so even a logger or a thread-local's destructor may use them.
 //!
-//! Async methods work on any tokio runtime that has timers, and **`call` and `leave` panic without them**. So workers
-//! with runtimes of their own, as in actix-web, can share one node. From another executor, hand the future to tokio:
+//! Async methods work on any tokio runtime with timers enabled; **`call` and `leave` panic without timers**. Worker
+//! threads with their own runtimes, as in actix-web, can therefore share one node. From another executor, spawn the
+//! future on tokio:
 //!
 //! ```
 //! # async fn leave(runtime: tokio::runtime::Handle, cluster: unisono::Cluster)
@@ -45,51 +47,53 @@
 //! # }
 //! ```
 //!
-//! After `tokio::time::pause()`, calls to other nodes time out, because the clock jumps ahead while they wait. For such
-//! tests, use `testkit::TestCluster`.
+//! After `tokio::time::pause()`, calls to other nodes time out, because the paused clock auto-advances while they wait.
+//! For tests in virtual time, use `testkit::TestCluster`.
 //!
 //! # Latency
 //!
-//! - [`Builder::spin`](crate::Builder::spin) lets the node's thread poll for a moment before it sleeps. Calls in a
-//!   series then return sooner, and cost more processor time.
-//! - With [`own_thread`](crate::Config::own_thread) off, the node runs on your runtime. Calls are faster, but the other
-//!   nodes consider this one Down if that runtime blocks.
-//! - A thread of very low priority can delay the calls of other threads. A cast or a write briefly holds a lock of the
-//!   node. On busy cores the thread can be preempted just then, and the others wait until it runs again
-//!   (`docs/performance.md` has the figure). If latency matters, let such a thread pass its work to one of normal
-//!   priority.
+//! - [`Builder::spin`](crate::Builder::spin) makes the node's thread busy-poll briefly before it sleeps. Spinning
+//!   lowers the latency of back-to-back calls, and costs more CPU.
+//! - With [`own_thread`](crate::Config::own_thread) off, the node runs on your runtime. Calls are then faster, but if
+//!   your runtime blocks, the other nodes declare this node Down.
+//! - A very low-priority thread can delay other threads' calls (priority inversion). A cast or a write briefly holds an
+//!   internal lock. On busy cores, the lock holder can be preempted, and other threads wait until it runs again
+//!   (`docs/performance.md` has the measurement). If latency matters, have low-priority threads pass their casts and
+//!   writes to a normal-priority thread.
 //!
-//! # Your code within the library
+//! # Callbacks and locks
 //!
-//! The function of an index, the `Ord` of a key and the closure of an update run while the tables are locked. If such
-//! code takes a lock of yours, the whole node waits for that lock. Therefore:
+//! Index functions, a key's `Ord` implementation and update closures run while the tables are locked. If one of these
+//! callbacks takes an application lock, the whole node waits for that lock. For any lock that a callback takes:
 //!
-//! - Hold that lock only briefly. After about a second, the other nodes suspect this one.
-//! - **Use neither a table nor `Cluster::now` while you hold it**, because that deadlocks. For example, an index must
-//!   not log if your logger writes to a table.
-//! - Do not hold it across an await. Entities, servers and timers may use tables on the same thread meanwhile.
+//! - Hold the lock only briefly. If the node is blocked for about a second, the other nodes suspect it has failed.
+//! - **Do not use a table or `Cluster::now` while holding the lock**, because that deadlocks. For example, an index
+//!   function must not log if your logger writes to a table.
+//! - Do not hold the lock across an await. Entities, servers and timers may use tables on the same thread during the
+//!   await.
 //!
-//! # The log
+//! # Logging
 //!
-//! A node logs each event through `tracing`, in a span `unisono`. It keeps the subscriber of the thread that starts it,
-//! or else uses the global one. Install the subscriber before the start, or the lines lack the span. The subscriber
-//! runs on the node's thread, so it must not block for long.
+//! A node logs each event through `tracing`, in a span named `unisono`. The node uses the subscriber of the thread that
+//! starts it, or else the global subscriber. Install the subscriber before starting the node, or the log lines lack the
+//! span. The subscriber runs on the node's thread, so it must not block for long.
 //!
-//! A node survives the panics of a subscriber. That of `tracing_subscriber::fmt` panics if standard error is a closed
-//! pipe or a full disk, and then keeps the unwritten lines in memory. Turn that off with `log_internal_errors(false)`,
-//! which also protects your own tasks.
+//! A node survives panics in the subscriber. The `tracing_subscriber::fmt` subscriber panics if standard error is a
+//! closed pipe or on a full disk, and then keeps the unwritten lines in memory. Disable this panic with
+//! `log_internal_errors(false)`, which also protects your own tasks.
 //!
 //! # Signals and shutdown
 //!
-//! The library installs no signal handler unless you call `unisono::shutdown_signal`. It raises no SIGPIPE, although
-//! the inspector on a Unix socket can if you build with Rust before 1.90.
+//! The library installs no signal handler unless you call `unisono::shutdown_signal`. The library raises no SIGPIPE,
+//! although the inspector on a Unix socket can if you build with Rust before 1.90.
 //!
-//! A node can also end without a signal: by `unisono drain`, or by itself, such as when another process has its name.
-//! [`wait_ended`](crate::Cluster::wait_ended) awaits that, and [`ended`](crate::Cluster::ended) reports it. Exit then,
-//! so that your service manager notices.
+//! A node can also stop without a signal: through `unisono drain`, or on its own, for example when another process has
+//! its name. [`wait_ended`](crate::Cluster::wait_ended) waits for the node to stop, and
+//! [`ended`](crate::Cluster::ended) reports whether it has. Exit the process when the node stops, so that your service
+//! manager notices.
 //!
-//! Await [`leave`](crate::Cluster::leave) before the runtime ends. If axum serves a subscription as server-sent events,
-//! **its graceful shutdown waits until the node ends**. So leave as soon as the signal comes:
+//! Await [`leave`](crate::Cluster::leave) before the runtime shuts down. If axum serves a subscription as server-sent
+//! events, **axum's graceful shutdown waits until the node stops**. So call `leave` as soon as the signal arrives:
 //!
 //! ```no_run
 //! # async fn serve(cluster: unisono::Cluster, listener: tokio::net::TcpListener, routes: axum::Router)
@@ -108,4 +112,5 @@
 //! # }
 //! ```
 //!
-//! Requests that still run then find the node gone. If they must finish, end your streams first, and leave last.
+//! With this shutdown order, in-flight HTTP requests can no longer use the node. If those requests must finish, close
+//! your event streams first, and call `leave` last.

@@ -1,4 +1,4 @@
-//! All errors. Each kind of operation has its own type, and each message says what is wrong and what to do.
+//! All error types. Each kind of operation has its own error type, and each message states the problem and the remedy.
 //!
 //! ```
 //! # use std::time::Duration;
@@ -11,7 +11,7 @@
 //! let cars = cluster.table::<String, Lww<u32>>("cars")?;
 //! let error = cars.insert("ABC 123", &1).unwrap_err();
 //! assert_eq!(error, WriteError::NotReady);
-//! assert!(error.to_string().contains("wait_ready")); // what to do about it
+//! assert!(error.to_string().contains("wait_ready")); // the remedy
 //!
 //! cluster.wait_ready(Duration::from_secs(10)).await?;
 //! cars.insert("ABC 123", &1)?;
@@ -19,33 +19,37 @@
 //! # }
 //! ```
 //!
-//! # Rules that surprise
+//! # Caveats
 //!
-//! - **A call that failed may have been carried out**, but never twice. Ask [`MessageError::is_safe_to_retry`] before
-//!   you send it again.
+//! - **A failed call may still have executed.** Check [`MessageError::is_safe_to_retry`] before you retry a call.
+//! - **Calls are at-most-once, except calls to [saved entities](crate::entity).** The library retries a saved entity's
+//!   call after a failover: the state changes once, but the call's code may run twice, so make its side effects
+//!   idempotent.
 //! - **[`WaitError::Timeout`] says what the node was still waiting for**, such as a member, a table or a role. Log the
 //!   error, or match on its [`Blocker`].
-//! - **A node that has left cannot join again.** Its handles return errors that say so. Start a new node instead.
+//! - **A node that has left the cluster cannot rejoin.** Its handles return errors that say it has left. Start a new
+//!   node instead.
 //!
 //! # Overload
 //!
-//! **Load shedding.** The mailbox of a role, server, entity or handler sheds load once its callers keep giving up on
-//! calls that it has already started. It then refuses, as `Full`, the calls that it would answer too late. A burst or a
-//! stall alone causes no refusal, casts are never shed, and messages keep their order. For calls that take up to a
-//! tenth of their timeout, at least 90 % of the capacity goes into timely answers. The doctor reports a lasting
-//! overload.
+//! **Load shedding.** The mailbox of a role, server, entity or handler sheds load once callers keep abandoning calls
+//! that have already started. While shedding, the mailbox rejects with `Full` the calls that it would answer too late.
+//! A burst or a stall alone causes no shedding, casts are never shed, and messages keep their order. If calls take at
+//! most a tenth of their timeout, goodput stays at 90 % of capacity or more. The doctor reports sustained overload.
 //!
-//! **Outer timeouts.** If callers wrap their calls in `tokio::time::timeout`, the mailbox infers that limit from their
-//! cancellations. That needs callers with equal timeouts, and other callers with the same inner timeout may be refused
-//! too. So prefer `call_within`, which tells the mailbox each deadline. Handlers infer no such limit.
+//! **Outer timeouts.** If callers wrap their calls in `tokio::time::timeout`, the mailbox infers that outer timeout
+//! from their cancellations. The inference needs callers with equal outer timeouts, and may also shed calls from other
+//! callers that use the same inner call timeout. Prefer `call_within`, which sends each call's deadline to the mailbox.
+//! Handlers do not infer outer timeouts.
 //!
-//! **Backpressure.** Once calls of `enqueue` keep timing out, their node limits how many are in flight to that queue.
-//! The others wait up to 5 s before their own timeout starts, and otherwise fail as `Full`. Under an outer timeout,
-//! recent calls go first. The limit ends when no call has reached it for 10 s.
+//! **Backpressure.** Once `enqueue` calls to a job queue keep timing out, the calling node limits how many are in
+//! flight to that queue. Calls over the limit wait up to 5 s to be sent, or fail with `Full`; their own timeout starts
+//! when they are sent. Under an outer timeout, the newest waiting calls are sent first. The concurrency limit is lifted
+//! when no call has hit it for 10 s.
 //!
-//! **Retries.** A retry loop without a delay does not block its thread: a full server or handler reports `Full` after
-//! 10 ms, and other errors of calls spend tokio's cooperative budget. Still use a backoff: it saves CPU time, and the
-//! virtual time of a test passes only while all tasks sleep.
+//! **Retries.** A retry loop without a delay does not block its thread: a full server or handler returns `Full` after
+//! 10 ms, and other call errors consume tokio's cooperative budget. Use a backoff anyway: it saves CPU, and in tests,
+//! virtual time advances only while all tasks sleep.
 
 #[cfg(doc)]
 use crate::{

@@ -1,8 +1,8 @@
-//! How busy the nodes are, and which one gets the next piece of work.
+//! Load balancing: how busy each node is, and which node gets the next request.
 //!
-//! Each node publishes its use of CPU and memory, and the [`signals!`](crate::signals!) that your application adds. To
-//! send a request to the least busy node, register a [handler](Cluster::add_handler) on every node. Then choose a node
-//! with [`Cluster::allocate`], and call it with [`Cluster::on_node`]:
+//! Each node publishes its CPU and memory usage, and the custom gauges that you declare with
+//! [`signals!`](crate::signals!). To send a request to the least busy node, register a [handler](Cluster::add_handler)
+//! on every node. Then choose a node with [`Cluster::allocate`], and call it with [`Cluster::on_node`]:
 //!
 //! ```
 //! use std::{error::Error, time::Duration};
@@ -55,32 +55,33 @@
 //! # }
 //! ```
 //!
-//! The call is sent once, and waits for up to 5 seconds. If it fails, [`MessageError::is_safe_to_retry`] says whether
-//! you can send it to another node without running it twice.
+//! An `on_node` call is sent once, and times out after 5 seconds. If the call fails, [`MessageError::is_safe_to_retry`]
+//! says whether you can retry on another node without executing it twice.
 //!
 //! # How the score is computed
 //!
-//! The least busy node has the lowest score, which is the sum of these parts:
+//! The least busy node has the lowest load score, which is the sum of these components:
 //!
-//! | Signal | Adds |
+//! | Signal | Contribution |
 //! |---|---|
-//! | `percent`, CPU and memory | weight × e^(0.05 × value), so a nearly full resource counts most |
+//! | `percent`, CPU and memory | weight × e^(0.05 × value), so a nearly exhausted resource dominates |
 //! | `count`, `amount`, `pre_processed` | weight × value |
 //! | each role on the node | 0.1 |
 //!
-//! CPU and memory are measured against the limits of the cgroup. [`MonitorConfig`] sets how often, or turns that off.
+//! CPU and memory usage are measured against the cgroup limits. [`MonitorConfig`] sets the sampling interval, or
+//! disables sampling.
 //!
-//! Roles are placed by the same score, except that CPU and memory add nothing up to 80 %. At 85 % they weigh as much as
-//! five roles, and at 95 % as 600. So without your own signals, nodes with room get equal numbers of roles. That needs
-//! release 0.1.4 on all members.
+//! Role placement uses the same score, but ignores CPU and memory usage up to 80 %. Usage of 85 % weighs as much as
+//! five roles, and 95 % as much as 600 roles. So without custom signals, nodes below 80 % get equal numbers of roles.
 //!
-//! # Rules that surprise
+//! # Caveats
 //!
-//! - **Scores are one or two seconds old**, and the CPU and memory in them up to 30 seconds. So `allocate` sends a
-//!   whole burst to one node. For many requests, use [`Cluster::allocate_spread`], which takes the less busy of two
-//!   random nodes. The busiest node never gets a request, so with only two nodes both methods choose alike.
-//! - **Small changes are not published.** A part must change by about a quarter.
-//! - **A new node has the score 0**, so it is chosen first.
+//! - **Scores are one or two seconds old**, and their CPU and memory readings up to 30 seconds. So `allocate` sends a
+//!   whole burst of requests to one node. For many requests, use [`Cluster::allocate_spread`], which picks the less
+//!   busy of two random nodes (power of two choices). `allocate_spread` never picks the busiest node, so with only two
+//!   nodes it behaves like `allocate`.
+//! - **Small load changes are not published.** A score component must change by about 25 % to be published.
+//! - **A new node has a score of 0**, so it is chosen first.
 //! - **A node that is leaving, or whose application hangs, is chosen last**, whatever its score.
 
 #[cfg(doc)]

@@ -1,15 +1,15 @@
-//! Members: which nodes are there, and what happens to them.
+//! Cluster membership: which nodes belong to the cluster, and how failures are detected.
 //!
-//! Each process that joins the cluster is a *member*. The *view* is the list of the members that take part now. A node
-//! enters the view after it has fetched all tables. It is removed when it leaves, or when it is *Down*: the others
-//! consider it dead.
+//! Each process that joins the cluster is a *member*. The *view* is the list of currently active members. A node enters
+//! the view after its initial sync of all tables. A node drops out of the view when it leaves, or when it is *Down*:
+//! the other members consider it dead.
 //!
 //! ```
 //! # use std::time::Duration;
 //! # use unisono::Cluster;
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! // Port 0 takes free ports and turns broadcast off, so gary needs larry's address. On a subnet, leave out both.
+//! // Port 0 picks free ports and disables broadcast, so gary needs a seed node. On a subnet, omit `port` and `peer`.
 //! let larry = Cluster::builder().name("parking").port(0).node("larry").start().await?;
 //! larry.wait_ready(Duration::from_secs(10)).await?;
 //! let gary = Cluster::builder().name("parking").port(0).peer(larry.address()).node("gary").start().await?;
@@ -21,39 +21,44 @@
 //! # }
 //! ```
 //!
-//! On one subnet, nodes find each other by broadcast. Elsewhere, give them [`Config::peers`] or a strategy from
-//! [`discovery`]. The first node then searches for 3 to 5 seconds before it [founds a cluster](FoundingConfig).
+//! On one subnet, nodes discover each other by broadcast. Across subnets, configure seed nodes ([`Config::peers`]) or a
+//! strategy from [`discovery`]. With seed nodes or a strategy, the first node searches for 3 to 5 seconds before it
+//! [bootstraps a cluster](FoundingConfig).
 //!
-//! [`Cluster::members`] lists all known members, and [`Cluster::events`] reports what happens to them. Act on
+//! [`Cluster::members`] lists all known members, and [`Cluster::events`] reports membership changes. Act on
 //! [`Down`](Event::Down) and not on [`Suspected`](Event::Suspected), because most suspected members turn out to be
 //! alive.
 //!
-//! # Rules that surprise
+//! # Caveats
 //!
 //! - **Dropping the last [`Cluster`] handle stops the node like a crash.** Call [`Cluster::leave`] before the process
-//!   ends. It hands the roles and rows to the other nodes.
-//! - **A killed process is noticed within milliseconds, but a silent host only after about two seconds.** [`Preset`]
-//!   adapts that time to your network. It is [longer](Cluster::members) while a large cluster is overloaded. The
-//!   quick way needs a connection that is refused at once. So a kill also takes seconds behind a proxy that accepts
-//!   every connection, such as a sidecar, behind a firewall that drops resets, and on Windows.
-//! - **A name belongs to one process at a time.** A node that restarts gets its name ([`NodeId`]) back, with a new
-//!   [`ReplicaId`]. If a live member has that name, the new process gets [`WaitError::NameTaken`].
-//! - **A Down member is remembered for an hour.** Meanwhile the nodes keep a marker, called a tombstone, for each
-//!   removed row. Then they *evict* the member. [`Cluster::forget`] does that sooner, for a node that will not return.
-//! - **Clusters with different names ignore each other**, also on one subnet.
+//!   exits. This graceful shutdown hands the node's roles and rows over to the other nodes.
+//! - **A killed process is detected within milliseconds, but an unresponsive host only after about two seconds.**
+//!   [`Preset`] adapts the failure detection time to your network. Detection takes [longer](Cluster::members) while a
+//!   large cluster is overloaded. Fast detection relies on a TCP connection being refused immediately. So detecting a
+//!   killed process takes seconds behind a proxy that accepts every connection, such as a sidecar, behind a firewall
+//!   that drops TCP resets, and on Windows.
+//! - **A node name belongs to one process at a time.** A restarted node keeps its name ([`NodeId`]), but gets a new
+//!   [`ReplicaId`]. If a live member already has the name, the new process gets [`WaitError::NameTaken`].
+//! - **A Down member is remembered for an hour.** During that hour, the nodes keep a tombstone for each removed row.
+//!   After the hour, they *evict* the member. [`Cluster::forget`] evicts a member sooner; use it for a node that is
+//!   permanently gone.
+//! - **Clusters with different names ignore each other**, even on the same subnet.
 //!
 //! # Convergence
 //!
-//! A cluster *has converged* when all members of the view see the same members, hold the same tables, and run the roles
-//! where they belong. While all nodes keep writing, there may be no such moment.
+//! A cluster *has converged* when all members in the view see the same members, hold the same tables, and run the roles
+//! assigned to them. Under continuous writes, the tables may never be equal on all nodes. So **[`Cluster::converged`]
+//! can return while tables still differ**: after a second of continuous writes, it only requires every member to hold
+//! all writes made before the call.
 //!
 //! | Before you | Wait for |
 //! |---|---|
 //! | write on this node | [`Cluster::wait_ready`] |
-//! | rely on all nodes knowing this one, or assert something in a test | [`Cluster::converged`] |
-//! | stop another node | [`Cluster::is_ready`] |
+//! | rely on all nodes knowing this node, or assert something in a test | [`Cluster::converged`] |
+//! | stop the next node in a rolling restart | [`Cluster::is_ready`] |
 //!
-//! If a wait times out, its error names what is missing:
+//! If a wait times out, its error names the unmet condition:
 //!
 //! ```
 //! # use std::time::Duration;
@@ -61,7 +66,7 @@
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! # let larry = Cluster::builder().name("doc-converge").port(0).node("larry").preset(Preset::Wan).start().await?;
-//! // The node has just started, and still looks for others. On a busy host, it may not even answer that quickly.
+//! // The node has just started, and is still discovering peers. On a busy host, it may not even answer in 1 ms.
 //! let error = larry.wait_converged(Duration::from_millis(1)).await.unwrap_err();
 //! let WaitError::Timeout { blocker, .. } = error else { panic!("{error}") };
 //! assert!(matches!(blocker, Blocker::NotReady { .. } | Blocker::NoAnswer { .. }), "{blocker}");

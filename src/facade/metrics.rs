@@ -1,10 +1,10 @@
-//! The metrics of a node, by the conventions of Prometheus.
+//! A node's metrics, following Prometheus conventions.
 //!
-//! | Feature | Gives |
+//! | Feature | Provides |
 //! |---|---|
-//! | `metrics` | the text page, for a web server of your own |
-//! | `inspector` | a web server with that page at `/metrics` |
-//! | `metrics-facade` | `Cluster::export_metrics`, for any exporter of the crate `metrics` |
+//! | `metrics` | the Prometheus text format, for your own web server |
+//! | `inspector` | a web server with a `/metrics` endpoint |
+//! | `metrics-facade` | `Cluster::export_metrics`, for any exporter of the `metrics` crate |
 //!
 //! ```
 //! # #[tokio::main(flavor = "current_thread")]
@@ -19,9 +19,10 @@
 //! # }
 //! ```
 //!
-//! Each metric has a [help text](Metric::help) that says what it means. The metrics `unisono_storage_*` need a data
-//! directory. No label names a member. Up to 1,000 roles or tables get their own label, and the rest are summed up as
-//! `(other)`. The shards of an entity type `cart` count as one role, `entity:cart`.
+//! Each metric has a [help text](Metric::help) that says what it means. The `unisono_storage_*` metrics need a data
+//! directory. No metric label contains a member name. Up to 1,000 roles or tables get their own label value, and the
+//! rest are aggregated as `(other)`. All shards of an entity type, such as `cart`, are reported as one role,
+//! `entity:cart`.
 //!
 //! In the repository, `docs/operations.md` says which metrics to alert on, and `examples/kubernetes/monitoring` has
 //! alert rules and a dashboard.

@@ -1,4 +1,4 @@
-//! Who is online: entries in groups, each of which lives as long as its guard and its node.
+//! Presence tracks who is online: grouped entries that last until their guard is dropped or their node stops.
 //!
 //! ```
 //! # #[tokio::main(flavor = "current_thread")]
@@ -8,7 +8,7 @@
 //!
 //! cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
 //! let online: Presence<String, String> = cluster.presence("online")?.named(); // room and user
-//! let entry = online.track("lobby", &"ada".to_owned())?; // keep it with the connection
+//! let entry = online.track("lobby", &"ada".to_owned())?; // keep this guard with the connection
 //!
 //! let (present, mut changes) = online.watch("lobby"); // on any node
 //! assert_eq!(present, [(entry.id(), "ada".to_owned())]);
@@ -20,28 +20,29 @@
 //! # }
 //! ```
 //!
-//! # The promise
+//! # Guarantees
 //!
-//! A node shows an entry while its guard, a [`Tracked`], exists and the node that tracks it is in the
-//! [view](crate::member). A node always shows its own entries. Reads are local, and a change reaches the other nodes as
-//! a write to a table does. Entries that do not change cause no traffic.
+//! An entry is visible while its guard, a [`Tracked`], exists and the tracking node is in the
+//! [membership view](crate::member). A node always sees its own entries. Reads are local, and changes replicate like
+//! table writes. Unchanged entries cause no network traffic.
 //!
 //! | If the node that tracks an entry | The other nodes |
 //! |---|---|
-//! | is killed | hide the entry [usually](crate::member) within milliseconds |
-//! | is paused, is cut off, or loses power | hide it after some seconds |
-//! | becomes reachable again, even after its eviction | show it again by themselves |
-//! | leaves, is restarted, or is evicted | remove it at once |
+//! | is killed | hide the entry, [usually](crate::member) within milliseconds |
+//! | freezes, is partitioned, or loses power | hide the entry after a few seconds |
+//! | becomes reachable again, even after its eviction | show the entry again automatically |
+//! | leaves, is restarted, or is evicted | remove the entry immediately |
 //!
 //! To keep entries visible during a short outage, set [`linger`](PresenceConfig::linger).
 //!
-//! # Rules that surprise
+//! # Caveats
 //!
-//! - **An entry is not a lock.** Each side of a network split shows its own entries.
-//! - **Quick changes may arrive as one**, so a short-lived entry may never appear on another node.
-//! - **A node that returns is first shown with its old entries**, until its later changes have arrived.
-//! - **Entries are only in memory.** Every node holds all of them, up to a [quota](PresenceConfig::quota). No data
-//!   directory, export or snapshot contains them.
-//! - **A node can open 64 presences.** Each has any number of groups, so make a chat room a group.
+//! - **An entry is not a lock.** Each side of a network partition shows its own entries.
+//! - **Rapid changes may be coalesced**, so a short-lived entry may never appear on another node.
+//! - **A reconnected node's stale entries are visible** until its newer changes have replicated.
+//! - **Entries are only in memory.** Every node holds all entries, up to a [quota](PresenceConfig::quota). No data
+//!   directory, export or snapshot contains presence entries.
+//! - **A node can open at most 64 `Presence` collections.** Each collection has any number of groups, so model a chat
+//!   room as a group.
 
 pub use crate::patterns::{Presence, PresenceConfig, PresenceError, PresenceId, Tracked};

@@ -1,9 +1,10 @@
-//! The flight recorder: what happened on a node, to read or to repeat.
+//! The flight recorder: read or replay what happened on a node.
 //!
-//! Every node keeps a log of its last events and their causes. Read it with [`Cluster::story`] or `unisono record`.
+//! Every node keeps a log of its recent events and their causes. Read this log with [`Cluster::story`] or
+//! `unisono record`.
 //!
-//! With [`Builder::record`] or `UNISONO_RECORD=FILE`, a node also records all its inputs from its start. [`replay`] or
-//! `unisono replay FILE --steps` repeats that run without your application.
+//! With [`Builder::record`] or `UNISONO_RECORD=FILE`, a node also records all its inputs from startup. [`replay`] or
+//! `unisono replay FILE --steps` replays the recording without your application.
 //!
 //! ```
 //! # #[tokio::main(flavor = "current_thread")]
@@ -23,14 +24,14 @@
 //! # }
 //! ```
 //!
-//! # Rules that surprise
+//! # Caveats
 //!
-//! - **The file holds all rows and messages unencrypted**, but never a cluster key. A file with
-//!   [hashed values](RecorderConfig::hash_values) hides them, but cannot be repeated.
-//! - **A recording ends at its size limit**, or when the disk is full or too slow. The node keeps running, and
-//!   [`Cluster::recording`] gives the reason.
-//! - **Only the build that recorded a run is sure to repeat it**, on the same kind of processor. Every later version
-//!   opens the file.
+//! - **A recording holds all rows and messages unencrypted**, but never a cluster key. A recording with
+//!   [hashed values](RecorderConfig::hash_values) hides that data, but cannot be replayed.
+//! - **Recording stops at the file size limit**, or when the disk is full or too slow. The node keeps running, and
+//!   [`Cluster::recording`] reports why recording stopped.
+//! - **Replay is guaranteed only with the build that made the recording**, on the same CPU architecture. Every later
+//!   version can still open the file.
 
 #[cfg(doc)]
 use crate::{Builder, cluster::*, configuration::*, patterns::*, recording::RecorderConfig};

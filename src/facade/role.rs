@@ -1,8 +1,10 @@
-//! Roles: work that runs on a given number of nodes.
+//! Roles: supervised tasks that run on a given number of nodes, such as cluster singletons.
 //!
-//! A *role* is a task that the cluster keeps running. Its *kind* names the function that it runs, and each running copy
-//! is an *instance*. The cluster chooses the least busy of the nodes that have registered the kind. When a node dies or
-//! leaves, its roles start on other nodes. The [guide](crate::guide) has the exact promises.
+//! A *role* is a task that the cluster keeps running. A role's *kind* names the function that it runs, and each running
+//! copy is an *instance*. The cluster places an instance on the least busy node that has registered the kind. When a
+//! node crashes or leaves, its roles fail over to other nodes. The guide has the exact
+//! [guarantees](crate::guide#role-guarantees). For leader election, use a singleton role, as in
+//! [this recipe](crate::recipes#leader-election).
 //!
 //! ```
 //! # use std::time::Duration;
@@ -14,7 +16,7 @@
 //!     # .port(0)
 //!     .role_kind("gate", |context: RoleContext| async move {
 //!         println!("{} opens on the {} side", context.role(), context.arguments());
-//!         context.stopped().await; // the cluster wants it elsewhere, or the node leaves
+//!         context.stopped().await; // until the role moves, or the node leaves
 //!         Ok(())
 //!     })
 //!     .role(RoleSpec::new("gate-1").kind("gate").arguments("north"))
@@ -30,7 +32,7 @@
 //!
 //! # Call a role
 //!
-//! Any node can call a role by its name. A *call* has an answer, and a *cast* is a message without one.
+//! Any node can call a role by name. A *call* is a request with a reply, and a *cast* is a fire-and-forget message.
 //!
 //! ```
 //! # use std::time::Duration;
@@ -39,7 +41,7 @@
 //! struct Gate;
 //!
 //! impl RoleProtocol for Gate {
-//!     const NAMED: bool = true; // the types may change in an update: see `versions`
+//!     const NAMED: bool = true; // the types may change in an upgrade: see `versions`
 //!     type Call = String; // a plate
 //!     type Reply = bool; // whether the gate opens
 //!     type Cast = ();
@@ -68,14 +70,14 @@
 //! # }
 //! ```
 //!
-//! A call waits for up to 5 seconds, also while the role moves. [`RoleRef::call_within`] takes another time. If the
-//! role's node dies during a call, that call fails at once. A failed call may have been carried out, unless
-//! [`MessageError::is_safe_to_retry`] is true.
+//! A call waits for up to 5 seconds, even while the role moves between nodes. [`RoleRef::call_within`] takes a custom
+//! timeout. If the role's node crashes during a call, the call fails immediately. A failed call may still have
+//! executed, unless [`MessageError::is_safe_to_retry`] is true.
 //!
 //! # A role on every node
 //!
 //! [`RoleSpec::on_every_node`] runs the role on each node that has registered the kind and has the required labels,
-//! like a `DaemonSet` of Kubernetes. When the cluster has [converged](crate::member#convergence), each such node runs
+//! like a Kubernetes `DaemonSet`. Once the cluster has [converged](crate::member#convergence), each eligible node runs
 //! exactly one instance, unless the role has failed there. [`RoleRef::broadcast`] sends a cast to all instances.
 //!
 //! ```
@@ -92,61 +94,86 @@
 //! let cluster = builder.role_kind("shipper", shipper).role(spec).start().await?;
 //! # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
 //! cluster.converged().await?;
-//! assert_eq!(cluster.roles()[0].wanted, 1); // rises and falls with the number of such nodes
+//! assert_eq!(cluster.roles()[0].wanted, 1); // follows the number of eligible nodes
 //! # Ok(())
 //! # }
 //! ```
 //!
-//! # Where roles run
+//! # Placement and rebalancing
 //!
-//! | [`Balance`] | A role runs on | You get | You accept |
+//! The cluster-wide setting `balance` is `even`, `sticky`, `off` or `rendezvous`:
+//!
+//! | [`Balance`] | An instance starts on | Advantage | Drawback |
 //! |---|---|---|---|
-//! | `Even`, the default | the least busy node | even numbers, and no new one on a node that is [short of CPU or memory](crate::load) | The places depend on the order of starts and crashes. |
-//! | `Rendezvous` | the node with the highest hash of both names | the same places for the same names of nodes | The numbers are even only on average, and loads do not count. |
+//! | `Even`, the default | the least busy node | Instance counts are even, and new instances avoid nodes that are [short of CPU or memory](crate::load). | Placement depends on the order of starts and crashes. |
+//! | `Sticky` | the least busy node | Fewer moves: a node gives up instances only above 1.25 times the mean count, rounded up. | Counts are less even, and moves start immediately, even while nodes join or leave. |
+//! | `Off` | the least busy node | Running instances are never rebalanced. | The first node keeps every role that it started. |
+//! | `Rendezvous` | the node with the highest hash of role name and node name | The same node names give the same placement. | Counts are even only on average, and load is ignored. |
 //!
-//! To shard a cache or work by the same hash, use [`Cluster::rendezvous_ranking`] or [`rendezvous_ranking`].
+//! To shard a cache or work by rendezvous hashing, use [`Cluster::rendezvous_ranking`] or [`rendezvous_ranking`].
 //!
-//! Both modes move at most a tenth of all instances at a time, and one instance of each role. Hold
-//! [`RoleContext::starting`] while a role connects or warms a cache: its move then counts towards the tenth until it is
-//! up, for at most a minute. Failovers, leaves and moves between zones are not limited.
+//! `Even` and `Rendezvous` move at most a tenth of all instances at a time, and one instance per role. Hold the guard
+//! from [`RoleContext::starting`] while an instance connects or warms a cache: its move then counts as in progress
+//! until you drop the guard, for at most a minute. Failovers, graceful shutdowns and moves between zones are not
+//! throttled.
+//!
+//! # Network partitions
+//!
+//! A role's [`PartitionPolicy`] decides which sides of a network partition run the role:
+//!
+//! | Policy | The role runs on | Consequence |
+//! |---|---|---|
+//! | `Overlap`, the default | every side | The role stays available, at the cost of split brain. |
+//! | `Majority` | the side with more than half of the voters | At most one side runs the role; after an even split, neither does. |
+//! | `Quorum(n)` | every side with at least `n` voters | Several sides can run the role, unless `n` exceeds half of all voters. |
+//!
+//! Under any policy, two sides can run the role until the partition is detected. When the partition heals, surplus
+//! instances stop, normally the newest.
+//!
+//! After a full-cluster restart, a `Majority` role also
+//! [waits for a quorum of data directories](crate::guide#avoiding-divergent-histories). With `Majority`, set
+//! [`founding.min_nodes`](crate::config::FoundingConfig::min_nodes) to a majority of the voters, or a host that boots
+//! without its network also runs the role.
 //!
 //! # Failures
 //!
-//! A failed task restarts on its node after a backoff. A node that gives the role up is *excluded* from it for a
-//! minute, and another node takes it. With the default [`Restarts`]:
+//! A failed task restarts on its node with exponential backoff. A node that gives up on a role is *excluded* from
+//! hosting it for a minute, and another node takes over. With the default restart policy ([`Restarts`]):
 //!
 //! | What happens | Result |
 //! |---|---|
-//! | The task fails six times within a minute. | The node gives the role up. |
-//! | It fails six times in a row, with runs of under 150 s between, as after connect timeouts. | The node gives the role up if another one can take it. |
-//! | The role moves back to that node, and fails within 150 s. | One failure is enough. The exclusion doubles, up to an hour. |
-//! | The role lacks an instance because nodes are excluded, as when its database is down. | They try again after 10 s. |
+//! | The task fails six times within a minute. | The node gives up on the role. |
+//! | The task fails six times in a row, each time within 150 s of starting, as with connect timeouts. | The node gives up on the role if another node can host it. |
+//! | The role moves back to a previously excluded node, and fails within 150 s. | The node gives up immediately. Its exclusion period doubles, up to an hour. |
+//! | The role lacks an instance because nodes are excluded, as when its database is down. | The excluded nodes retry after 10 s. |
 //!
-//! Other values of `Restarts` get only the first rule, with their numbers. An error of a task that was asked to stop is
-//! the warning [`Event::RoleCleanupFailed`].
+//! With custom `Restarts`, only the failures-per-window rule applies, with your limits. If a task returns an error
+//! after being asked to stop, its node emits the warning [`Event::RoleCleanupFailed`].
 //!
 //! # Deployments
 //!
-//! By default, the cluster keeps a spec after the nodes that declared it have gone. So a role that you drop goes on,
-//! and a rollback does not undo a higher [revision](field@RoleSpec::revision). The log and the doctor report that, once
-//! all members have release 0.1.4. `unisono reset-role NAME` mends it.
+//! By default, the cluster keeps a role spec after the nodes that declared it are gone. So a role that you delete from
+//! your configuration keeps running, and a rollback does not undo a higher [revision](field@RoleSpec::revision). The
+//! log and the doctor report such leftover specs, and `unisono reset-role NAME` clears them.
 //!
-//! With [`Builder::declarative_roles`], the configurations of the members decide:
+//! With [`Builder::declarative_roles`], the members' configurations are the source of truth:
 //!
-//! - **A node starts its instances with the arguments that it declares itself**, if the kind is the same. So old code
-//!   gets no new arguments. The count and the other fields are those of the highest revision that a member declares.
-//! - **A spec that no member declares gives way** after ten seconds to one that is declared.
-//! - **A role that no member declares ends** after five minutes, and returns with a node that declares it.
+//! - **A node starts its instances with the arguments from its own configuration**, if it declares the same role kind.
+//!   So old code never receives new arguments. The instance count and other fields come from the highest revision that
+//!   any member declares.
+//! - **A spec that no member declares is replaced** after ten seconds by a declared spec of the same role.
+//! - **A role that no member declares stops** after five minutes, and restarts when a node that declares it joins.
 //!
-//! Members that are Down count until they are evicted, with one exception for crashed canaries: if no live member
-//! declares a spec or can host it, a majority restores its own after ten seconds.
-//! The first rule holds on each node with the setting, and the
-//! others once all members have it. Changes at run time, and the shards of entities, are not affected.
+//! The declarations of Down members count until those members are evicted. The exception is a crashed canary: if no
+//! live member declares a spec or can host it, a majority of voters restores its own spec after ten seconds.
+//!
+//! A node with `declarative_roles` always uses its own arguments, but undeclared specs are replaced or stopped only
+//! once all members have the setting. Role changes made at run time, and entity shards, are not affected.
 //!
 //! ## Rename a role
 //!
-//! A new name is a new role, which would run beside the old one until that ends. For a singleton, stop the old role
-//! first. Neither runs until the first new node is ready.
+//! A renamed role is a new role, which would run alongside the old role until that stops. To rename a singleton, stop
+//! the old role first. Neither role then runs until the first upgraded node is ready.
 //!
 //! | Step | From `biller` to `billing` | Rollback |
 //! |---|---|---|
@@ -155,47 +182,45 @@
 //! | 3 | `unisono reset-role billing`, in case a rollback has removed it | `unisono reset-role biller` |
 //! | 4 | Deploy the new version. | Deploy the old version. |
 //!
-//! # Rules that surprise
+//! # Caveats
 //!
-//! - **When the network splits, each side runs the role.** With [`PartitionPolicy::Majority`], at most one side does,
-//!   once the nodes have noticed the split. After a restart of the whole cluster, such a role also [waits until most
-//!   data directories are back](crate::guide). Set [`founding.min_nodes`](crate::config::FoundingConfig::min_nodes)
-//!   to a majority of the voters, or a host that boots without its network runs the role too.
-//! - **A role is not a lock.** If two instances would harm a resource, such as a database, send [`RoleContext::token`]
-//!   with each request. Let the resource refuse a token that is lower than one it has seen. See [`FencingToken`].
-//! - **A task that ends by itself has failed**, even if it returns `Ok(())`. The cluster starts it again after a pause,
-//!   and on another node after several failures. So wait for [`RoleContext::stopped`], or read the mailbox until it
-//!   returns `None`.
-//! - **A role that moves ends before it starts elsewhere**, so there is a short gap. The new node first fetches the
-//!   rows that the old one wrote. With [`Handover::MakeBeforeBreak`] two instances run for a moment instead. Then
-//!   [`leave_timeout`](crate::Config::leave_timeout) must exceed twice the role's start time, or a leave causes a gap
-//!   and the warning [`Event::HandoverTimedOut`].
-//! - **An overloaded mailbox refuses calls as `Full`, so that it can answer the others in time.** See
+//! - **A role is not a lock.** If two instances would harm a resource, such as a database, send the fencing token from
+//!   [`RoleContext::token`] with each request. Have the resource reject any token lower than the highest it has seen.
+//!   The documentation of [`FencingToken`] shows a safe read-modify-write, and what a rejected instance must do.
+//! - **A task that returns without being asked to stop has failed**, even if it returns `Ok(())`. The cluster restarts
+//!   the task after a backoff, and on another node after several failures. In the task, await [`RoleContext::stopped`],
+//!   or read the mailbox until it returns `None`.
+//! - **In a handover, the old instance stops before the new one starts**, so there is a short gap. The new node first
+//!   fetches the rows that the old node wrote. With [`Handover::MakeBeforeBreak`], the two instances briefly overlap
+//!   instead. `MakeBeforeBreak` needs a [`leave_timeout`](crate::Config::leave_timeout) above twice the role's startup
+//!   time, or a graceful shutdown causes a gap and the warning [`Event::HandoverTimedOut`].
+//! - **An overloaded mailbox rejects some calls with `Full`, so that it can answer the rest in time.** See
 //!   [load shedding](crate::error#overload).
-//! - **A cast can be lost although it returned `Ok`**, for example at a full mailbox on another node.
-//!   [`Event::CastsDropped`] reports that. Use [`RoleRef::cast_within`] to wait for room.
-//! - **The first node runs all roles at first.** Ten seconds after the last node has joined or left, roles move until
-//!   the nodes have similar numbers of them. [`Balance`] changes that.
-//! - **Roles share your tokio runtime.** Put code that blocks into `spawn_blocking`.
+//! - **A cast can be lost even if it returned `Ok`**, for example when a remote mailbox is full.
+//!   [`Event::CastsDropped`] reports dropped casts. For backpressure, use [`RoleRef::cast_within`], which waits for
+//!   mailbox capacity.
+//! - **The first node initially runs all roles.** Ten seconds after the last membership change, roles are rebalanced
+//!   until the nodes have similar instance counts. [`Balance`] selects other strategies.
+//! - **Roles share your tokio runtime.** Put blocking code into `spawn_blocking`.
 //!
-//! # Place, change and explain
+//! # Configure and inspect roles
 //!
 //! | To | Use |
 //! |---|---|
 //! | run several instances, one per node | [`RoleSpec::count`](method@RoleSpec::count) |
 //! | choose nodes by label | [`RoleSpec::only_on`] |
 //! | spread the instances over zones | [`RoleSpec::spread_over`](method@RoleSpec::spread_over) |
-//! | keep two roles on different nodes | [`RoleSpec::apart_from`](method@RoleSpec::apart_from) |
-//! | choose which sides of a split run the role | [`RoleSpec::partition`](method@RoleSpec::partition) |
-//! | start the next instance before the old one ends | [`RoleSpec::handover`](method@RoleSpec::handover) |
-//! | set the pauses and retries after failures | [`RoleSpec::restarts`](method@RoleSpec::restarts) |
-//! | pass a state to the next instance | [`RoleContext::hand_over_named`] |
-//! | add or remove a role while the cluster runs | [`Cluster::add_role`], [`Cluster::remove_role`] |
+//! | keep two roles on different nodes (anti-affinity) | [`RoleSpec::apart_from`](method@RoleSpec::apart_from) |
+//! | set the partition policy | [`RoleSpec::partition`](method@RoleSpec::partition) |
+//! | start the new instance before the old one stops | [`RoleSpec::handover`](method@RoleSpec::handover) |
+//! | set the restart backoff and limits | [`RoleSpec::restarts`](method@RoleSpec::restarts) |
+//! | pass state to the next instance | [`RoleContext::hand_over_named`] |
+//! | add or remove a role at run time | [`Cluster::add_role`], [`Cluster::remove_role`] |
 //! | see where roles run, and why | [`Cluster::roles`], [`Cluster::lookup`], [`Cluster::explain`] |
-//! | see what would move if a node left | [`Cluster::what_if`] |
+//! | see which roles would move if a node left | [`Cluster::what_if`] |
 //!
-//! A change that you make while the cluster runs overrides the configurations of all nodes. To let a configuration
-//! apply again, give the role a higher [revision](field@RoleSpec::revision) in it, or call [`Cluster::reset_role`].
+//! A role change made at run time overrides the configurations of all nodes. To make the configuration apply again,
+//! raise the role's [revision](field@RoleSpec::revision) there, or call [`Cluster::reset_role`].
 
 #[cfg(doc)]
 use crate::{

@@ -1,28 +1,29 @@
-//! Keys: only processes that hold a key of the cluster can join it, or read or change its traffic.
+//! Cluster keys: only processes that hold a cluster key can join the cluster, or read or modify its traffic.
 //!
-//! **Every holder of a key is trusted completely.** It can read and write all tables, run any role, and act as any
-//! member. **Without a key**, the same is true of every process that reaches a node.
+//! **Every key holder is fully trusted.** A key holder can read and write all tables, run any role, and impersonate any
+//! member. **Without a cluster key**, every process that reaches a node has this full access.
 //!
-//! Make a key, and keep it out of version control:
+//! Generate a key, and keep it out of version control:
 //!
 //! ```sh
 //! (umask 077; openssl rand -base64 32 > cluster.key)
 //! ```
 //!
 //! Give the key to all nodes: as a file with [`Builder::key_file`], with [`Builder::key`], or as `UNISONO_KEYS` through
-//! [`Settings::with_env`]. All traffic between nodes is then encrypted and authenticated, and replays are
-//! refused. `src/seal/DESIGN.md` in the repository specifies the protocol.
+//! [`Settings::with_env`]. All traffic between nodes is then encrypted and authenticated, and replayed packets are
+//! rejected. `src/seal/DESIGN.md` in the repository specifies the protocol.
 //!
-//! # Rotation
+//! # Key rotation
 //!
-//! You can change the key without a restart, because nodes read their key file every 10 s. No member goes down, and no
-//! write is lost.
+//! You can rotate the key without a restart, because nodes reload their key file every 10 s. During rotation, no member
+//! goes down, and no write is lost.
 //!
-//! 1. Add the new key as the first line of each node's file, in any order.
+//! 1. Add the new key as the first line of each node's key file, in any node order.
 //! 2. Wait until `unisono members` shows two keys under `HOLDS KEYS` for all other members.
-//! 3. Remove the old key from all files. A node that lacks the new key is now cut off, including one that was away.
+//! 3. Remove the old key from all key files. Any node that lacks the new key is now locked out, even if it was offline
+//!    during rotation.
 //!
-//! A program does the same through its [`Keyring`]:
+//! A program can rotate keys through its [`Keyring`]:
 //!
 //! ```
 //! # #[tokio::main(flavor = "current_thread")]
@@ -52,21 +53,22 @@
 //! # }
 //! ```
 //!
-//! # A first key for a running cluster
+//! # Enable encryption on a running cluster
 //!
-//! Give each node the key with [`Mode::Prefer`], which still accepts unencrypted traffic. Calls that are under way may
-//! fail during this step. When [`Keyring::members`] shows all members as `Sealed`, change each node to
-//! [`Mode::Require`]. Both steps work by rolling restarts, or through the [`Keyring`].
+//! Give each node the key with [`Mode::Prefer`], which still accepts unencrypted traffic. In-flight calls may fail
+//! during this step. When [`Keyring::members`] shows all members as `Sealed` (encrypted), switch each node to
+//! [`Mode::Require`]. You can make both mode changes by rolling restarts, or through the [`Keyring`].
 //!
-//! # Rules that surprise
+//! # Caveats
 //!
-//! - **A node with a wrong key, or with none, founds a cluster of its own**, and runs its roles there. Both sides
-//!   report it ([`Event::NotAuthentic`], [`Event::KeyRefused`]). If `peers` or a lookup named a member, the node waits
-//!   30 s first, and [`Cluster::wait_ready`] fails with the reason.
-//! - **A leaked key decrypts recorded UDP traffic**, which carries rows. Recorded TCP traffic stays secret.
+//! - **A node with a wrong or missing key bootstraps a separate cluster**, and runs its roles there (split brain). Both
+//!   clusters report the key mismatch ([`Event::NotAuthentic`], [`Event::KeyRefused`]). If `peers` or a discovery
+//!   lookup pointed it to a member, the node waits 30 s before bootstrapping, and [`Cluster::wait_ready`] fails with
+//!   the reason.
+//! - **A leaked key decrypts recorded UDP traffic**, which carries rows. TCP traffic has forward secrecy.
 //! - **Addresses, packet sizes, timing and key ids are visible** on the network.
-//! - **Do not clone or restore the memory of a running node.** The copy repeats nonces for a while, so an attacker can
-//!   read and forge some datagrams.
+//! - **Do not clone or restore a memory snapshot of a running node.** The copy reuses nonces for a while, so an
+//!   attacker can read and forge some datagrams.
 
 #[cfg(doc)]
 use crate::{Builder, cluster::*, configuration::*, engine::*, patterns::*};

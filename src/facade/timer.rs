@@ -1,4 +1,4 @@
-//! Timers: work that a role does at scheduled times, once for the whole cluster.
+//! Timers: scheduled work that a role runs once for the whole cluster, like a cron job.
 //!
 //! ```
 //! # use std::time::Duration;
@@ -8,7 +8,7 @@
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! let reporter = |context: RoleContext| async move {
 //!     let mut ticks = context.ticks("report", Every::new(Duration::from_secs(3_600)))?;
-//!     while let Some(tick) = ticks.next().await { // `None` once the role is asked to end
+//!     while let Some(tick) = ticks.next().await { // `None` once the role is asked to stop
 //!         println!("the report of {}; {} were missed", tick.slot(), tick.missed());
 //!         tick.done()?;
 //!     }
@@ -23,35 +23,36 @@
 //! # }
 //! ```
 //!
-//! A *slot* is a scheduled time, and a *tick* asks the [role](crate::role) to do the work of one slot. The cluster
-//! remembers the last slot that was done, and [`Cluster::timers`] shows it. For calendars and cron expressions, see
-//! [`Schedule`].
+//! A *slot* is a scheduled time, and a *tick* tells the [role](crate::role) to do one slot's work. The cluster records
+//! each timer's last completed slot, which [`Cluster::timers`] shows. For calendars and cron expressions, see
+//! [`Schedule`]. The [leader election](crate::recipes#leader-election) recipe runs a cron task with a fencing token.
 //!
-//! # The promise
+//! # Guarantees
 //!
-//! - **The newest due slot runs at least once**, as long as the role runs and a node remembers the timer. It is offered
-//!   until you call [`Tick::done`], or until a newer slot is due.
-//! - **Older slots are skipped**, for example after an outage. [`Tick::missed`] counts them.
-//! - **No tick is early** by the time of the cluster, [`Cluster::now`]. The ticks of one instance never overlap.
-//! - **A timer continues when its role [moves](crate::guide).** A tick that is done within the role's stop grace is not
-//!   repeated.
-//! - **A timer outlasts a stop of all nodes** if the role's nodes have a [data directory](crate::storage). Otherwise it
-//!   starts anew with the next slot.
+//! - **The latest due slot runs at least once**, as long as the role runs and some node still holds the timer's state.
+//!   The slot's tick is redelivered until you call [`Tick::done`], or until a newer slot is due.
+//! - **Missed slots are skipped**, for example after an outage. [`Tick::missed`] counts the skipped slots.
+//! - **No tick fires early**, measured in cluster time ([`Cluster::now`]). The ticks of one role instance never
+//!   overlap.
+//! - **A timer continues when its role [moves](crate::guide#role-guarantees) to another node.** A tick that completes
+//!   within the role's shutdown grace period is not repeated.
+//! - **A timer survives a full-cluster restart** if the role's nodes have a [data directory](crate::storage). Without
+//!   data directories, the timer starts over with the next slot.
 //!
 //! # When a slot runs twice
 //!
-//! - The node crashes or pauses before its `done` has reached another node.
-//! - Two instances run at once, during a network split or with [`MakeBeforeBreak`](Handover::MakeBeforeBreak).
-//! - All nodes have stopped, and the disk of the first one to start lacks the last `done`.
-//! - The time of the cluster is [corrected backwards](crate::Event::TimerRewound).
+//! - The node crashes or freezes before its `Tick::done` has replicated to another node.
+//! - Two instances run at once, during a network partition or with [`MakeBeforeBreak`](Handover::MakeBeforeBreak).
+//! - After a full-cluster shutdown, the first node to restart lacks the last `Tick::done` on its disk.
+//! - Cluster time is [corrected backwards](crate::Event::TimerRewound).
 //!
-//! If that would do harm, use [`Tick::slot`] as an idempotency key, for example in a unique column of your database. It
-//! is the same on all nodes.
+//! If a duplicate run is harmful, use [`Tick::slot`] as an idempotency key, for example in a unique database column.
+//! The slot value is identical on all nodes.
 //!
 //! # Several instances
 //!
-//! If a role has several instances, **each of them gets every slot**. Each then has its own timer, which belongs to the
-//! name of its node. For work that should run once in the cluster, use a role with one instance.
+//! If a role has several instances, **each instance gets every slot**. Each instance then has its own timer, keyed by
+//! its node's name. For work that should run once per cluster, use a singleton role.
 
 #[cfg(doc)]
 use crate::{Builder, cluster::*, configuration::*, patterns::*, roles::*, time::WallTime};

@@ -1,11 +1,11 @@
-//! One trace across nodes, with OpenTelemetry.
+//! Distributed tracing with OpenTelemetry.
 //!
-//! With the feature `opentelemetry`, a message that is sent within a span carries the W3C trace context. Add the layer
-//! of **tracing-opentelemetry 0.34** (with opentelemetry 0.33) to your subscriber; other versions do not work. Leave
-//! its context activation on, and let it see the level `INFO` of the target `unisono`, as `examples/support/traces.rs`
-//! does.
+//! With the feature `opentelemetry`, a message sent within a span carries the W3C trace context. Add the
+//! **tracing-opentelemetry 0.34** layer (with opentelemetry 0.33) to your subscriber; other versions do not work. Leave
+//! the layer's context activation enabled, and let the layer receive `INFO` spans of the target `unisono`, as
+//! `examples/support/traces.rs` does.
 //!
-//! To send the traces of the example shop to Jaeger:
+//! To send the traces of the `shop` example to Jaeger:
 //!
 //! ```sh
 //! OTEL_EXPORTER_OTLP_ENDPOINT=http://127.0.0.1:4318 cargo run --example shop --features example-otlp -- --web
@@ -20,26 +20,26 @@
 //!
 //! # Spans
 //!
-//! | Message | Sender's span | Receiver's span | The receiver's span is |
+//! | Message | Sender's span (name, kind) | Receiver's span (name, kind) | The receiver's span is |
 //! |---|---|---|---|
-//! | call | `NAME`, client | `NAME`, server | a child |
-//! | cast | `send NAME`, producer | `process NAME`, consumer | a child |
-//! | topic message, or attempt of a job | `send NAME`, producer | `process NAME`, consumer | a new trace, with a link |
+//! | call | `NAME`, client | `NAME`, server | a child span |
+//! | cast | `send NAME`, producer | `process NAME`, consumer | a child span |
+//! | topic message, or job attempt | `send NAME`, producer | `process NAME`, consumer | a new trace, with a span link |
 //!
-//! `NAME` is the name of the role, entity type, handler, topic or queue. Spans contain no values, keys of entities or
-//! error texts.
+//! `NAME` is the name of the role, entity type, handler, topic or queue. Spans contain no payloads, entity keys or
+//! error messages.
 //!
 //! | Attribute | Value |
 //! |---|---|
 //! | `rpc.system.name`, `messaging.system` | `unisono` |
 //! | `rpc.method`, `messaging.destination.name` | `NAME` |
-//! | `messaging.destination.template` | the [template](crate::topic::Topic::span_template) of a topic |
-//! | `server.address`, `server.port` | the node that was called last |
+//! | `messaging.destination.template` | the topic's [name template](crate::topic::Topic::span_template) |
+//! | `server.address`, `server.port` | the node that the call was last sent to |
 //! | `messaging.operation.name`, `messaging.operation.type` | `send` or `process` |
-//! | `messaging.message.id` | the id or key of a job |
-//! | `error.type` | the variant, such as `Timeout` |
+//! | `messaging.message.id` | the job's id or key |
+//! | `error.type` | the error variant, such as `Timeout` |
 //! | `unisono.endpoint.kind` | `role`, `entity`, `handler`, `topic` or `queue` |
-//! | `unisono.mailbox.duration` | the seconds spent in the mailbox |
+//! | `unisono.mailbox.duration` | the seconds that the message waited in the mailbox |
 //!
 //! # Continue the trace
 //!
@@ -71,10 +71,10 @@
 //!
 //! # Limits
 //!
-//! - Ticks, alarms, and messages through a [`LocalServer`] continue no trace.
-//! - Baggage is not carried, and a `tracestate` is shortened to 512 bytes.
-//! - If a context is malformed or makes its message too large, the message arrives without it. But when a saved entity
-//!   enqueues a job, the context counts towards the size of its state.
+//! - Timer ticks, alarms, and messages through a [`LocalServer`] do not propagate the trace context.
+//! - Baggage is not propagated, and `tracestate` is truncated to 512 bytes.
+//! - If a trace context is malformed or makes its message too large, the message is delivered without the context. But
+//!   when a saved entity enqueues a job, the trace context counts towards the entity's state size limit.
 
 #[cfg(doc)]
 use crate::{entity::EntityMailbox, role::Mailbox, server::LocalServer, topic::Subscription};
