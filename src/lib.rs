@@ -1,8 +1,13 @@
-//! Several tokio processes that act as one application.
+//! A coordination library for tokio applications that run as several processes.
 //!
-//! The processes find each other on the network and agree on which of them are there. They share tables, and they keep
-//! each role running on as many nodes as it asks for. When a node dies, its roles start on other nodes. There is no
-//! leader, no quorum and no database server: every node holds all data and can run alone.
+//! unisono is AP by default, in CAP terms, and needs no database server: every node holds all data and can run alone.
+//! SWIM membership (through `foca`) detects node failures. A delta-CRDT map replicates *tables* to every node. A
+//! deterministic assigner places *roles*: tasks that run on a given number of nodes, and fail over when a node dies.
+//! The assigner uses rendezvous hashing among the least busy nodes or, optionally, regardless of load.
+//!
+//! A role with one instance is a cluster singleton, which gives you leader election. Split brain is allowed by default:
+//! in a network partition, each side accepts writes and runs its own leader.
+//! [`PartitionPolicy::Majority`](crate::role::PartitionPolicy::Majority) makes a role require a quorum.
 //!
 //! ```text
 //!       larry                     gary                      harry
@@ -16,8 +21,8 @@
 //!
 //! # A first program
 //!
-//! This node joins the cluster `parking`, or founds it. It offers to run the gate, and writes to a table. Start more
-//! processes of it, and they find each other. The gate runs on one of them.
+//! This node joins the cluster `parking`, or bootstraps it. The node registers a `gate` role and writes to a table. If
+//! you start the program several times, the processes discover each other, and one of them runs the gate.
 //!
 //! ```
 //! use std::time::Duration;
@@ -38,77 +43,79 @@
 //! let cluster = builder.start().await?;
 //! cluster.wait_ready(Duration::from_secs(10)).await?;
 //!
-//! // The plate of each car, and its gate. `Lww`: the last write wins.
+//! // Maps each car's plate to its gate. `Lww` is last-writer-wins.
 //! let cars = cluster.table::<String, Lww<u32>>("cars")?;
-//! cars.insert("ABC 123", &1)?; // visible here at once, and on the other nodes within milliseconds
+//! cars.insert("ABC 123", &1)?; // visible locally at once, and on the other nodes within milliseconds
 //! assert_eq!(cars.get("ABC 123"), Some(1));
 //!
-//! cluster.converged().await?; // all nodes see the same, and the gate runs
+//! cluster.converged().await?; // the nodes agree, and the gate is running
 //! # assert_eq!(cluster.lookup("gate").len(), 1);
-//! cluster.leave().await?; // hands the gate and the rows to the other nodes
+//! cluster.leave().await?; // hands the gate and the rows over to the other nodes
 //! # Ok(())
 //! # }
 //! ```
 //!
-//! # Where to read on
+//! # Next steps
 //!
 //! | Question | Page |
 //! |---|---|
-//! | Which tool for my job? | [`choosing`] |
-//! | I know Beethoven, libcluster or Horde. What differs? | [`migrating`] |
+//! | Which API fits my problem? | [`choosing`] |
+//! | How does it differ from Beethoven, libcluster or Horde? | [`migrating`] |
 //! | How do I build something? | [`tutorial`] |
+//! | How do I elect a leader, cache or rate-limit? | [`recipes`] |
 //! | What must I know before production? | [`guide`] |
 //! | Something is wrong. What now? | [`troubleshooting`] |
+//! | What does a term mean? | [`glossary`] |
 //!
 //! Each subject has its own page:
 //!
 //! | Module | Subject |
 //! |---|---|
-//! | [`member`] | the nodes of the cluster, and their events |
-//! | [`table`] | data that every node reads and writes |
+//! | [`member`] | cluster membership and its events |
+//! | [`table`] | replicated data that every node reads and writes |
 //! | [`storage`] | tables on disk, and backups (feature `storage`) |
-//! | [`role`] | work that runs on a given number of nodes, and calls to it |
-//! | [`timer`] | work that a role does at scheduled times |
-//! | [`entity`] | one task for each key, with a saved state |
-//! | [`job`] | queues of background jobs, with delays and retries |
+//! | [`role`] | tasks that run on a given number of nodes, and calls to them |
+//! | [`timer`] | scheduled work in a role |
+//! | [`entity`] | virtual actors: one task per key, with saved state |
+//! | [`job`] | background job queues, with delays and retries |
 //! | [`server`] | servers that keep their state in a table |
-//! | [`presence`] | who is online |
+//! | [`presence`] | tracking who is online |
 //! | [`topic`] | publish and subscribe by name |
-//! | [`versions`] | messages and entries whose types change in a rolling update |
-//! | [`traces`] | one trace across nodes, with OpenTelemetry (feature `opentelemetry`) |
-//! | [`load`] | how busy the nodes are, and which one gets the next piece of work |
-//! | [`discovery`] | how nodes find each other where broadcast does not reach |
-//! | [`security`] | keys that keep other processes out, and their rotation |
+//! | [`versions`] | schema evolution of messages and entries in a rolling upgrade |
+//! | [`traces`] | distributed tracing with OpenTelemetry (feature `opentelemetry`) |
+//! | [`load`] | load signals, and picking the least busy node for new work |
+//! | [`discovery`] | peer discovery where broadcast is unavailable |
+//! | [`security`] | cluster keys for encryption and authentication, and key rotation |
 //! | [`recorder`] | the event log, and recordings for replay |
 //! | [`embedding`] | threads, runtimes, logs, signals and shutdown |
 //! | [`config`] | settings in code, from TOML, from the environment |
-//! | [`doctor`] | why nodes do not meet: firewalls, clocks, names, keys |
-//! | [`error`] | what can fail, and what to do then |
+//! | [`doctor`] | diagnosing why nodes cannot connect: firewalls, clocks, names, keys |
+//! | [`error`] | errors, and how to handle them |
 //! | `testkit` | simulated clusters for your tests (`cargo doc --features testkit`) |
-//! | `metrics` | metrics for Prometheus (feature `metrics`) |
-//! | `inspector` | a web page with probes (feature `inspector`) |
-//! | `clouds` | notices that the provider preempts a machine (feature `clouds`) |
+//! | `metrics` | Prometheus metrics (feature `metrics`) |
+//! | `inspector` | a status web page and health probes (feature `inspector`) |
+//! | `clouds` | preemption notices from cloud providers (feature `clouds`) |
 //!
 //! # Example programs
 //!
-//! Run them in the repository with `cargo run --example NAME`. Read `tables` and `messages` first.
+//! Run an example in the repository with `cargo run --example NAME`. Read `tables` and `messages` first.
 //!
 //! | Name | Shows |
 //! |---|---|
-//! | `parking_lot` | a car park whose processes are killed, split and restarted; add `-- --web` for a browser |
-//! | `parking_lot -- node larry` | one node of it, which takes commands; type `help` |
+//! | `parking_lot` | a parking lot whose processes are killed, partitioned and restarted; add `-- --web` for a browser |
+//! | `parking_lot -- node larry` | one interactive parking lot node; type `help` |
 //! | `shop` | a web service with chat rooms and carts, under faults; also with `-- --web` |
 //! | `tables` | rows, counters, sets, indexes, and rows that expire |
-//! | `messages` | calls and casts to a role, and a handler on a node |
+//! | `messages` | calls and casts (one-way messages) to a role, and a per-node handler |
 //! | `distr_server` | a server that keeps its state in a table |
-//! | `signals` | which node gets the next piece of work |
+//! | `signals` | picking the least busy node for new work |
 //! | `devices` | saved entities whose alarms enqueue webhooks |
-//! | `transfers` | money moves between saved entities, and is neither lost nor doubled |
+//! | `transfers` | money transfers between saved entities, without loss or duplication |
 //! | `job_runner` | a queue that loses no job while its processes are killed |
 //! | `flags` | feature flags, with two versions of the program side by side |
 //! | `threads` | a node in a program with a synchronous `main` |
-//! | `inspect --features inspector` | a node with the web page of the inspector |
-//! | `discover -- unisono.toml` | which nodes a configuration finds, without starting a node |
+//! | `inspect --features inspector` | a node with the inspector's web page |
+//! | `discover -- unisono.toml` | which nodes a configuration discovers, without starting a node |
 
 #![cfg_attr(all(test, not(feature = "slow-tests")), allow(dead_code, unused_imports, reason = "slow tests use them"))]
 #![cfg_attr(
@@ -149,8 +156,8 @@ mod util;
 mod wire;
 
 pub use facade::{
-    choosing, config, doctor, embedding, entity, error, guide, job, load, member, migrating, presence, recorder, role,
-    security, server, storage, table, timer, topic, traces, troubleshooting, tutorial, versions,
+    choosing, config, doctor, embedding, entity, error, glossary, guide, job, load, member, migrating, presence, recipes,
+    recorder, role, security, server, storage, table, timer, topic, traces, troubleshooting, tutorial, versions,
 };
 
 #[cfg(feature = "inspector")]
