@@ -1,4 +1,5 @@
-//! Entities by key: one task for each account, cart or device, started by its first call, on whatever node.
+//! Entities (virtual actors): one task per key, such as an account, cart or device, started on some node by its first
+//! call.
 //!
 //! ```
 //! use serde::{Deserialize, Serialize};
@@ -17,7 +18,7 @@
 //!
 //!     async fn call(&mut self, amount: u64, _: &mut SavedContext<Self>) -> Result<u64, RoleError> {
 //!         self.balance += amount;
-//!         Ok(self.balance) // the caller gets this when the state is safe
+//!         Ok(self.balance) // sent to the caller once the new state is safely replicated
 //!     }
 //! }
 //!
@@ -31,19 +32,19 @@
 //! # }
 //! ```
 //!
-//! The library saves the state of a [`SavedEntity`]. Your program needs `serde` with the feature `derive`. For a task
-//! without saved state, such as a cache, use a [plain entity](#plain-entities).
+//! The library persists the state of a [`SavedEntity`]. Your program needs `serde` with the `derive` feature. For a
+//! task without persistent state, such as a cache, use a [plain entity](#plain-entities).
 //!
-//! **One entity runs for each key**, and takes one call at a time. In a network split, each side runs its own by
-//! default. Any node can call an entity, and calls wait while it starts or moves. Its *host* is one of the nodes that
-//! have registered its type. The keys are divided into [shards](EntitySpec::shards), which the cluster moves between
-//! these nodes.
+//! **One entity runs per key**, and handles one call at a time. During a network partition, each side runs its own
+//! instance by default. Any node can call an entity; calls wait while the entity starts or moves. An entity's *host* is
+//! a node that has registered its type. Keys are divided into [shards](EntitySpec::shards), which the cluster moves
+//! between hosts. [Idle](EntitySpec::idle) entities are stopped until needed (passivation).
 //!
-//! # A database pool or a client
+//! # Use a database pool or client
 //!
-//! Give the value to [`saved_entity_with`](crate::Builder::saved_entity_with), and read it with
-//! [`app_state`](SavedContext::app_state). Each node has its own value, which is not saved. Ask for exactly the type
-//! that you gave, and put several values into one struct.
+//! Pass the pool or client to [`saved_entity_with`](crate::Builder::saved_entity_with), and access it with
+//! [`app_state`](SavedContext::app_state). This application state is per node, and is not persisted. Request exactly
+//! the type that you passed in; wrap several values in one struct.
 //!
 //! ```
 //! # use unisono::{Cluster, entity::{EntitySpec, SavedContext, SavedEntity}, role::RoleError};
@@ -71,7 +72,7 @@
 //!
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! let pool = Pool::connect("postgres://db/shop").await?; // the pool of your database library
+//! let pool = Pool::connect("postgres://db/shop").await?; // your database library's pool
 //! let cluster = Cluster::builder().saved_entity_with::<Order>(EntitySpec::new("order"), pool)
 //! #     .name("doc-entity-pool").port(0)
 //!     .start().await?;
@@ -80,35 +81,38 @@
 //! # }
 //! ```
 //!
-//! # What a saved entity promises
+//! # Saved entity guarantees
 //!
-//! A caller gets its reply when the new state is *safe*: another member holds a copy, and no member has reported that
-//! the host was replaced.
+//! A caller gets its reply once the new state is *safely replicated*: another member holds a copy, and no member has
+//! reported a failover to another host.
 //!
 //! | Fault | By default | With the [partition policy](EntitySpec::partition) `Majority` |
 //! |---|---|---|
-//! | crash of a node, pause of any length, leave, move, rolling restart | no answered change is lost | the same |
-//! | crash of several nodes at once | their last answers may be lost | nothing is lost if they are a minority |
-//! | network split | both sides answer, which causes [conflicts](#conflicts) | only the majority accepts changes |
-//! | power cut of all nodes | the [last writes](crate::storage#what-is-promised) are lost; nothing with [`wait_for_disk`] | the same |
+//! | a node crashes, freezes for any time or leaves; the entity moves; rolling restart | no acknowledged change is lost | as by default |
+//! | several nodes crash at once | their last acknowledged changes may be lost | nothing is lost if they are a minority |
+//! | network partition | both sides accept changes (split brain), which causes [conflicts](#conflicts) | only the majority side accepts changes |
+//! | all nodes lose power | the [last writes](crate::storage#durability-guarantees) are lost, unless you set [`wait_for_disk`] | as by default |
 //!
-//! The first row holds while the live members reach each other, and the last one needs
-//! [data directories](crate::storage). Where [two majorities](crate::guide) can exist, `Majority` promises no more than
-//! the default.
+//! Surviving one node's failure without loss requires that the live members reach each other; surviving a power loss
+//! requires [data directories](crate::storage). If [both sides of a partition can have a majority](crate::guide),
+//! `Majority` guarantees no more than the default.
 //!
-//! - **A call outlives its host.** The library repeats it on the next host, and it changes the state once, except in
-//!   the losses above. But its code may run twice, so give a database write or a mail an idempotency key.
-//!   [`SavedRef::call`] waits for 5 s, including a failover. After a timeout, it has taken effect once or not at all.
-//! - **A call that fails or panics changes nothing.** Neither does one that makes the state larger than 62 KiB.
-//! - **A node that sees no other member answers with one copy**, because it cannot tell a split from being alone.
-//!   [`require_copy`](EntitySpec::require_copy) forbids that.
-//! - **A call that only reads may see an old state**, if its host does not yet know that it was replaced. It never
-//!   shows a change that is not safe.
-//! - **An entity whose state does not decode refuses calls**, and is never reset. Give each new field
-//!   `#[serde(default)]`.
-//! - **After a stop of all nodes, calls wait for the other nodes' disks**, by default for 10 s. The states of a disk
-//!   that comes later are conflicts.
-//! - **A deleted entity can come back** with a member that was away until its eviction, by default for an hour.
+//! - **Calls survive a host failure.** The library retries the call on the next host, and the state changes exactly
+//!   once, apart from the data loss listed above. But your `call` method may run twice, so use an idempotency key for
+//!   side effects such as database writes or email. [`SavedRef::call`] times out after 5 s, including any failover. A
+//!   timed-out call has taken effect either once or not at all.
+//! - **A call's state changes are rolled back if it fails or panics**, or grows the state beyond 62 KiB.
+//! - **A node that sees no other member acknowledges changes without replicating them**, because it cannot distinguish
+//!   a partition from a single-node cluster. Set [`require_copy`](EntitySpec::require_copy) to forbid unreplicated
+//!   changes.
+//! - **A read-only call may see stale state**, if its host has not yet learned of a failover. A read never returns a
+//!   change that is not safely replicated.
+//! - **An entity whose state fails to deserialize rejects calls**, and is never reset. For schema evolution, give each
+//!   new field `#[serde(default)]`.
+//! - **After a full-cluster restart, calls wait for the other nodes to rejoin with their disks**, by default for 10 s.
+//!   Entity states on a disk that rejoins later are treated as conflicts.
+//! - **A deleted entity can reappear** when a member rejoins that was unreachable long enough to be evicted (by
+//!   default, an hour).
 //!
 //! # Alarms
 //!
@@ -116,50 +120,56 @@
 //! # use std::time::Duration;
 //! # use unisono::entity::{SavedContext, SavedEntity};
 //! # use unisono::role::{RoleError, RoleResult};
-//! # #[derive(Default, serde::Serialize, serde::Deserialize)]
-//! # struct Session { clicks: u64 }
+//! #[derive(Default, serde::Serialize, serde::Deserialize)]
+//! struct Session { clicks: u64 }
+//!
 //! impl SavedEntity for Session {
-//! #   type Key = String; type Call = (); type Reply = ();
+//!     type Key = String; type Call = (); type Reply = ();
+//!
 //!     async fn call(&mut self, _: (), context: &mut SavedContext<Self>) -> Result<(), RoleError> {
 //!         self.clicks += 1;
-//!         context.set_alarm(Duration::from_secs(300)); // saved with the state; it replaces the former one
+//!         context.set_alarm(Duration::from_secs(300)); // saved with the state; replaces any previous alarm
 //!         Ok(())
 //!     }
 //!
 //!     async fn alarm(&mut self, context: &mut SavedContext<Self>) -> RoleResult {
-//!         context.enqueue("statistics", &self.clicks)?; // a job, saved with the state too
+//!         context.enqueue("statistics", &self.clicks)?; // a job, saved atomically with the state
 //!         context.delete();
 //!         Ok(())
 //!     }
 //! }
 //! ```
 //!
-//! - **A saved entity has one alarm, which is as safe as its state.** It runs on whatever node hosts the entity then,
-//!   and is never early by the [time of the cluster](crate::Cluster::now).
-//! - **An alarm changes the state once, like a call.** Its code runs again if the host fails before the change is safe.
-//!   It runs on each side of a split, and again if the sides meet meanwhile.
-//! - **An alarm that fails is never given up.** The pause between its attempts grows from a second to five minutes.
+//! - **A saved entity has one alarm, which is as durable as its state.** The alarm fires on the entity's current host,
+//!   and never early according to [cluster time](crate::Cluster::now).
+//! - **Like a call, an alarm changes the state exactly once.** The `alarm` method runs again if the host fails before
+//!   the change is safely replicated. An alarm fires on each side of a partition, and again if the partition heals
+//!   while the alarm is running.
+//! - **A failing alarm is retried forever**, with a backoff that grows from one second to five minutes.
 //! - **Calls wait while the alarm runs.** For slow work, enqueue a [job](crate::job).
 //!
-//! # Two entities
+//! # Transactions across two entities
 //!
-//! **A call from within an entity is not a part of its save.** It can take effect although the caller's own changes are
-//! dropped, and it is made again if the caller's host fails. Two entities that call each other both time out. So an
-//! account that debits itself and calls the payee can create money. So can a job that only calls the payee, because a
-//! job [can run twice](crate::job#when-a-job-runs-twice).
+//! **A call from one entity to another is not atomic with the caller's state change.** The call can take effect even if
+//! the caller's own changes are rolled back, and is repeated if the caller's host fails. Two entities that call each
+//! other deadlock and time out. An account that debits itself and calls the payee can therefore create money. A job
+//! that simply credits the payee can also create money, because a job
+//! [can run twice](crate::job#when-a-job-runs-twice).
 //!
-//! Instead, save the debit together with a job, whose steps may all be repeated:
+//! Instead, use the transactional outbox: save the debit atomically with a job whose steps are all idempotent:
 //!
-//! 1. The payee credits the amount or refuses it, and remembers its answer under the id of the job.
-//! 2. The payer ends the transfer, with a refund if the payee has refused.
-//! 3. The payee forgets the id. So both states hold only the transfers that are under way.
+//! 1. The payee accepts or rejects the credit, and records its answer under the job id.
+//! 2. The payer settles the transfer, and refunds itself if the payee rejected the credit.
+//! 3. The payee deletes its record of the job id, so both accounts store only in-flight transfers.
 //!
-//! A paused worker could still send its credit after step 3. To prevent a second credit, the job first gets a ticket
-//! from the payee, and then checks that the transfer is still pending. Step 3 makes the ticket invalid.
+//! A frozen worker could resend the credit after the transfer has completed. To prevent a double credit, the job first
+//! gets a single-use ticket from the payee, and then checks that the transfer is still pending. Deleting the record in
+//! step 3 also invalidates the ticket.
 //!
-//! The sum stays the same as long as no answered change is lost, so give the accounts and the queue `Majority` and
-//! [`wait_for_disk`], and set `founding.min_nodes` to a majority of the hosts. Retry a failed transfer, and never
-//! discard it. Take or restore a backup only while no transfer is under way. The example `transfers` runs this code:
+//! The total balance is conserved if no acknowledged change is lost. So configure the accounts and the queue with
+//! `Majority` and [`wait_for_disk`], and set `founding.min_nodes` to a majority of the hosts. Always retry a failed
+//! transfer job; never discard it. Take or restore a backup only while no transfer is in flight. The `transfers`
+//! example runs this code:
 //!
 //! ```
 //! # mod account {
@@ -169,49 +179,52 @@
 //!
 //! # Conflicts
 //!
-//! If both sides of a split have changed an entity, it has two versions when they meet again. Implement
-//! [`SavedEntity::resolve`] to merge them. Otherwise the version with the highest
-//! [fencing token](crate::role::FencingToken) stays, unless a lone node has made it from `Default`. The other one
-//! becomes a [kept version](crate::Cluster::kept_versions), which the doctor reports until you remove it.
+//! An entity that was changed on both sides of a partition has two versions afterwards. Implement
+//! [`SavedEntity::resolve`] to merge the versions. Without `resolve`, the version with the highest
+//! [fencing token](crate::role::FencingToken) wins, unless an isolated node created that version from `Default`. The
+//! losing state is stored as a [conflicting version](crate::Cluster::kept_versions), which the doctor reports until you
+//! remove it.
 //!
-//! So each answered change is in some version, unless its only copy dies. A version may also contain a call that got no
-//! answer, or that was repeated on the other side. A conflict may be reported although nothing was lost, if members
-//! come or go between the last save of a host and a takeover, and that save arrives afterwards. With `resolve`, a call
-//! then counts twice.
+//! Every acknowledged change therefore survives in the winning or a conflicting version, unless its only replica is
+//! lost. A version may also include changes from unacknowledged calls, or from calls retried on the partition's other
+//! side. A conflict may be reported even though nothing was lost: if the membership changes between a host's last save
+//! and the failover, and that save arrives after the failover. If `resolve` merges such a spurious conflict, a call is
+//! applied twice.
 //!
 //! # Operate saved entities
 //!
-//! For pages and reports, [`saved_state`](crate::Cluster::saved_state) and
-//! [`saved_states`](crate::Cluster::saved_states) read the local copies of states, and start no entity. These copies
-//! may be a moment old, or not yet safe.
+//! For dashboards and reports, [`saved_state`](crate::Cluster::saved_state) and
+//! [`saved_states`](crate::Cluster::saved_states) read the local replica without starting any entity. The local replica
+//! may be slightly stale, or include changes that are not yet safely replicated.
 //!
-//! Send these commands to the inspector of a node that has registered the type. For `set` and `remove`, the inspector
-//! must allow changes.
+//! Send these commands to the inspector of a node that has registered the entity type. For `set` and `remove`, the
+//! inspector must allow changes.
 //!
 //! ```sh
 //! unisono entity account                               # also lists failing alarms, with their keys and errors
 //! unisono get entity:account larry                     # the state
 //! unisono set entity:account larry '{"balance": 100}'  # keeps the alarm
 //! unisono remove entity:account larry                  # clears the alarm too
-//! unisono tables entity:account/kept                   # versions that lost a conflict, or that an import skipped
+//! unisono tables entity:account/kept                   # conflicting versions, and versions that an import skipped
 //! unisono remove entity:account/kept ID
 //! ```
 //!
-//! A running entity takes the new state before its next call. Before you remove a kept version, compare it with the
-//! present state, and repeat the missing changes by ordinary calls.
+//! A running entity picks up the state from `unisono set` before its next call. Before you remove a conflicting
+//! version, compare it with the current state, and reapply the missing changes through ordinary calls.
 //!
-//! To drop a type, deploy your program without it, and run `unisono remove-entity-type account`.
+//! To drop an entity type, deploy your program without it, and run `unisono remove-entity-type account`.
 //!
 //! # Plain entities
 //!
 //! ```
 //! # use unisono::{Cluster, Lww, entity::{EntityContext, EntitySpec}, role::{Message, RoleProtocol, RoleResult}};
-//! # struct Cart;
-//! # impl RoleProtocol for Cart { type Call = String; type Reply = usize; type Cast = (); }
+//! struct Cart;
+//! impl RoleProtocol for Cart { type Call = String; type Reply = usize; type Cast = (); }
+//!
 //! async fn cart(context: EntityContext<String>) -> RoleResult {
 //!     let carts = context.cluster().table::<String, Lww<Vec<String>>>("carts")?;
 //!     let mut items = carts.get(context.key()).unwrap_or_default();
-//!     let mut mailbox = context.mailbox::<Cart>(); // ends when the cart is idle or moves
+//!     let mut mailbox = context.mailbox::<Cart>(); // closes when the cart is passivated or moves
 //!     while let Some(Message::Call(item, responder)) = mailbox.next().await {
 //!         items.push(item);
 //!         carts.insert(context.key(), &items)?;
@@ -225,37 +238,38 @@
 //! let cluster = Cluster::builder().entity_kind(EntitySpec::new("cart"), cart)
 //! #     .name("doc-entity").port(0)
 //!     .start().await?;
-//! # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+//! cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
 //! assert_eq!(cluster.entity::<Cart>("cart", "larry")?.call("tea".into()).await?, 1);
 //! # Ok(())
 //! # }
 //! ```
 //!
-//! `Cart` is a [`RoleProtocol`](crate::role::RoleProtocol), which names the types of the call and of the reply.
+//! `Cart` implements [`RoleProtocol`](crate::role::RoleProtocol), which declares the call and reply types.
 //!
-//! - **The next task for a key starts only after the previous one has ended**, or after its node is found Down. Memory
-//!   does not move with the entity.
-//! - **Each call is carried out at most once.** If the host dies or the connection breaks, the call fails as
+//! - **A new task for a key starts only after the previous task has exited**, or its host is declared Down. In-memory
+//!   state does not move with the entity.
+//! - **Calls execute at most once.** If the host dies or the connection breaks, the call fails with
 //!   [`Interrupted`](crate::error::MessageError::Interrupted).
-//! - **After an orderly end or move, the next task reads what the previous one wrote to tables.**
-//!   [`Event::HandoverIncomplete`](crate::Event::HandoverIncomplete) reports an exception.
-//! - **An entity that fails or hangs harms only itself.** [`EntityContext`] has the details.
+//! - **After a graceful stop or handover, the entity's next task sees the previous task's table writes.**
+//!   [`Event::HandoverIncomplete`](crate::Event::HandoverIncomplete) reports an incomplete handover.
+//! - **An entity that fails or hangs does not affect other entities.** See [`EntityContext`] for details.
 //!
-//! # What state in a table risks
+//! # Lost updates when state is in a table
 //!
-//! **A plain entity like the cart above can lose updates that it has answered**, and no error or event reports the
-//! loss. The same holds for a role or a server. The later write to an [`Lww`](crate::Lww) row wins, even if its writer
-//! had an old state. That happens in three ways:
+//! **A plain entity that keeps its state in a table can lose acknowledged updates**, and no error or event reports the
+//! loss. Roles and servers also risk lost updates. An [`Lww`](crate::Lww) row is last-writer-wins, even if the last
+//! writer worked from stale state. Updates get lost in three ways:
 //!
-//! - **The host pauses** for a few seconds, and another node takes over. When the host wakes, the old entity can take
-//!   another call, and overwrite all updates of its successor. Neither `wait_replicated` nor `Majority` prevents this.
+//! - **The host freezes** for a few seconds, and another node takes over. When the frozen host resumes, the old
+//!   instance can handle another call, and overwrite all of its successor's updates. Neither `wait_replicated` nor
+//!   `Majority` prevents this overwrite.
 //! - **The host crashes before its write has reached another member.** To make this loss rare, await
-//!   [`wait_replicated`](crate::Cluster::wait_replicated) with `Count(1)` before you reply. That wait fails on a node
-//!   that is alone.
-//! - **The network splits.** Each side runs the entity, and afterwards only the row of one side stays. Even with
-//!   `Majority`, the smaller side answers until it has noticed the split.
+//!   [`wait_replicated`](crate::Cluster::wait_replicated) with `Count(1)` before you reply. `Count(1)` fails on an
+//!   isolated node.
+//! - **The network partitions.** Each side runs the entity, and only one side's row survives the merge. Even with
+//!   `Majority`, the minority side keeps answering calls until it detects the partition.
 //!
-//! If such a loss matters, [change to a saved entity](EntityContext#changing-to-a-saved-entity).
+//! If lost updates are unacceptable, [switch to a saved entity](EntityContext#changing-to-a-saved-entity).
 //!
 //! [`wait_for_disk`]: EntitySpec::wait_for_disk
 

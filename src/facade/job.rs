@@ -1,4 +1,4 @@
-//! Background jobs: enqueue one on any node, and it runs on some node, with retries, also after a crash.
+//! Background jobs: enqueued on any node, and executed at least once, with retries, even after a crash.
 //!
 //! ```
 //! use serde::{Deserialize, Serialize};
@@ -14,31 +14,34 @@
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! let deliver = |hook: Webhook, job: JobContext| async move {
 //!     println!("attempt {} of {}: POST {}", job.attempt(), job.id(), hook.url);
-//!     Ok(()) // after an error, it is tried again
+//!     Ok(()) // an error causes a retry
 //! };
 //! let cluster = Cluster::builder().job_queue(QueueSpec::new("webhooks"), deliver)
 //! #     .name("doc-job").port(0)
 //!     .start().await?;
 //!
 //! let hook = Webhook { url: "https://example.org/paid".to_owned() };
-//! cluster.jobs::<Webhook>("webhooks")?.enqueue(&hook).await?; // safe when this returns
+//! cluster.jobs::<Webhook>("webhooks")?.enqueue(&hook).await?; // safely replicated when this returns
 //! # Ok(())
 //! # }
 //! ```
 //!
-//! [`JobOptions`] gives a job a delay or a unique key. [`QueueSpec`] sets the retries, the timeout and the concurrency.
-//! A job may have 60 KiB. It is stored with field names, so give each new field `#[serde(default)]`.
+//! [`JobOptions`] gives a job a delay or a unique key. [`QueueSpec`] sets the retries (with exponential backoff), the
+//! timeout and the concurrency. Payloads are limited to 60 KiB and stored with field names; for schema evolution give
+//! each new field `#[serde(default)]`. Under overload, `enqueue` applies backpressure: it waits up to 5 s, then fails
+//! with `Full` (load shedding).
 //!
-//! A handler can [give up](JobContext::give_up), or [snooze](JobContext::snooze) to run again later, which does not
-//! count as a failure. Use `snooze` for a job that repeats: **a job that enqueues its own key does not run again**,
-//! because the new job is a duplicate.
+//! A handler can [give up](JobContext::give_up), which dead-letters the job, or [snooze](JobContext::snooze) the job to
+//! run again later, which does not count as a failure. Use `snooze` for a recurring job: **a job that enqueues its own
+//! unique key does not run again**, because the new job is dropped as a duplicate.
 //!
 //! # Web nodes and workers
 //!
-//! Each node that registers a queue *keeps* a share of its jobs. A node that also has the handler is a *worker*. A free
-//! worker takes one of the oldest due jobs, wherever it is kept. Register the queue on your web nodes too, so that they
-//! can enqueue while no worker runs. If the queue has `wait_for_disk` or `Majority`, make them
-//! [non-voting members](crate::guide#non-voting-members): they then keep no jobs, and need no disk.
+//! Each node that registers a queue is the *shard owner* of some of its jobs. A node that also registers the handler is
+//! a *worker*. A worker with spare capacity takes one of the oldest due jobs, from any shard. Register the queue on
+//! your web nodes too, so that they can enqueue while no worker is running. If the queue uses `wait_for_disk` or
+//! `Majority`, make the web nodes [non-voting members](crate::guide#non-voting-members): they then own no shards, and
+//! need no disk.
 //!
 //! ```no_run
 //! # use unisono::{Cluster, job::{JobContext, QueueSpec}, role::RoleResult};
@@ -63,42 +66,43 @@
 //!     let hook = Webhook { url: "https://example.org/paid".to_owned() };
 //!     let jobs = cluster.jobs::<Webhook>("webhooks")?;
 //!     let id = jobs.enqueue(&hook).await?.id;
-//!     println!("{:?}", jobs.state(&id).await?); // it waits, runs, has failed, or is unknown
+//!     println!("{:?}", jobs.state(&id).await?); // waiting, running, dead-lettered or unknown
 //! }
 //!
 //! let ended = tokio::select! {
 //!     () = stop => Ok(()),
-//!     ended = cluster.wait_ended() => ended, // `Ok` after a drain; an error if the node has ended by itself
+//!     ended = cluster.wait_ended() => ended, // `Ok` after a drain; an error if the node stopped on its own
 //! };
 //! cluster.leave().await?; // a worker first waits for its running jobs
 //! Ok(ended?)
 //! # }
 //! ```
 //!
-//! A handler must not block its thread, because that also delays the jobs that its node keeps.
+//! A handler must not block its thread, because blocking also delays the jobs in its node's shards.
 //!
-//! | A queue has no | Use instead |
+//! | Unsupported feature | Use instead |
 //! |---|---|
-//! | priorities | a queue for each priority |
-//! | rate limit | a low concurrency, or a saved entity that hands out permits |
-//! | results | a table or a saved entity, which the handler writes |
+//! | priorities | one queue per priority |
+//! | rate limits | a low concurrency, or a saved entity that hands out permits |
+//! | job results | a table or saved entity that the handler writes |
 //! | workflows | a saved entity that [enqueues](crate::entity::SavedContext::enqueue) the next step when a job calls it |
 //!
-//! # What a queue promises
+//! # Queue guarantees
 //!
-//! A job is [as safe as a saved entity](crate::entity#what-a-saved-entity-promises). It outlasts a stop of all nodes
-//! only with [data directories](crate::storage).
+//! A job has [the same durability as a saved entity](crate::entity#saved-entity-guarantees). Jobs survive a
+//! full-cluster shutdown only with [data directories](crate::storage).
 //!
-//! - **A job runs at least once**, and not before its time. Jobs have no fixed order.
-//! - **The jobs of a dead worker run again as soon as it is found Down.** On a live worker, a job may run for any time,
-//!   whatever happens to the node that keeps it.
-//! - **A job that kills its process within 90 s causes at most four crashes**, with the default
-//!   [attempts](QueueSpec::max_attempts). Then it has failed for good.
-//! - **A retry prefers a worker on which the job has not failed**, and waits up to 3 s for one.
-//! - **A job that has failed for good stays**, with its error, until you retry or discard it. A crash just before the
-//!   handler starts also uses up an [attempt](QueueSpec::max_attempts).
-//! - **After [`cancel`](Jobs::cancel) has found a job, no attempt begins**, except as the next table says. One that has
-//!   begun is aborted when its node hears of that.
+//! - **Execution is at-least-once**, and never before the job is due. Jobs run in no guaranteed order.
+//! - **A dead worker's jobs are retried as soon as the worker is declared Down.** On a live worker, a job may run
+//!   indefinitely, even if its shard owner fails.
+//! - **A poison job, which crashes its worker process within 90 s, causes at most four crashes** with the default
+//!   [`max_attempts`](QueueSpec::max_attempts) of 20. The poison job is then dead-lettered.
+//! - **A retry prefers a worker on which the job has not yet failed**, and waits up to 3 s for one.
+//! - **A dead-lettered (permanently failed) job stays stored**, with its error, until you retry or discard it. A crash
+//!   just before the handler starts also counts towards [`max_attempts`](QueueSpec::max_attempts).
+//! - **Once [`cancel`](Jobs::cancel) has found a job, no new attempt starts**, except after the
+//!   [faults that rerun a job](#when-a-job-runs-twice). A running attempt is aborted when its worker learns of the
+//!   cancellation.
 //!
 //! # When a job runs twice
 //!
@@ -106,36 +110,38 @@
 //!
 //! | Fault | What runs again |
 //! |---|---|
-//! | its node leaves | the attempts that outlast the stop grace, or whose end cannot be saved within it |
-//! | its node crashes, or pauses until it is Down | the attempts that had begun; a paused one also goes on later |
-//! | the network splits | each due job, on each side, even if the other side cancels it; with `Majority`, only begun attempts |
-//! | an evicted member returns, or a disk comes too late after a stop of all nodes | the jobs that it holds, even if they were finished or cancelled meanwhile |
-//! | all nodes lose power | the jobs that are [not committed yet](crate::storage#what-is-promised), unless the queue [waits for the disk](QueueSpec::wait_for_disk) |
-//! | you [restore](crate::Cluster::restore) a backup | all jobs in the backup; later jobs are removed |
-//! | a job passes from an entity to a queue, and one of them is away for 25 s longer than the other | that job, even if it was finished or cancelled |
-//! | members change while the node that keeps the job crashes or is Down | a job with a key, even if it was finished or cancelled |
+//! | the worker shuts down gracefully | attempts that exceed the shutdown grace period, or whose outcome cannot be saved within it |
+//! | the worker crashes, or freezes until it is declared Down | attempts that had started; a frozen attempt also continues when its process resumes |
+//! | the network partitions | every due job, on each side, even if the other side cancels it; with `Majority`, only attempts that had started |
+//! | an evicted member rejoins, or a node rejoins too late with its disk after a full-cluster restart | the jobs stored on that node, even if since finished or cancelled |
+//! | all nodes lose power | jobs whose completion is [not yet committed to disk](crate::storage#durability-guarantees), unless the queue uses [`wait_for_disk`](QueueSpec::wait_for_disk) |
+//! | you [restore](crate::Cluster::restore) a backup | all jobs in the backup; newer jobs are removed |
+//! | while an entity's outbox delivers a job to its queue, either the entity or the queue is unavailable for 25 s longer than the other | the delivered job, even if finished or cancelled |
+//! | the membership changes while the job's shard owner crashes or is Down | a job with a unique key, even if finished or cancelled |
 //!
 //! # Operate a queue
 //!
 //! Send these commands to the inspector of a node that has registered the queue. If the inspector allows changes, its
-//! page also has buttons to pause, retry and discard. A program uses [`Jobs`].
+//! web page also has buttons to pause a queue, and to retry or discard jobs. From code, use [`Jobs`].
 //!
 //! ```sh
-//! unisono jobs                         # each queue, with its workers and its numbers of jobs
-//! unisono jobs webhooks                # the jobs that have failed for good, with their errors
-//! unisono job webhooks ID              # whether it waits, runs or has failed
+//! unisono jobs                         # each queue, with its workers and job counts
+//! unisono jobs webhooks                # the dead-lettered jobs, with their errors
+//! unisono job webhooks ID              # whether the job is waiting, running or dead-lettered
 //! unisono get entity:jobs:webhooks ID  # the whole job
 //! unisono retry webhooks ID            # or --all-failed
 //! unisono discard webhooks ID          # or --all-failed
-//! unisono pause webhooks               # no job begins until `unisono resume webhooks`
+//! unisono pause webhooks               # no job starts until `unisono resume webhooks`
 //! ```
 //!
 //! - **Alert** on the metrics `unisono_jobs_failed` and `unisono_jobs_longest_wait_seconds`.
-//! - **A pause outlasts a restore**, and a stop of all nodes if its disk is back within `wait_for_disks`.
-//! - **Give a worker time to leave.** It begins no further job, gives the running ones the
-//!   [stop grace](QueueSpec::stop_grace), and only then moves its roles. An attempt that it aborts does not count.
-//! - **To drop a queue**, deploy your program without it, and run `unisono remove-entity-type jobs:webhooks`. Its jobs
-//!   stay stored, and run after a rollback.
+//! - **A paused queue stays paused after a restore from backup**, and after a full-cluster restart if a disk that
+//!   recorded the pause rejoins within `wait_for_disks`.
+//! - **Give a worker time to shut down gracefully.** A leaving worker starts no new jobs, gives running jobs the
+//!   [shutdown grace period](QueueSpec::stop_grace), and only then hands over its roles. An attempt aborted by the
+//!   shutdown does not count towards `max_attempts`.
+//! - **To drop a queue**, deploy your program without it, and run `unisono remove-entity-type jobs:webhooks`. The
+//!   dropped queue's jobs stay stored, and run if you roll the deployment back.
 
 pub use crate::patterns::{
     CancelOutcome, Enqueued, FailedJob, JobContext, JobOptions, JobState, Jobs, QueueSpec, QueueStatus,

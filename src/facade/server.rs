@@ -1,8 +1,8 @@
-//! Servers that keep their state in a table.
+//! Servers: actors that keep their state in a replicated table.
 //!
-//! A [`DistrServer`] answers one call at a time, and keeps what it must not forget in a replicated table. After a
-//! failure, or on another node, a new server continues with that table. If you know Elixir: it is a `GenServer` whose
-//! state survives its node.
+//! A [`DistrServer`] handles one call at a time, and keeps its lasting state in a replicated table. After a failure or
+//! a move to another node, a new server instance continues from that table. In Elixir terms, a `DistrServer` is a
+//! `GenServer` whose state survives node failure.
 //!
 //! ```
 //! # use std::time::Duration;
@@ -35,6 +35,7 @@
 //! # let gary = Cluster::builder().name("doc-servers").port(0).peer(larry.address()).node("gary").start().await?;
 //! # gary.wait_ready(Duration::from_secs(10)).await?;
 //! # larry.wait_until(|_| larry.active_nodes().len() == 2, Duration::from_secs(10)).await?;
+//! // `larry` and `gary` are the `Cluster` handles of two ready nodes.
 //! let at_larry = larry.serve(|| Passages)?;
 //! assert_eq!(at_larry.call("gate-1".into()).await?, 1);
 //! larry.converged().await?;
@@ -45,17 +46,17 @@
 //! # }
 //! ```
 //!
-//! The page of [the trait](DistrServer) shows how to fill a new table, follow its changes, and run long work.
+//! The [`DistrServer`] page shows how to initialize a new table, watch it for changes, and run long tasks.
 //!
-//! # Where it runs
+//! # Where a server runs
 //!
-//! | Start it with | It runs | Call it with |
+//! | Start the server with | The server runs | Call the server with |
 //! |---|---|---|
 //! | [`Cluster::serve`] | on this node | the [`LocalServer`] that `serve` returns |
-//! | [`Builder::server_kind`] and a role | where the role runs | [`Cluster::server`], on that node |
-//! | [`Builder::reachable_server_kind`] and a role | where the role runs | [`Cluster::role`], from any node |
+//! | [`Builder::server_kind`] and a role | on the role's node | [`Cluster::server`], only from the role's node |
+//! | [`Builder::reachable_server_kind`] and a role | on the role's node | [`Cluster::role`], from any node |
 //!
-//! For one server in the whole cluster, make it a [role](crate::role):
+//! To run a server as a cluster-wide singleton, make it a [role](crate::role):
 //!
 //! ```
 //! # use unisono::{Cluster, DistrServer, Lww, RoleSpec, server::{ServerConfig, ServerContext, ServerResult}};
@@ -83,9 +84,9 @@
 //!
 //! # Fail one call
 //!
-//! If a method returns an error or panics, the server is started again, with new fields and the same table. It answers
-//! no call during the pause before that. A bad request should not cause a restart, so answer it with a [`Refusal`]. If
-//! callers must tell several errors apart, make `Reply` a `Result` instead.
+//! If a server method returns an error or panics, the server restarts with fresh in-memory state and the same table.
+//! The server answers no calls during the restart backoff. A bad request should not cause a restart, so reject it with
+//! a [`Refusal`]. If callers must distinguish several errors, make `Reply` a `Result` instead.
 //!
 //! ```
 //! use unisono::server::{Refusal, ServerConfig, ServerContext, ServerResult};
@@ -94,11 +95,13 @@
 //! struct Prices;
 //!
 //! impl DistrServer for Prices {
-//!     const NAMED: bool = true; // the types may change in an update: see `versions`
-//! #   type Call = String; type Reply = (); type Cast = (); type Key = String; type Value = Lww<u32>;
-//! #   fn config(&self) -> ServerConfig { ServerConfig::new("prices") }
+//!     const NAMED: bool = true; // lets the message types change in a rolling upgrade: see `versions`
+//!     type Call = String; type Reply = (); type Cast = (); type Key = String; type Value = Lww<u32>;
+//!
+//!     fn config(&self) -> ServerConfig { ServerConfig::new("prices") }
+//!
 //!     async fn handle_call(&mut self, cents: String, context: &ServerContext<Self>) -> ServerResult {
-//!         let cents: u32 = cents.parse().map_err(Refusal::new)?; // fails this call
+//!         let cents: u32 = cents.parse().map_err(Refusal::new)?; // fails only this call
 //!         context.table().insert("hour", &cents)?; // an error here restarts the server
 //!         Ok(())
 //!     }
@@ -116,15 +119,15 @@
 //! # }
 //! ```
 //!
-//! # Rules that surprise
+//! # Caveats
 //!
-//! - **Two servers with the same table do not wait for each other.** Each updates the copy on its own node, so one
-//!   update can overwrite another. If several nodes add to one number, use a [`Counter`].
-//! - **A server can lose updates that it has answered.** When its role moves or its node leaves, the next server
-//!   [continues from the last write](crate::guide). But a crash, a pause of its host or a network split can lose the
-//!   last writes. A [saved entity](crate::entity) answers only after its state is saved.
-//! - **The table is gone when all nodes have stopped**, unless it is [durable](ServerConfig::durable).
-//! - **A failed call may have been carried out.** [`CallError`] says whether that is possible. A call never waits
+//! - **Two servers that share a table do not coordinate their writes.** Each server updates its own node's replica, so
+//!   one update can overwrite another. If several nodes increment one number, use a [`Counter`].
+//! - **A server can lose acknowledged updates.** After a graceful handover (the role moves, or its node leaves), the
+//!   next instance [continues from the last write](crate::guide). But a crash, a frozen host or a network partition can
+//!   lose the most recent writes. In contrast, a [saved entity](crate::entity) replies only after its state is saved.
+//! - **A full-cluster shutdown loses the server's table**, unless the table is [durable](ServerConfig::durable).
+//! - **A failed call may still have executed**; [`CallError`] tells you whether that is possible. A call never waits
 //!   longer than its timeout.
 
 #[cfg(doc)]

@@ -1,8 +1,8 @@
-//! Durable tables and backups: rows that outlast a stop of all nodes.
+//! Durable tables and backups: rows that survive a full-cluster shutdown.
 //!
-//! A node with a [data directory](Builder::data_dir) keeps a copy of each [durable](TableConfig::durable) table on its
-//! disk. Reads and writes still use memory, so all rows must fit there. You need Rust 1.90 and the feature `storage`:
-//! `cargo add --path ../unisono --features storage`.
+//! A node with a [data directory](Builder::data_dir) keeps a copy of each [durable](TableConfig::durable) table on
+//! disk. Reads and writes still use memory, so all rows must fit in RAM. Durable tables need Rust 1.90 and the
+//! `storage` feature: `cargo add --path ../unisono --features storage`.
 //!
 //! ```no_run
 //! # async fn f(timeout: std::time::Duration) -> Result<(), Box<dyn std::error::Error>> {
@@ -11,30 +11,30 @@
 //! let cluster = Cluster::builder().data_dir("/var/lib/shop").start().await?;
 //! cluster.wait_ready(timeout).await?;
 //! let settings = cluster.table::<String, Lww<u32>>(TableConfig::new("settings").durable())?;
-//! settings.insert("limit", &100)?; // in memory now, on the disk within about 10 ms
-//! cluster.wait_durable(timeout).await?; // all that this node wrote is on its disk
+//! settings.insert("limit", &100)?; // in memory now, on disk after the next commit
+//! cluster.wait_durable(timeout).await?; // all of this node's writes are now on its disk
 //! # Ok(())
 //! # }
 //! ```
 //!
-//! # What is promised
+//! # Durability guarantees
 //!
-//! - **When [`Cluster::wait_durable`] returns `Ok`, this node's disk has every write to a durable table that the node
-//!   had made or received before**, including removals. These writes outlast a power cut of all nodes. To also outlast
-//!   the loss of this disk, call [`Cluster::wait_replicated`].
-//! - **Without `wait_durable`, a crash of all nodes loses the last writes**: on a healthy disk, those of about 10 ms,
-//!   or of the [commit interval](#commit-interval). [`Cluster::leave`] waits for the disk.
-//! - **A disk always holds the state of one instant.**
-//! - **After a restart, the tables are the merge of all disks.** A removed row stays removed, the later of two values
-//!   wins, and no counter counts twice.
+//! - **When [`Cluster::wait_durable`] returns `Ok`, this node's disk has every durable-table write that the node made
+//!   or received before the call**, including removals. Those writes survive a cluster-wide power loss. To also survive
+//!   the loss of this node's disk, call [`Cluster::wait_replicated`].
+//! - **Without `wait_durable`, a crash of all nodes loses the most recent writes**: on a healthy disk, about the last
+//!   10 ms, or the last [commit interval](#commit-interval). [`Cluster::leave`] waits until writes are on disk.
+//! - **A disk always holds a consistent point-in-time snapshot.**
+//! - **After a restart, the tables contain the merged data of all disks.** Removed rows stay removed, the later of two
+//!   values wins, and no counter increment is counted twice.
 //!
 //! The disk also stores [saved entities](crate::entity), [jobs](crate::job), fencing tokens, and roles that were
-//! changed at run time. It does not store the quota and ttl settings of a table, so pass them at each start.
+//! changed at run time. A table's quota and TTL settings are not stored, so pass them at every start.
 //!
 //! # Restart a whole cluster
 //!
-//! Give each node its own directory, on a disk that honours `fsync`. On macOS it must be a local disk: a commit needs
-//! `F_FULLFSYNC`, which most network volumes refuse. This program is one of three nodes:
+//! Give each node its own data directory, on a disk that honours `fsync`. On macOS the disk must be local: a commit
+//! needs `F_FULLFSYNC`, which most network volumes reject. This program runs one node of a three-node cluster:
 //!
 //! ```no_run
 //! use std::time::Duration;
@@ -63,95 +63,101 @@
 //!
 //!     let ended = tokio::select! {
 //!         () = stop => Ok(()),
-//!         ended = cluster.wait_ended() => ended, // `Ok` after a drain; an error if the node has ended by itself
+//!         ended = cluster.wait_ended() => ended, // `Ok` after a drain; an error if the node stopped on its own
 //!     };
-//!     cluster.leave().await?; // writes the last changes to the disk
+//!     cluster.leave().await?; // flushes the last changes to disk
 //!     Ok(ended?)
 //! }
 //! ```
 //!
 //! 1. **Stop the nodes** with Ctrl-C or SIGTERM, together or one by one. If a node reports [`Event::StorageFailed`],
 //!    repair its disk first, because its latest writes are only in memory.
-//! 2. **Start all nodes, in any order**, each with its former directory and the same cluster name. They remember each
-//!    other's addresses. Do the same after a power cut.
-//! 3. **Wait until [`Cluster::wait_ready`] returns.** The three disks are then merged, and the roles start again.
-//!    Tables that are not durable are empty.
+//! 2. **Start all nodes, in any order**, each with its previous data directory and the same cluster name. The nodes
+//!    remember each other's addresses. This step also applies after a power loss.
+//! 3. **Wait until [`Cluster::wait_ready`] returns.** All three disks are then merged, and the roles restart.
+//!    Non-durable tables are empty.
 //!
-//! Three settings keep the first node from working with old or missing data:
+//! Three settings prevent the first node from serving stale or missing data:
 //!
-//! | Setting | Effect | Without it |
+//! | Setting | Effect | Without the setting |
 //! |---|---|---|
-//! | [`min_nodes`](crate::config::FoundingConfig::min_nodes) | No node is ready until this many have joined and merged their disks. | The first node is ready after about 3 s. It shows its own rows, which may be old, until the others join. |
-//! | [`wait_for_disks`](crate::config::FoundingConfig::wait_for_disks) | Saved entities and jobs wait this long for a missing disk. Meanwhile, calls fail with `AwaitsDisks`, which names the missing nodes. | They go on after 10 s. The states on a disk that arrives later are [conflicts](crate::entity). |
-//! | [`join_only`](crate::config::FoundingConfig::join_only) | The node never founds a cluster. Set it on nodes with an empty disk, except at the very first start. Make those without one [non-voting](crate::guide#non-voting-members), which implies it. | Such a node can start alone with empty tables, and runs [`DistrServer::created`] again. |
+//! | [`min_nodes`](crate::config::FoundingConfig::min_nodes) | No node is ready until this many nodes have joined and merged their data. | The first node is ready after about 3 s, and serves its own, possibly stale, rows until the others join. |
+//! | [`wait_for_disks`](crate::config::FoundingConfig::wait_for_disks) | Saved entities and jobs wait this long for missing nodes to rejoin with their disks. Meanwhile, calls fail with `AwaitsDisks`, which names the missing nodes. | Saved entities and jobs resume after 10 s. Entity states on a disk that rejoins later become [conflicts](crate::entity#conflicts). |
+//! | [`join_only`](crate::config::FoundingConfig::join_only) | The node never bootstraps a cluster. Set `join_only` on nodes with an empty disk, except at the cluster's very first start. Make diskless nodes [non-voting](crate::guide#non-voting-members), which implies `join_only`. | A node without stored data can bootstrap alone with empty tables, and then runs [`DistrServer::created`] again. |
 //!
-//! Roles, entities and jobs with the policy [`Majority`](crate::role::PartitionPolicy::Majority) wait for most of the
-//! disks, without a time limit. If all nodes left at once, they wait for all disks.
+//! Roles, entities and jobs with the [`Majority`](crate::role::PartitionPolicy::Majority) policy wait, without a
+//! timeout, until a majority of the disks has rejoined. If all nodes shut down gracefully together, `Majority` waits
+//! for every disk.
 //!
-//! **If a node is gone for good**, start a replacement with its name and an empty directory. Or lower `min_nodes`, and
-//! call [`Cluster::forget`] with its name.
+//! **If a node is permanently lost**, start a replacement with the same name and an empty data directory.
+//! Alternatively, lower `min_nodes`, and call [`Cluster::forget`] with the lost node's name.
 //!
-//! # Rules that surprise
+//! # Caveats
 //!
-//! - **One node makes a table durable for all nodes**, and that cannot be undone. Nodes without a directory hold the
-//!   table in memory.
+//! - **Declaring a table durable on one node makes it durable on all nodes**, irreversibly. Nodes without a data
+//!   directory hold the table in memory only.
 //! - **Data files and backups are not encrypted**, even with a [cluster key](crate::security).
-//! - **A removed row may be visible for a moment while an old disk joins.** It can come back for good if it was written
-//!   before its table was durable on all disks, or if the durable tables hold rows from more than 4,096 ended
-//!   processes.
-//! - **Stop the node before you take a snapshot of its machine's memory.** After a reset to such a snapshot, it numbers
-//!   new writes like those that it has lost. The cluster notices that and keeps both. But a durable row can be
-//!   deleted if the other write with its number was overwritten before the machine is back.
-//! - **A ttl keeps running while all nodes are off.** If the first node starts with its clock ahead, rows expire early.
+//! - **A removed row may reappear briefly while a node with an outdated disk joins.** A removed row can reappear
+//!   permanently if it was written before its table was durable on all disks, or if the durable tables hold rows
+//!   written by more than 4,096 exited processes.
+//! - **Stop the node before you take a memory snapshot of its virtual machine.** A node that is rolled back to a memory
+//!   snapshot reuses the sequence numbers of its lost writes. The cluster detects reused sequence numbers, and keeps
+//!   both writes. But a durable row can be deleted if the other write with the same sequence number was overwritten
+//!   before the rolled-back node rejoined.
+//! - **TTLs keep running while all nodes are off.** If the first node starts with its clock ahead, rows expire early.
 //!
 //! # Backups
 //!
-//! Backups need no data directory. In a program, call [`Cluster::export`], [`Cluster::restore`] or [`Cluster::import`].
-//! In a terminal, use the command `unisono`, which talks to the inspector of a running node. That inspector needs
-//! `show_rows` for an export, and `allow_changes` for the other commands.
+//! Backups need no data directory. From code, call [`Cluster::export`], [`Cluster::restore`] or [`Cluster::import`].
+//! From a terminal, use the `unisono` CLI, which talks to the inspector of a running node. The inspector needs
+//! `show_rows` for an export, and `allow_changes` for a restore or import.
 //!
 //! ```sh
 //! cargo install --path ../unisono --features cli
-//! unisono export shop.backup                  # all replicated tables at one instant; no local tables, no roles
+//! unisono export shop.backup                  # a snapshot of all replicated tables; no local tables, no roles
 //! unisono restore shop.backup --dry-run       # prints what a restore would add, change and remove
-//! unisono restore shop.backup --table cars    # restores one table, and does not ask first
+//! unisono restore shop.backup --table cars    # restores one table, without asking for confirmation
 //! unisono import shop.backup
 //!
 //! set -o pipefail                             # so that a failed export fails the pipe
-//! unisono export - | gzip >shop.backup.gz     # not in Windows PowerShell, whose > and | damage a backup
+//! unisono export - | gzip >shop.backup.gz     # not in Windows PowerShell, whose > and | corrupt a backup
 //! gunzip <shop.backup.gz | unisono restore -
 //! ```
 //!
-//! **Restore to undo a mistake.** A restore makes tables equal to the backup, so what was written to them since the
-//! export is lost. Stop your writers first: a concurrent write can win, and brings back all that its node had added to
-//! a counter. Rows that only an absent node holds are not removed, so restore again when that node is back.
+//! **Restore to undo a mistake.** A restore resets tables to the backup's contents, so their writes since the export
+//! are lost. Stop your writers first: a concurrent write can override the restore, and a concurrent counter increment
+//! brings back everything that its node had added to the counter. A restore does not remove rows that only an offline
+//! node holds, so restore again after that node rejoins.
 //!
-//! **Import to get lost rows back.** An import keeps the newer rows and removes no key, but it can bring removed rows
-//! back. Start all nodes first, because an imported row can win over a newer one that only a stopped or evicted node
-//! holds.
+//! **Import to recover lost rows.** An import keeps rows that are newer than the backup and removes no key, but can
+//! resurrect removed rows. Start all nodes before an import, because an imported row can override a newer row that only
+//! a stopped or evicted node holds.
 //!
-//! Both check the whole backup first, so a damaged one changes nothing. If either is interrupted, run it again.
+//! Restore and import verify the whole backup first, so a corrupt backup changes nothing. Rerun an interrupted restore
+//! or import.
 //!
 //! # Changing types
 //!
-//! Stored rows are never converted. If a node opens a table with other type names or another
-//! [`schema`](TableConfig::schema) than its own disk has stored, it emits [`Event::StoredTypesDiffer`]. The table still
-//! opens, so check [`Table::former_types`] if your program must not go on.
+//! Stored rows are never migrated automatically. If a node opens a table whose type names or
+//! [`schema`](TableConfig::schema) differ from those stored on its disk, the node emits [`Event::StoredTypesDiffer`].
+//! The table opens despite the mismatch, so check [`Table::former_types`] if your program should abort instead.
 //!
-//! | Change | The old rows | Is it reported? |
+//! | Change | Existing rows | Is the change reported? |
 //! |---|---|---|
-//! | another type, such as `u32` to `i64` | may read as wrong values | yes |
-//! | `Lww<V>` to `Lww<V, Named>` | are hidden | yes |
-//! | a new field | usually do not decode | by the [doctor](crate::doctor), if they do not decode |
-//! | another order of fields or variants, or another type of a field | may read as wrong values | **only if `schema` changes too** |
-//! | another name or scope of the table | are hidden | no |
+//! | a different type, such as `u32` to `i64` | may deserialize to wrong values | yes |
+//! | a different encoding: `Lww<V>` to `Lww<V, Named>` | become invisible; migrate them to a new table | yes |
+//! | a new field | usually fail to deserialize | by the [doctor](crate::doctor), if rows fail to deserialize |
+//! | reordered fields or variants, or a changed field type | may deserialize to wrong values | **only if `schema` changes too** |
+//! | a different table name or scope | become invisible | no |
 //!
-//! So set a `schema`, and change it whenever the meaning of the bytes changes. If you have only renamed a type, use
-//! [`TableConfig::accept_stored_types`]. Otherwise keep the old type under its name, and move the rows to a new table:
+//! For safe schema evolution, set a `schema`, and change it whenever the serialized format or its meaning changes. If
+//! you have only renamed a type, use [`TableConfig::accept_stored_types`]. For any other change, keep the old type
+//! under its original name, and migrate the rows to a new table:
 //!
 //! ```no_run
-//! # mod v1 { #[derive(serde::Serialize, serde::Deserialize)] pub struct Order { pub cents: u32 } }
-//! # mod v2 { #[derive(serde::Serialize, serde::Deserialize)] pub struct Order { pub cents: u32, pub note: String } }
+//! mod v1 { #[derive(serde::Serialize, serde::Deserialize)] pub struct Order { pub cents: u32 } }
+//! mod v2 { #[derive(serde::Serialize, serde::Deserialize)] pub struct Order { pub cents: u32, pub note: String } }
+//!
 //! # async fn f(cluster: unisono::Cluster, timeout: std::time::Duration) -> Result<(), Box<dyn std::error::Error>> {
 //! # use unisono::{Lww, TableConfig};
 //! let old = cluster.table::<u32, Lww<v1::Order>>(TableConfig::new("orders").durable())?;
@@ -167,60 +173,63 @@
 //! # }
 //! ```
 //!
-//! Take a backup first. Run this code on one node, when all disks have joined and no other code writes either table.
-//! You can repeat it after a crash. It does not copy the expiry of rows.
+//! Take a backup first. Run the migration on one node, after all nodes with disks have joined, while nothing else
+//! writes to either table. The migration is safe to rerun after a crash, but does not preserve expiry times.
 //!
 //! # Operate the disks
 //!
-//! Keep at least as much space free as the data file `rows.redb` takes. The file shrinks by itself after rows are
-//! removed. [`Cluster::storage`] returns the state of the disk, and [troubleshooting](crate::troubleshooting) has the
-//! remedies for these cases:
+//! Keep at least as much disk space free as the data file `rows.redb` occupies. The data file shrinks automatically
+//! after rows are removed. [`Cluster::storage`] returns the disk's status, and
+//! [troubleshooting](crate::troubleshooting) has remedies for these problems:
 //!
-//! | Case | What the node does |
+//! | Problem | What the node does |
 //! |---|---|
-//! | The disk is full or fails. | It emits [`Event::StorageFailed`], serves from memory, and keeps trying to write. `wait_durable` fails meanwhile. |
-//! | The disk is slow. | It goes on, and `wait_durable` may time out. |
-//! | The data file is damaged. | It renames the file, emits [`Event::DataSetAside`], and gets the rows from the members. Rows that only this disk held are lost. |
-//! | The directory is in use, not writable, or of another cluster. | It does not start, and leaves the rows untouched. |
+//! | The disk is full or failing. | Emits [`Event::StorageFailed`], serves from memory, and keeps retrying. `wait_durable` fails meanwhile. |
+//! | The disk is slow. | Keeps running; `wait_durable` may time out. |
+//! | The data file is corrupt. | Quarantines (renames) the file, emits [`Event::DataSetAside`], and resyncs from the other members. Rows that only this disk held are lost. |
+//! | The data directory is in use, not writable, or belongs to another cluster. | Refuses to start, and leaves the stored rows untouched. |
 //!
 //! ## Commit interval
 //!
-//! A node commits 5 ms after each change, and each commit copies whole pages. To write far fewer bytes under a steady
-//! load, set [`commit_interval`](StorageConfig::commit_interval) to at most 1 s. **If all processes are killed or lose
-//! power, the writes of that interval are lost, including acknowledged saves and jobs.** If one node crashes, that
-//! applies to its local tables, and to writes that have reached no other member.
+//! By default, a node commits to disk 5 ms after each change, and each commit rewrites whole pages. To greatly reduce
+//! write amplification under steady load, set [`commit_interval`](StorageConfig::commit_interval), up to 1 s. **If all
+//! processes are killed or lose power, the writes of the last commit interval are lost, including acknowledged entity
+//! changes and jobs.** If a single node crashes, it loses only the last interval's writes to its local tables, and
+//! those not yet replicated to another member.
 //!
-//! These never wait for the interval:
+//! The following are committed without waiting for the commit interval:
 //!
-//! - `wait_durable` and `leave`;
+//! - writes that `wait_durable` or `leave` is waiting for;
 //! - fencing tokens, the disk list and other system rows;
-//! - entity types and queues with `wait_for_disk`, also on their witnesses, and those that the node does not declare;
-//! - a backlog of 1,024 rows or 512 KiB.
+//! - entity types and queues that use `wait_for_disk` (on their witnesses too), or that this node has not registered;
+//! - any backlog that reaches 1,024 rows or 512 KiB.
 //!
 //! ## Stale disks
 //!
-//! A disk is set aside if the cluster ran for ten days without it. The time in which all nodes were off does not count.
-//! When its node joins, it renames the data file to `stale-N.redb`, emits [`Event::DataSetAside`], and gets the rows
-//! from the members. It keeps its local tables.
+//! A disk is stale, and its data file is quarantined, if the cluster ran for ten days without it. Full-cluster downtime
+//! does not count towards the ten days. When a node joins with a stale disk, it renames the data file to
+//! `stale-N.redb`, emits [`Event::DataSetAside`], and resyncs from the other members. The node keeps its local
+//! (unreplicated) tables.
 //!
 //! If you need rows that only the stale file holds:
 //!
 //! 1. Keep another node running, or take a backup.
 //! 2. Stop the node. Move `rows.redb` away, and rename `stale-N.redb` to `rows.redb`.
-//! 3. Start the node once with [`adopt_stale`](Builder::adopt_stale). Removed rows may come back, and counters can
-//!    count twice.
+//! 3. Start the node once with [`adopt_stale`](Builder::adopt_stale). Removed rows may reappear, and counter increments
+//!    may be counted twice.
 //!
 //! ## Move or copy a directory
 //!
-//! Stop the node first, because a copy from a running node may be damaged. The host, address and name of the node may
-//! change, but the name of the cluster may not. To replace a disk while other nodes run, start the node with an empty
+//! Stop the node first, because a copy taken from a running node may be corrupt. The node's host, address and name may
+//! change, but the cluster name must not. To replace a disk while other nodes run, start the node with an empty data
 //! directory.
 //!
-//! If the node had crashed, it replaces its former name as a voter once its side is a majority with both names counted.
+//! If a crashed node restarts from its data directory under a new name, its old name remains a voter until the
+//! reachable voters form a majority, with both names counted in the total.
 //!
-//! To experiment with a copy, start it with [`detach`](Builder::detach), at an address that no member has had, and
-//! without peers or broadcast. **Otherwise the copy joins the real cluster.** It is refused only while its original is
-//! running and reachable.
+//! To experiment with a copied data directory, start it with [`detach`](Builder::detach), at an address that no member
+//! has ever used, and without peers or broadcast discovery. **Without these precautions, the copy joins the real
+//! cluster.** The cluster rejects the copy only while the original node is running and reachable.
 
 #[cfg(doc)]
 use crate::{Builder, cluster::*, configuration::*, engine::Event, patterns::*};

@@ -1,8 +1,8 @@
-//! Replicated tables: a full copy on every node.
+//! Replicated tables: eventually consistent maps, with a full replica on every node.
 //!
-//! A [`Table`] maps keys to values of any types that serde can write. Reads and writes are local and return at once.
-//! Writes reach the other nodes in the background, usually within milliseconds. After a network split, all copies
-//! become equal again.
+//! A [`Table`] maps keys to values of any serde-serializable types. Reads and writes are local and return immediately.
+//! Tables are a delta-CRDT map: writes reach the other nodes asynchronously as deltas, usually within milliseconds.
+//! Anti-entropy repair recovers lost deltas, and makes all replicas converge after a network partition.
 //!
 //! ```
 //! # use std::time::Duration;
@@ -14,7 +14,8 @@
 //! # let gary = Cluster::builder().name("doc-tables").port(0).peer(larry.address()).node("gary").start().await?;
 //! # gary.wait_ready(Duration::from_secs(10)).await?;
 //! # larry.wait_until(|_| larry.active_nodes().len() == 2, Duration::from_secs(10)).await?;
-//! let cars = larry.table::<String, Lww<u32>>("cars")?; // the plate of each car, and its space
+//! // `larry` and `gary` are the `Cluster` handles of two ready nodes.
+//! let cars = larry.table::<String, Lww<u32>>("cars")?; // licence plate -> parking space
 //! cars.insert("ABC 123", &417)?;
 //!
 //! let seen_by_gary = gary.table::<String, Lww<u32>>("cars")?;
@@ -23,17 +24,21 @@
 //! # }
 //! ```
 //!
-//! # Choose what concurrent writes become
+//! # Choose how concurrent writes merge
 //!
-//! The second type parameter of a table says what happens when several nodes write to one key at the same time.
+//! A table's second type parameter determines what happens when several nodes write to one key concurrently.
 //!
-//! | Value | Concurrent writes |
+//! | Value type | Result of concurrent writes |
 //! |---|---|
-//! | [`Lww<V>`](Lww) | the later write wins, and the other one is lost |
-//! | [`Counter`] | all additions count |
-//! | [`Set<T>`](Set), [`Bag<V>`](Bag) | an addition wins over a removal that did not see it |
-//! | [`MultiValue<V>`](MultiValue) | all values stay, until a write that saw them replaces them |
-//! | [`Merge<C>`](Merge) | your state-based CRDT `C` merges them; it can come from [the crate `crdts`](#the-crate-crdts) |
+//! | [`Lww<V>`](Lww) | last-writer-wins: the later insert wins, and the other is lost |
+//! | [`Counter`] | all additions are summed |
+//! | [`Set<T>`](Set), [`Bag<V>`](Bag) | add-wins: an insert wins over a concurrent removal |
+//! | [`MultiValue<V>`](MultiValue) | all values are kept, until a write that has seen them replaces them |
+//! | [`Merge<C>`](Merge) | your state-based CRDT `C` merges the values; `C` can come from [the `crdts` crate](#the-crate-crdts) |
+//!
+//! **`remove` only removes the writes that this node has seen** (observed-remove, add-wins), even in an `Lww` table. A
+//! concurrent insert survives, even if it precedes the `remove` by the clock, unless the insert is also older than the
+//! removed value. For invalidation, see the recipe for [a cache](crate::recipes#a-cache).
 //!
 //! ```
 //! # use std::time::Duration;
@@ -44,9 +49,9 @@
 //! # cluster.wait_ready(Duration::from_secs(10)).await?;
 //! let passages = cluster.table::<String, Counter>("passages")?;
 //! passages.add("gate-1", 1)?;
-//! cluster.wait_replicated(ReplicateTo::All, Duration::from_secs(5)).await?; // all other members hold it now
+//! cluster.wait_replicated(ReplicateTo::All, Duration::from_secs(5)).await?; // all other members now have the write
 //!
-//! // Rows expire 30 minutes after they were written. The table takes at most 64 MiB.
+//! // Rows expire 30 minutes after they were written. The table is limited to 64 MiB.
 //! let config = TableConfig::new("tickets").ttl(Duration::from_secs(30 * 60)).quota(64 << 20);
 //! let tickets = cluster.table::<u64, Lww<String>>(config)?;
 //! let by_plate = tickets.index(|_, plate| plate.clone());
@@ -58,7 +63,8 @@
 //!
 //! # The crate `crdts`
 //!
-//! Its types change by operations, and most need an *actor*. [`Table::apply`] supplies one, and applies the operation.
+//! `crdts` types are updated through operations, most of which need the writer's *actor* id. [`Table::apply`] supplies
+//! the actor id, and applies the operation.
 //!
 //! ```
 //! # #[tokio::main(flavor = "current_thread")]
@@ -75,56 +81,62 @@
 //! # }
 //! ```
 //!
-//! Each write sends the whole value. A clock grows by about 11 bytes with each process that writes the key, until the
-//! key is removed. If concurrent writes merge to more than 64 KiB, the value can be read, but the next write must bring
-//! it below that.
+//! Each write to a `Merge` table replicates the whole value. A vector clock inside the value grows by about 11 bytes
+//! for each process that writes the key, until the key is removed. If concurrent writes merge into a value larger than
+//! 64 KiB, the value is still readable, but the next write must shrink it below 64 KiB.
 //!
-//! | Type | Holds | Often better |
+//! | `crdts` type | Stores | Often a better choice |
 //! |---|---|---|
-//! | `GSet` | the elements | [`Set`]: it sends one element, and can remove it |
-//! | `Orswot` | a clock, and an actor for each element | [`Set`], unless several elements must change together |
-//! | `GCounter`\*, `PNCounter`\*, `VClock` | one or two clocks | [`Counter`]: it folds the shares of ended processes |
-//! | `MVReg` | a clock for each concurrent value | [`MultiValue`]: it needs no clock |
-//! | `LWWReg` | the value, and a marker that you keep unique | [`Lww`] |
-//! | `Map` | a clock, and another for each entry | a table with a composite key |
+//! | `GSet` | the elements | [`Set`]: it replicates single elements, and supports removal |
+//! | `Orswot` | a vector clock, and an actor id per element | [`Set`], unless several elements must change atomically |
+//! | `GCounter`\*, `PNCounter`\*, `VClock` | one or two vector clocks | [`Counter`]: it compacts the contributions of exited processes |
+//! | `MVReg` | a vector clock per concurrent value | [`MultiValue`]: it needs no vector clock |
+//! | `LWWReg` | the value, and a version marker that you must keep unique | [`Lww`] |
+//! | `Map` | a vector clock, and another per entry | a table with a composite key |
 //! | `GList`\* | the elements, each with a position | |
-//! | `MerkleReg`\* | every value that was ever written | [`MultiValue`] |
-//! | `List`\* | cannot be merged, so no table takes it | `GList` |
+//! | `MerkleReg`\* | every value ever written | [`MultiValue`] |
+//! | `List`\* | unsupported in tables, because it has no state merge | `GList` |
 //!
-//! \* needs the feature `crdts-all`.
+//! Types marked \* need the `crdts-all` feature.
 //!
-//! **Do not use `Map<_, MVReg>`.** In `crdts` 7.3.2, its merge can bring an overwritten value back. Use
+//! **Do not use `Map<_, MVReg>`.** In `crdts` 7.3.2, merging a `Map<_, MVReg>` can resurrect an overwritten value. Use
 //! `Table<(K, Field), MultiValue<V>>` instead.
 //!
 //! # Read, watch and wait
 //!
 //! | To | Use |
 //! |---|---|
-//! | read the whole table as it was at one instant | [`Table::snapshot`], [`Table::iter`] |
-//! | read in the order of the keys, or by a function of the row | [`Table::ordered`], [`Table::index`] |
-//! | follow the changes of a table, a key or a range | [`Table::watch`], [`Table::watch_key`], [`Table::watch_range`] |
-//! | follow the elements of a [`Set`] or a [`Bag`] | [`Table::watch_elements`], [`Table::watch_elements_of`] |
+//! | read a point-in-time snapshot of the whole table | [`Table::snapshot`], [`Table::iter`] |
+//! | read in key order, or through a secondary index | [`Table::ordered`], [`Table::index`] |
+//! | watch a table, a key or a key range for changes | [`Table::watch`], [`Table::watch_key`], [`Table::watch_range`] |
+//! | watch the elements of a [`Set`] or a [`Bag`] | [`Table::watch_elements`], [`Table::watch_elements_of`] |
 //! | wait for a key or a condition | [`Table::wait_exists`], [`Table::wait_until`] |
 //! | see the writes that lost to a concurrent write | [`Table::conflicts`] |
-//! | see rows as JSON in the inspector, the command and tests | [`Table::readable`] |
+//! | show rows as JSON in the inspector, the CLI and tests | [`Table::readable`] |
 //!
-//! # Rules that surprise
+//! For `retain`, insert-if-absent and a prefix scan, see the [table idioms](crate::recipes#table-idioms).
 //!
-//! - **Tables are only in memory, unless they are [durable](crate::storage).** When all nodes stop at once, the rows of
-//!   the other tables are gone.
+//! # Caveats
+//!
+//! - **Tables live only in memory, unless they are [durable](crate::storage).** A full-cluster shutdown loses all rows
+//!   of non-durable tables.
 //! - **Writes fail until the node is ready.** Call [`Cluster::wait_ready`] first.
-//! - **[`Table::update`] is atomic on its own node only.** If several nodes add to one number, use a [`Counter`].
-//! - **A write of several rows reaches other nodes in parts.** Another node may briefly see only some rows of a
+//! - **[`Table::update`] is atomic only on the local node.** If several nodes increment one number, use a [`Counter`].
+//! - **Multi-row writes do not replicate atomically.** Another node may briefly see only some rows of a
 //!   [`Table::insert_many`].
-//! - **A removed row can come back when two clusters merge** that started separately or have evicted each other. If
-//!   only one of them still has the row, the merged cluster keeps it. Durable tables remember their removals. For other
-//!   tables, each process remembers those that it has seen, for ten days after an eviction.
-//! - **All nodes must use the same types for a table.** If they differ, both nodes report it
-//!   ([`Event::SchemaDiffers`]), and no data is damaged. For types that change between versions of your program, use
-//!   `Lww<V, Named>`: [`Named`] stores each field with its name.
-//! - **Keys, and the elements of a [`Set`] or a [`Bag`], are compared by their bytes.** A `HashSet` or `HashMap` within
-//!   one has no fixed order, so it is not found again. A write logs a warning. Use a `BTreeSet` or `BTreeMap`.
-//! - **A slow watcher misses changes, and is told how many** ([`Lagged`]). It should then read the table again.
+//! - **The function passed to [`Table::index`] must be pure (deterministic)**, or the index keeps removed rows.
+//! - **A removed row can reappear when two clusters merge** that were bootstrapped separately or have evicted each
+//!   other's nodes. If only one cluster still has the row, the merged cluster keeps it. Durable tables remember their
+//!   removals. For non-durable tables, each process remembers the removals it has seen for ten days after an eviction.
+//! - **All nodes must use the same key and value types for a table.** If two nodes use different types, both emit
+//!   [`Event::SchemaDiffers`], and no data is corrupted. For schema evolution, use `Lww<V, Named>`: the [`Named`]
+//!   encoding stores field names. **Changing the encoding requires a [new table](crate::storage#changing-types)**,
+//!   because `Lww<V>` rows are invisible to `Lww<V, Named>`.
+//! - **Keys, and the elements of a [`Set`] or a [`Bag`], are compared by their serialized bytes.** A `HashSet` or
+//!   `HashMap` serializes in no fixed order, so lookups miss a key or element that contains one. Writing such a key or
+//!   element logs a warning. Use a `BTreeSet` or `BTreeMap` instead.
+//! - **A slow watcher misses changes, and receives [`Lagged`] with the number missed.** After `Lagged`, reread the
+//!   table.
 
 #[cfg(doc)]
 use crate::{

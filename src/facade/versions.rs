@@ -1,82 +1,84 @@
-//! Messages and entries whose types change in a rolling update.
+//! Schema evolution: changing message and value types in a rolling upgrade.
 //!
-//! During an update, two versions of your program share the cluster. By default, fields are encoded by position, so one
-//! new field makes a message unreadable for the other version. **Encode every type that may change with its field
-//! names:**
+//! During a rolling upgrade, two versions of your program share the cluster. The default encoding is positional, so
+//! adding one field makes a message unreadable for the other version. **For every type that may change, use the
+//! self-describing named encoding:**
 //!
-//! | For | Write |
+//! | For | Enable the named encoding with |
 //! |---|---|
-//! | messages of a role, server or entity | [`const NAMED: bool = true;`](RoleProtocol::NAMED) in its protocol |
+//! | messages to a role, server or entity | [`const NAMED: bool = true;`](RoleProtocol::NAMED) in its protocol |
 //! | a topic | [`cluster.topic::<T>(name)?.named()`](Topic::named) |
-//! | a presence | [`cluster.presence::<G, V>(name)?.named()`](Presence::named) |
-//! | a handler | [`cluster.on_node(node).named()`](NodeRef::named), or the same on [all nodes](AllNodes::named) |
-//! | a state that is handed over | [`hand_over_named`](RoleContext::hand_over_named) and [`handed_over_as`](RoleContext::handed_over_as) |
-//! | rows | [`Lww<T, Named>`](Named), in a new table |
-//! | saved entities and jobs | nothing: they always use names |
+//! | presence entries | [`cluster.presence::<G, V>(name)?.named()`](Presence::named) |
+//! | calls to a handler | [`cluster.on_node(node).named()`](NodeRef::named) or [`cluster.on_all_nodes().named()`](AllNodes::named) |
+//! | a role's handover state | [`hand_over_named`](RoleContext::hand_over_named) and [`handed_over_as`](RoleContext::handed_over_as) |
+//! | table rows | [`Lww<T, Named>`](Named), **in a [new table](crate::storage#changing-types)**, or existing rows become invisible |
+//! | saved entities and jobs | nothing: they always use it |
 //!
-//! Keys, and the groups of a presence, never have names. Values with names are MessagePack, and are larger. Use `Bytes`
-//! for binary data, because a `Vec<u8>` can double in size.
+//! Keys and presence groups always use the positional encoding. The named encoding is MessagePack with field names, and
+//! is larger. Use `Bytes` for binary data, because a `Vec<u8>` can double in size.
 //!
 //! # Safe changes
 //!
-//! | Change | First update | Next update |
+//! | Change | First deployment | Second deployment |
 //! |---|---|---|
 //! | add a field | add it as an `Option`, or with `#[serde(default)]` | |
-//! | reorder fields or variants; rename a Rust type | do it | |
-//! | widen an integer | do it | send the larger numbers |
+//! | reorder fields or variants; rename a Rust type | make the change directly | |
+//! | widen an integer | change the type | start sending larger numbers |
 //! | remove a field | give it `#[serde(default)]` | remove it |
-//! | rename a field or variant | add the new name as `alias` | rename it, with the old name as `alias` |
-//! | add a variant | add it | send it |
+//! | rename a field or variant | add the new name as a serde `alias` | rename it, with the old name as `alias` |
+//! | add a variant | add the variant | start sending it |
 //!
-//! Do not rename a field in one step. After a rollback, the old program may store the value with both names, and the
-//! new program can then no longer read it.
+//! Do not rename a field in a single deployment. After a rollback, the old program may store a value with both field
+//! names, which the new program can no longer deserialize.
 //!
-//! You cannot add a field to a tuple, to a type with `deny_unknown_fields`, or to a variant without braces. So write
-//! `Ping {}` instead of `Ping`.
+//! You cannot add a field to a tuple, to a type with `deny_unknown_fields`, or to an enum variant without braces. To
+//! keep a variant extensible, write `Ping {}` instead of `Ping`.
 //!
-//! If the old type collects unknown fields in a flattened map of `serde_json::Value`, a new field must be one that JSON
-//! can hold. With a `Uuid`, `Bytes` or a 128-bit integer, the old program cannot read the value. Write those as
-//! strings.
+//! If the old type collects unknown fields in a flattened map of `serde_json::Value`, every new field must be
+//! representable in JSON. If you add a `Uuid`, `Bytes` or 128-bit integer field, that old type fails to deserialize the
+//! value. Serialize such fields as strings.
 //!
-//! # From positions to names
+//! # Switch from positional to named encoding
 //!
-//! Turn names on in one update, and change fields in a later one. No message fails meanwhile, because readers accept
-//! both encodings. First check that your values still fit the size limits and quotas, and contain no `Some(None)` or
-//! `Some(())`.
+//! Enable the named encoding in one deployment, and change fields in a later deployment. No message fails during the
+//! switch, because receivers accept both encodings. **Table rows cannot switch encoding in place:
+//! [migrate them to a new table](crate::storage#changing-types).** Before switching, check that your values still fit
+//! the size limits and quotas, and contain no `Some(None)` or `Some(())`.
 //!
-//! # What comes back
+//! # Values that do not round-trip
 //!
-//! Some values are not equal after they have been encoded and decoded:
+//! Some values do not survive serialization and deserialization unchanged:
 //!
-//! | Shape | By position | With names |
+//! | Value | Positional encoding | Named encoding |
 //! |---|---|---|
-//! | `tag`, `untagged`, `flatten`, `serde_json::Value`, a field that `skip_serializing_if` leaves out | refused | equal |
-//! | a `u128` or `i128` under `tag`, `untagged` or `flatten` | refused | refused |
-//! | more than 256 levels of structs, enums, lists, maps and options | refused | refused |
-//! | a value that its own `Deserialize` rejects | refused | refused |
-//! | `Some(None)`, `Some(())` | equal | refused in a message; in a row, a state or a job it becomes `None`, with a warning |
-//! | `Some(Value::Null)` | refused | becomes `None`, with a warning |
-//! | variants of an untagged enum that look alike, such as `Name(String)` before `Ip(IpAddr)` | refused | becomes the first that fits, or is refused |
-//! | the scope of a `SocketAddrV6` | is dropped | may be dropped |
+//! | serde's `tag`, `untagged` or `flatten`, `serde_json::Value`, a field omitted by `skip_serializing_if` | rejected | round-trips |
+//! | a `u128` or `i128` under `tag`, `untagged` or `flatten` | rejected | rejected |
+//! | structs, enums, lists, maps and options nested more than 256 levels deep | rejected | rejected |
+//! | a value that its own `Deserialize` rejects | rejected | rejected |
+//! | `Some(None)`, `Some(())` | round-trips | rejected in a message; becomes `None`, with a warning, in a row, a state or a job |
+//! | `Some(Value::Null)` | rejected | becomes `None`, with a warning |
+//! | ambiguous variants of an untagged enum, such as `Name(String)` before `Ip(IpAddr)` | rejected | becomes the first matching variant, or is rejected |
+//! | the scope id of a `SocketAddrV6` | is dropped | may be dropped |
 //! | a field with `#[serde(skip)]` | becomes its default | becomes its default |
-//! | a variant behind one with `#[serde(skip)]` | refused | equal |
+//! | an enum variant declared after a `#[serde(skip)]` variant | rejected | round-trips |
 //!
-//! "Refused" means that the writer gets an error, which names the place in the value and the remedy. A stored value
-//! stays as it was.
+//! "Rejected" means that the write or send fails with an error that names the offending field and the remedy. A
+//! rejected write leaves the stored value unchanged.
 //!
-//! The writer cannot decode the calls and answers of handlers, or the messages of topics without names. Those fail at
-//! the reader instead. **There, by position, a variant behind a skipped one arrives as the next variant, without an
-//! error.** Put skipped variants last, or use names.
+//! The sender cannot check that handler calls and replies, or positionally encoded topic messages, round-trip; these
+//! unchecked messages fail at the receiver instead. **In an unchecked positional message, a variant declared after a
+//! `#[serde(skip)]` variant silently arrives as the next variant.** Declare skipped variants last, or use the named
+//! encoding.
 //!
-//! # When it goes wrong
+//! # Deserialization failures
 //!
-//! If a node cannot decode a message, a caller gets [`MessageError::NotUnderstood`], and a subscriber gets
-//! [`Missed::Undecodable`]. A cast is dropped, and a presence entry is left out. The [doctor](crate::doctor) of that
-//! node reports `undecodable_messages`.
+//! If a node cannot deserialize a message, a caller gets [`MessageError::NotUnderstood`], and a subscriber gets
+//! [`Missed::Undecodable`]. Undeserializable casts (one-way messages) are dropped, and undeserializable presence
+//! entries are omitted. The receiving node's [doctor](crate::doctor) reports `undecodable_messages`.
 //!
-//! # Test an update
+//! # Test a rolling upgrade
 //!
-//! Keep the former types in a module of your tests, and start nodes of both versions:
+//! Keep the old types in a test module, and start nodes of both versions:
 //!
 //! ```
 //! # #[cfg(feature = "testkit")] {
@@ -104,7 +106,7 @@
 //!     let old_users = old.presence::<(), v1::User>("online").unwrap().named();
 //!     let _ann = old_users.track(&(), &v1::User { name: "Ann".into() }).unwrap();
 //!
-//!     // The first step of the update. Pass the set-up of the new version, with its roles and handlers.
+//!     // Upgrade the first node. Pass the new version's builder setup, with its roles and handlers.
 //!     replaced.leave().await.unwrap();
 //!     let new = cluster.start("gary", |builder| builder).await.unwrap();
 //!     cluster.settle().await.unwrap();
