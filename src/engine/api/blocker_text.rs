@@ -51,7 +51,10 @@ impl fmt::Display for NotReady {
             Self::NoCommonProtocol { address, theirs, ours } => {
                 write!(f, "the member at {address} speaks protocol {theirs}, this node {ours}; update the older one")
             }
-            Self::NoCommonKey { address, keys } => f.write_str(&describe_key_refusal(*address, keys)),
+            Self::NoCommonKey { address, keys } => {
+                let (problem, remedy) = describe_key_refusal(*address, keys);
+                write!(f, "{problem}; {remedy}")
+            }
             Self::Lookup { strategy, error: Some(why) } => write!(f, "the strategy {strategy} fails: {why}"),
             Self::Lookup { strategy, .. } => write!(f, "the strategy {strategy} has not answered yet"),
             Self::AwaitsMembers { empty_strategy: Some(strategy) } => {

@@ -21,6 +21,16 @@ pub enum CastDropReason {
     NotUnderstood,
 }
 
+impl CastDropReason {
+    pub(super) fn remedy(self) -> &'static str {
+        match self {
+            Self::Full => "use `cast_within` for backpressure",
+            Self::Ended | Self::NotReachable | Self::Interrupted => "use calls for messages that must not be lost",
+            Self::NotUnderstood => "use the same message types for the sender and the receiver",
+        }
+    }
+}
+
 /// A clause about the casts, without a period at its end.
 impl fmt::Display for CastDropReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -1,8 +1,9 @@
-//! Events as sentences for people, and what the log needs to know about them.
+//! Events as text for people.
 //!
 //! ```text
-//!   Event ─┬─ level_and_text ───────────▶ warn, info or debug, and the message: "gary joined"
-//!          └─ member, role, down_cause ─▶ the fields of the message
+//!   Event ─▶ EventText ─┬─ level ───▶ warn, info or debug in the log
+//!                       ├─ problem ─┬▶ "problem; remedy" in the log, and the two texts of a finding
+//!                       └─ remedy ──┘
 //! ```
 
 use std::fmt;
@@ -14,7 +15,7 @@ use tracing::Level;
 use super::event::Event;
 use super::reasons::{EvictionReason, StopReason};
 use super::status::Unplaced;
-use crate::id::{NodeId, ReplicaId};
+use crate::id::NodeId;
 use crate::roles::RoleOrigin;
 use crate::seal::{KeyId, Mode, NotAuthentic, RekeyReason};
 use crate::util::text::Escaped;
@@ -32,70 +33,118 @@ const MAX_NAMED_ROLES: usize = 5;
 pub(crate) const AWAITED_DISKS_REMEDY: &str =
     "start these nodes, or run `unisono forget NAME` for each that is gone for good";
 
-/// One sentence, without a period at its end.
+const ROLE_COUNT_REMEDY: &str = "see what it waits for with `unisono explain`";
+const ROLE_SPEC_REMEDY: &str = "make the configurations equal, and give a changed spec a higher `revision`";
+
+/// The log level and the texts of an event. The texts are not escaped yet.
+struct EventText {
+    level: Level,
+    problem: String,
+    remedy: Option<String>,
+}
+
+impl EventText {
+    fn new(level: Level, problem: impl Into<String>) -> Self {
+        Self { level, problem: problem.into(), remedy: None }
+    }
+
+    fn with_remedy(self, remedy: impl Into<String>) -> Self {
+        Self { remedy: Some(remedy.into()), ..self }
+    }
+}
+
+/// One line: `problem; remedy`, or only the problem if there is no remedy. Without a final period.
 impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (_, text) = self.level_and_text();
-        write!(f, "{}", Escaped(text))
+        let EventText { problem, remedy, .. } = self.text();
+        match remedy {
+            Some(remedy) => write!(f, "{}; {}", Escaped(problem), Escaped(remedy)),
+            None => write!(f, "{}", Escaped(problem)),
+        }
     }
 }
 
 impl Event {
-    /// The level at which the event is logged.
-    pub(crate) fn log_level(&self) -> Level {
-        let (level, _) = self.level_and_text();
-        level
+    /// What happened or what is wrong: the event's message without its [remedy](Self::remedy).
+    ///
+    /// The text is for people, and may change in any version. It is one line without a final period. Control and
+    /// direction characters are escaped, as in `Display`.
+    pub fn problem(&self) -> String {
+        Escaped(self.text().problem).to_string()
     }
 
-    /// The text is not escaped yet.
+    /// What an operator can do about the event, or `None` if the event suggests no action.
     ///
-    /// A warning needs a person. What a person planned, and what the cluster repairs by itself, is information. Each
-    /// warning is named in `docs/operations.md`: `tests/operations/guide.rs` reads these arms to check that.
-    fn level_and_text(&self) -> (Level, String) {
+    /// The text is formatted and escaped like the [problem](Self::problem). `Display` prints `problem; remedy`.
+    pub fn remedy(&self) -> Option<String> {
+        self.text().remedy.map(|remedy| Escaped(remedy).to_string())
+    }
+
+    /// The level at which the event is logged.
+    pub(crate) fn log_level(&self) -> Level {
+        self.text().level
+    }
+
+    /// A warning needs a person, and names a remedy. What a person planned, and what the cluster repairs by itself, is
+    /// information. Each warning is named in `docs/operations.md`: `tests/operations/guide.rs` reads these arms to
+    /// check that.
+    ///
+    /// The event log splits a line into what happened and its cause, at the first `: ` or `, because `. And
+    /// `EventLines` replaces the words `role NAME` for a shard.
+    fn text(&self) -> EventText {
         match self {
             // Members
-            Self::Joined { node, .. } => (INFO, format!("{node} joined")),
-            Self::Suspected { node, .. } => (DEBUG, format!("{node} does not answer")),
-            Self::Down { node, cause, .. } => (WARN, format!("{node} went down: {cause}")),
-            Self::Left { node, .. } => (INFO, format!("{node} left")),
-            Self::Rejoined { node, .. } => (INFO, format!("{node} came back")),
+            Self::Joined { node, .. } => EventText::new(INFO, format!("{node} joined")),
+            Self::Suspected { node, .. } => EventText::new(DEBUG, format!("{node} does not answer")),
+            Self::Down { node, cause, .. } => {
+                let remedy = "restart the node or check its host and the network, and run `unisono forget NAME` only \
+                              if it is permanently gone";
+                EventText::new(WARN, format!("{node} went down: {cause}")).with_remedy(remedy)
+            }
+            Self::Left { node, .. } => EventText::new(INFO, format!("{node} left")),
+            Self::Rejoined { node, .. } => EventText::new(INFO, format!("{node} came back")),
             Self::Stalled { node, .. } => {
-                (WARN, format!("the application on {node} is stalled; look for code that blocks where it should await"))
+                let remedy = "look for code that blocks where it should await";
+                EventText::new(WARN, format!("the application on {node} is stalled")).with_remedy(remedy)
             }
-            Self::Resumed { node, .. } => (INFO, format!("the application on {node} responds again")),
-            Self::Ready => (INFO, "this node is ready".to_owned()),
+            Self::Resumed { node, .. } => EventText::new(INFO, format!("the application on {node} responds again")),
+            Self::Ready => EventText::new(INFO, "this node is ready"),
             Self::Unready { wait } => {
-                (WARN, format!("this node takes no roles for {wait:?}, because other members repeatedly found it Down"))
+                let problem =
+                    format!("this node takes no roles for {wait:?}, because other members repeatedly found it Down");
+                let remedy = "check the load of this host, and its link";
+                EventText::new(WARN, problem).with_remedy(remedy)
             }
-            Self::Converged { view } => (DEBUG, format!("all members agree: {}", format_node_name_list(view))),
+            Self::Converged { view } => {
+                EventText::new(DEBUG, format!("all members agree: {}", format_node_name_list(view)))
+            }
             Self::BucketsRepaired { replica, rows } => {
-                (INFO, format!("buckets were repaired with {rows} rows of replica {replica}"))
+                EventText::new(INFO, format!("buckets were repaired with {rows} rows of replica {replica}"))
             }
             Self::IslandsMerged { resurrected } => {
-                (INFO, format!("two parts of the cluster merged, and {resurrected} removed rows came back"))
+                let problem = format!("two parts of the cluster merged, and {resurrected} removed rows came back");
+                EventText::new(INFO, problem)
             }
             Self::TableCreatedTwice { table } => {
-                let text = format!(
-                    "nodes that were apart have both created the table {table:?}; check its rows, and set \
-                     `founding.min_nodes` or `founding.join_only` so that no node begins alone"
-                );
-                (WARN, text)
+                let problem = format!("nodes that were apart have both created the table {table:?}");
+                let remedy =
+                    "check its rows, and set `founding.min_nodes` or `founding.join_only` so that no node begins alone";
+                EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::TablesDiffer { node, lasted } => {
-                let text = format!(
-                    "some rows have differed between this node and {node} for {} s; check that TCP passes in both \
-                     directions, and that the link carries all writes",
-                    lasted.as_secs()
-                );
-                (WARN, text)
+                let problem =
+                    format!("some rows have differed between this node and {node} for {} s", lasted.as_secs());
+                let remedy = "check that TCP passes in both directions, and that the link carries all writes";
+                EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::Evicted { replica, why: why @ EvictionReason::Quota } => {
-                (WARN, format!("replica {replica} was evicted early: {why}; restart that node before it returns"))
+                let remedy = "restart that node before it returns";
+                EventText::new(WARN, format!("replica {replica} was evicted early: {why}")).with_remedy(remedy)
             }
             Self::Evicted { replica, why } => {
                 // `Event::Left` reports a member that left.
                 let level = if matches!(why, EvictionReason::Leaves | EvictionReason::Left) { DEBUG } else { INFO };
-                (level, format!("replica {replica} was evicted: {why}"))
+                EventText::new(level, format!("replica {replica} was evicted: {why}"))
             }
 
             // The start and the end of this node
@@ -105,409 +154,427 @@ impl Event {
                     (Some(strategy), None) => format!("the strategy {strategy} has not answered yet"),
                     (None, _) => "it is still asking the nodes that it has found".to_owned(),
                 };
-                let text = format!(
+                let problem = format!(
                     "this node may have missed a running cluster, so it fails its readiness probe and starts no role \
                      that needs a majority: {why}"
                 );
-                (WARN, text)
+                let remedy = "fix discovery, and stop no other node until this one is confirmed";
+                EventText::new(WARN, problem).with_remedy(remedy)
             }
-            Self::Confirmed => (INFO, "this node is confirmed, and passes its readiness probe".to_owned()),
+            Self::Confirmed => EventText::new(INFO, "this node is confirmed, and passes its readiness probe"),
             Self::FoundedWithoutCarrier { interface } => {
+                let problem = format!("this node bootstrapped a cluster while {interface} had no carrier");
                 let remedy = "if other hosts run, set `founding.min_nodes` to a majority of the voters";
-                (WARN, format!("this node bootstrapped a cluster while {interface} had no carrier; {remedy}"))
+                EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::FoundedAfterEmptyLookup { strategy } => {
+                let problem = format!("this node founded a cluster, because the strategy {strategy} names no node");
                 let remedy = "if other nodes run, correct that strategy";
-                (WARN, format!("this node founded a cluster, because the strategy {strategy} names no node; {remedy}"))
+                EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::MachineTaken { why, left: Some(left) } => {
-                (INFO, format!("the provider takes this machine away in {left:.0?}, so this node leaves: {why}"))
+                let problem = format!("the provider takes this machine away in {left:.0?}, so this node leaves: {why}");
+                EventText::new(INFO, problem)
             }
             Self::MachineTaken { why, .. } => {
-                (INFO, format!("the provider takes this machine away, so this node leaves: {why}"))
+                let problem = format!("the provider takes this machine away, so this node leaves: {why}");
+                EventText::new(INFO, problem)
             }
             Self::RowsLost { rows } => {
-                (WARN, format!("this node has left with {rows} rows that no other node is known to hold"))
+                let problem = format!("this node has left with {rows} rows that no other node is known to hold");
+                let remedy = "write these rows again, and in future keep one node running or make the table durable";
+                EventText::new(WARN, problem).with_remedy(remedy)
             }
 
             // Disks
             Self::StorageFailed { why } => {
                 let remedy = "free space on that disk, or replace it";
-                (WARN, format!("this node cannot write to its data directory: {why}; {remedy}"))
+                EventText::new(WARN, format!("this node cannot write to its data directory: {why}")).with_remedy(remedy)
             }
-            Self::StorageResumed => (INFO, "the data directory has all rows again".to_owned()),
+            Self::StorageResumed => EventText::new(INFO, "the data directory has all rows again"),
             Self::StoredTypesDiffer { table, stored, ours } => {
-                let text = format!(
-                    "the rows of table {table:?} were stored as {stored:?}, and this node reads them as {ours:?}; use \
-                     the former types and copy the rows to a new table, or, if the bytes mean the same, pass the \
-                     former text to `TableConfig::accept_stored_types`"
+                let problem = format!(
+                    "the rows of table {table:?} were stored as {stored:?}, and this node reads them as {ours:?}"
                 );
-                (WARN, text)
+                let remedy = "use the former types and copy the rows to a new table, or, if the bytes mean the same, \
+                              pass the former text to `TableConfig::accept_stored_types`";
+                EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::DataSetAside { path, reason } => {
-                (WARN, format!("the data file is not used, because {reason}; it is kept as {path:?}"))
+                let problem = format!("the data file is not used, because {reason}; it is kept as {path:?}");
+                let remedy = "check the disk, and delete that file if no rows are missing";
+                EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::DirectoryCopied { node } => {
-                let text = format!(
-                    "this node ends, because it and the live member {node} have copies of one data directory; set \
-                     `storage.detach` to run a copy by itself, or join with an empty directory"
-                );
-                (WARN, text)
+                let problem =
+                    format!("this node ends, because it and the live member {node} have copies of one data directory");
+                let remedy = "set `storage.detach` to run a copy by itself, or join with an empty directory";
+                EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::DisksAwaited { nodes, within } => {
                 let (level, wait) = match within {
                     Some(within) => (INFO, format!("saved entities and jobs wait up to {within:?}")),
                     None => (WARN, "roles, entities and jobs that need a majority wait".to_owned()),
                 };
-                (level, format!("{wait} for the disks of {}; {AWAITED_DISKS_REMEDY}", format_node_name_list(nodes)))
+                let problem = format!("{wait} for the disks of {}", format_node_name_list(nodes));
+                EventText::new(level, problem).with_remedy(AWAITED_DISKS_REMEDY)
             }
             Self::DisksGivenUp { nodes, waited } => {
-                let text = format!(
-                    "saved entities and jobs go on without the disks of {}, which did not come within {waited:?}; \
-                     expect kept versions and repeated jobs if they return, and raise `founding.wait_for_disks` to \
-                     wait longer",
-                    format_node_name_list(nodes)
+                let nodes = format_node_name_list(nodes);
+                let problem = format!(
+                    "saved entities and jobs go on without the disks of {nodes}, which did not come within {waited:?}"
                 );
-                (WARN, text)
+                let remedy = "expect kept versions and repeated jobs if they return, and raise \
+                              `founding.wait_for_disks` to wait longer";
+                EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::RolesUndeclared { roles, ends } => {
-                let (level, remedy) = if *ends {
+                let (level, otherwise) = if *ends {
                     (INFO, "wait up to five minutes for its end")
                 } else {
                     (WARN, "set `declarative_roles` on all nodes")
                 };
                 let (named, others) = roles.split_at(roles.len().min(MAX_NAMED_ROLES));
                 let more = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
-                let text = format!(
-                    "no member declares the spec in force of {}{more}; run `unisono reset-role NAME`, or {remedy}",
-                    named.join(", ")
-                );
-                (level, text)
+                let problem = format!("no member declares the spec in force of {}{more}", named.join(", "));
+                EventText::new(level, problem).with_remedy(format!("run `unisono reset-role NAME`, or {otherwise}"))
             }
             Self::MajorityLost { nodes } => {
                 let nodes = format_node_name_list(nodes);
-                (WARN, format!("this side has no majority without {nodes}; {AWAITED_DISKS_REMEDY}"))
+                let problem = format!("this side has no majority without {nodes}");
+                EventText::new(WARN, problem).with_remedy(AWAITED_DISKS_REMEDY)
             }
             Self::DiskReplaced { node } => {
-                let text = format!(
-                    "{node} is back without the disk that was awaited, so the last saves may be missing; if its \
-                     volume is not mounted, restart it with that volume, and look for kept versions"
-                );
-                (WARN, text)
+                let problem =
+                    format!("{node} is back without the disk that was awaited, so the last saves may be missing");
+                let remedy = "if its volume is not mounted, restart it with that volume, and look for kept versions";
+                EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::VotersWithoutDisk { nodes, entity } => {
-                let text = format!(
-                    "members without a disk vote, so {entity} can get a second history after a stop of all; set \
-                     `founding.non_voting` or `storage.data_dir` on {}",
-                    format_node_name_list(nodes)
-                );
-                (WARN, text)
+                let nodes = format_node_name_list(nodes);
+                let problem =
+                    format!("members without a disk vote, so {entity} can get a second history after a stop of all");
+                let remedy = format!("set `founding.non_voting` or `storage.data_dir` on {nodes}");
+                EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::NonVotersVote { released } => {
-                let text = format!(
-                    "non-voting members vote as long as a node has a release before 0.1.4; upgrade {}",
-                    format_node_name_list(released)
-                );
-                (WARN, text)
+                let problem = "non-voting members vote as long as a node has a release before 0.1.4";
+                EventText::new(WARN, problem).with_remedy(format!("upgrade {}", format_node_name_list(released)))
             }
             Self::DiskListLags { waited } => {
-                (WARN, format!("the disk of this node has not stored a new member within {waited:?}; check its load"))
+                let problem = format!("the disk of this node has not stored a new member within {waited:?}");
+                EventText::new(WARN, problem).with_remedy("check its load")
             }
             Self::HostDiskFails { node, entity } => {
-                let text = format!(
+                let problem = format!(
                     "the disk of {node} fails or hangs, so it leaves the shards of {entity} to members whose disks \
-                     work; free room on that disk, or repair it"
+                     work"
                 );
-                (WARN, text)
+                EventText::new(WARN, problem).with_remedy("free room on that disk, or repair it")
             }
 
             // Time
             Self::ClockAhead { replica, ahead } => {
-                (WARN, format!("the clock of replica {replica} is {ahead:.1?} ahead; set the clock of its host"))
+                let problem = format!("the clock of replica {replica} is {ahead:.1?} ahead");
+                EventText::new(WARN, problem).with_remedy("set the clock of its host")
             }
             Self::TimeCorrected { from, to } => {
-                (WARN, format!("the time of the cluster has stepped from {from} to {to}"))
+                let problem = format!("the time of the cluster has stepped from {from} to {to}");
+                EventText::new(WARN, problem).with_remedy("check the clocks of all hosts")
             }
             Self::TimerRewound { role, name, until } => {
-                let why = "the time went back";
-                (WARN, format!("the timer {name} of role {role} may repeat its slots up to {until}, because {why}"))
+                let problem = format!(
+                    "the timer {name} of role {role} may repeat its slots up to {until}, because the time went back"
+                );
+                EventText::new(WARN, problem).with_remedy("check the clocks of all hosts")
             }
 
             // Roles
-            Self::RoleStarted { role, .. } => (INFO, format!("role {role} started on this node")),
+            Self::RoleStarted { role, .. } => EventText::new(INFO, format!("role {role} started on this node")),
             Self::RoleTokenRaised { role, token } => {
-                (DEBUG, format!("role {role} has a higher fencing token: {token}"))
+                EventText::new(DEBUG, format!("role {role} has a higher fencing token: {token}"))
             }
             Self::RoleMoves { role, to } => {
-                (INFO, format!("role {role} moves from this node to {}", format_node_name_list(to)))
+                EventText::new(INFO, format!("role {role} moves from this node to {}", format_node_name_list(to)))
             }
             Self::RoleStays { role } => {
-                (INFO, format!("role {role} stays on this node, because a long call or a job runs"))
+                EventText::new(INFO, format!("role {role} stays on this node, because a long call or a job runs"))
             }
             Self::RoleStopped { role, why } => {
-                let level = if matches!(why, StopReason::Failed { .. }) { WARN } else { INFO };
-                (level, format!("role {role} stopped on this node: {why}"))
+                let problem = format!("role {role} stopped on this node: {why}");
+                if matches!(why, StopReason::Failed { .. }) {
+                    EventText::new(WARN, problem).with_remedy("fix the cause of this failure")
+                } else {
+                    EventText::new(INFO, problem)
+                }
             }
-            Self::RoleCleanupFailed { role, why } => (WARN, format!("role {role} failed while it was stopping: {why}")),
+            Self::RoleCleanupFailed { role, why } => {
+                let remedy = "fix the cause of this failure, and check the role's last writes";
+                EventText::new(WARN, format!("role {role} failed while it was stopping: {why}")).with_remedy(remedy)
+            }
             Self::HandoverTimedOut { role, after } => {
-                let text = format!(
-                    "role {role} is stopping although its successor is not up after {after:.1?}; set `leave_timeout`, \
-                     and any deadline of the leave, to more than twice its start time"
-                );
-                (WARN, text)
+                let problem = format!("role {role} is stopping although its successor is not up after {after:.1?}");
+                let remedy = "set `leave_timeout`, and any deadline of the leave, to more than twice its start time";
+                EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::RoleAborted { role, after } => {
-                (WARN, format!("role {role} was aborted on this node, because it did not end within {after:.1?}"))
+                let problem =
+                    format!("role {role} was aborted on this node, because it did not end within {after:.1?}");
+                let remedy = "check `stopped()` more often, or raise `stop_grace` and any shutdown deadline";
+                EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::RoleSpecDiffers { role, standing, declared, origin } if standing.revision == declared.revision => {
                 // Of two specs with one revision, the order of arrival decides which one is in force.
                 let level = if matches!(origin, RoleOrigin::Configuration) { WARN } else { INFO };
-                let text = format!(
-                    "role {role} runs by another spec than this node declares, and both have revision {}",
-                    declared.revision
+                let revision = declared.revision;
+                let problem = format!(
+                    "role {role} runs by another spec than this node declares, and both have revision {revision}"
                 );
-                (level, text)
+                EventText::new(level, problem).with_remedy(ROLE_SPEC_REMEDY)
             }
             Self::RoleSpecDiffers { role, standing, declared, .. } => {
-                let text = format!(
+                let problem = format!(
                     "role {role} runs by revision {} of its spec, and this node declares revision {}",
                     standing.revision, declared.revision
                 );
-                (INFO, text)
+                EventText::new(INFO, problem).with_remedy(ROLE_SPEC_REMEDY)
             }
-            Self::RoleRemoved { role, revision, .. } => (
-                WARN,
-                format!("role {role} does not run although this node declares it: revision {revision} removed it"),
-            ),
-            Self::BalanceDiffers { standing, declared } => (
-                WARN,
-                format!("the cluster uses the balance `{standing}`, and this node is configured with `{declared}`"),
-            ),
+            Self::RoleRemoved { role, revision, .. } => {
+                let problem =
+                    format!("role {role} does not run although this node declares it: revision {revision} removed it");
+                let remedy = "take it out of the configuration, or raise its `revision` there";
+                EventText::new(WARN, problem).with_remedy(remedy)
+            }
+            Self::BalanceDiffers { standing, declared } => {
+                let problem =
+                    format!("the cluster uses the balance `{standing}`, and this node is configured with `{declared}`");
+                EventText::new(WARN, problem).with_remedy("give all nodes the same `balance`")
+            }
             Self::RoleUnplaced { role, kind, why } => {
                 // While a cluster starts, it is smaller than the partition policy of some roles asks for.
                 let level = if matches!(why, Unplaced::Partition) { INFO } else { WARN };
-                (level, format!("role {role} of kind {kind} has no place: {why}"))
+                let problem = format!("role {role} of kind {kind} has no place: {why}");
+                EventText::new(level, problem).with_remedy(why.remedy())
             }
-            Self::RolePlaced { role } => (INFO, format!("role {role} has a place again")),
+            Self::RolePlaced { role } => EventText::new(INFO, format!("role {role} has a place again")),
             Self::RoleStartSlow { role, lasted } => {
-                let remedy = "look at what its task waits for";
-                (WARN, format!("role {role} has been starting on this node for {lasted:.0?}; {remedy}"))
+                let problem = format!("role {role} has been starting on this node for {lasted:.0?}");
+                EventText::new(WARN, problem).with_remedy("look at what its task waits for")
             }
             Self::RoleGaveUp { role, node, why, .. } => {
-                (WARN, format!("{node} gave up role {role}, because it failed too often: {why}"))
+                let problem = format!("{node} gave up role {role}, because it failed too often: {why}");
+                EventText::new(WARN, problem).with_remedy("fix the cause of these failures")
             }
-            Self::RoleExclusionOver { role, node, .. } => (DEBUG, format!("{node} may run role {role} again")),
+            Self::RoleExclusionOver { role, node, .. } => {
+                EventText::new(DEBUG, format!("{node} may run role {role} again"))
+            }
             Self::RoleOverlap { role, instances, lasted, over } => {
-                let (level, runs) = if *over { (INFO, "ran") } else { (WARN, "has run") };
-                let text = format!(
+                let runs = if *over { "ran" } else { "has run" };
+                let problem = format!(
                     "role {role} {runs} {instances} times at once for {lasted:.1?}, more than its spec asks for"
                 );
-                (level, text)
+                if *over {
+                    EventText::new(INFO, problem)
+                } else {
+                    EventText::new(WARN, problem).with_remedy(ROLE_COUNT_REMEDY)
+                }
             }
             Self::RoleGap { role, missing, lasted, over } => {
                 let (level, lacks) = if *over { (INFO, "lacked") } else { (WARN, "has lacked") };
                 let level = if *lasted < MIN_ROLE_GAP_FOR_INFO_LOG { DEBUG } else { level };
                 let instances = if *missing == 1 { "instance" } else { "instances" };
-                (level, format!("role {role} {lacks} {missing} {instances} for {lasted:.1?}"))
+                let text = EventText::new(level, format!("role {role} {lacks} {missing} {instances} for {lasted:.1?}"));
+                if *over { text } else { text.with_remedy(ROLE_COUNT_REMEDY) }
             }
             Self::EvictedStillCount { nodes } => {
                 let nodes = format_node_name_list(nodes);
+                let problem = format!("this side has no majority, because evicted nodes still count: {nodes}");
                 let remedy = "forget those that will not come back";
-                (WARN, format!("this side has no majority, because evicted nodes still count: {nodes}; {remedy}"))
+                EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::HandoverIncomplete { role, replica, waited } => {
-                let text = format!(
+                let problem = format!(
                     "role {role} starts after {waited:.1?}, although writes of its previous host {replica} may be \
                      missing"
                 );
-                (WARN, text)
+                EventText::new(WARN, problem).with_remedy("check TCP connectivity between the members")
             }
 
             // Entities and jobs
             Self::EntityConflicts { entity, resolved, kept } => {
-                let level = if *kept == 0 { INFO } else { WARN };
-                let text = format!(
+                let problem = format!(
                     "saved entities of type {entity} had several versions: {resolved} resolved, {kept} kept in the \
                      table entity:{entity}/kept"
                 );
-                (level, text)
+                let remedy = "reapply any lost updates from that table, then remove its rows";
+                if *kept == 0 {
+                    EventText::new(INFO, problem)
+                } else {
+                    EventText::new(WARN, problem).with_remedy(remedy)
+                }
             }
             Self::EntityStartSlow { entity, lasted } => {
-                (WARN, format!("an entity of type {entity} has been starting for {lasted:.0?}; the doctor names it"))
+                let problem = format!("an entity of type {entity} has been starting for {lasted:.0?}");
+                EventText::new(WARN, problem).with_remedy("the doctor names it")
             }
             Self::EntityAborted { entity, after } => {
-                (WARN, format!("an entity of type {entity} was aborted, because it did not end within {after:.1?}"))
+                let problem =
+                    format!("an entity of type {entity} was aborted, because it did not end within {after:.1?}");
+                EventText::new(WARN, problem).with_remedy("return as soon as the mailbox closes, or raise `stop_grace`")
             }
             Self::EntityRetries { entity, why } => {
-                (WARN, format!("an entity of type {entity} has to try again: {why}"))
+                let problem = format!("an entity of type {entity} has to try again: {why}");
+                EventText::new(WARN, problem).with_remedy("fix the cause of this error")
             }
-            Self::JobFailed { queue, why } => (WARN, format!("a job of the queue {queue} has failed for good: {why}")),
+            Self::JobFailed { queue, why } => {
+                let problem = format!("a job of the queue {queue} has failed for good: {why}");
+                let remedy = "find it with `unisono jobs QUEUE`, then `retry` or `discard` it";
+                EventText::new(WARN, problem).with_remedy(remedy)
+            }
             Self::JobsMayRepeat { queue } => {
-                (WARN, format!("an evicted member is back, so finished jobs of the queue {queue} may run again"))
+                let problem = format!("an evicted member is back, so finished jobs of the queue {queue} may run again");
+                EventText::new(WARN, problem).with_remedy("check the effects of jobs that are not idempotent")
             }
 
             // Addresses and links
-            Self::LinkBroken { from, to, over: Some(over), .. } => {
-                (WARN, format!("{from} and {to} do not reach each other; messages go over {over}"))
-            }
-            Self::LinkBroken { from, to, .. } => {
-                (WARN, format!("{from} and {to} do not reach each other, and no member relays their messages"))
+            Self::LinkBroken { from, to, over, .. } => {
+                let problem = match over {
+                    Some(over) => format!("{from} and {to} do not reach each other; messages go over {over}"),
+                    None => format!("{from} and {to} do not reach each other, and no member relays their messages"),
+                };
+                EventText::new(WARN, problem).with_remedy("check the firewalls and routes between the two nodes")
             }
             Self::LinkRestored { from, to, lasted, .. } => {
-                (INFO, format!("{from} and {to} reach each other again, after {lasted:.1?}"))
+                EventText::new(INFO, format!("{from} and {to} reach each other again, after {lasted:.1?}"))
             }
             Self::CastsDropped { to, why, count } => {
-                (WARN, format!("{count} casts were dropped, the last for {to:?}: {why}"))
+                let problem = format!("{count} casts were dropped, the last for {to:?}: {why}");
+                EventText::new(WARN, problem).with_remedy(why.remedy())
             }
             Self::LookedUp { strategy, error: Some(why), .. } => {
-                (DEBUG, format!("the strategy {strategy} failed: {why}"))
+                EventText::new(DEBUG, format!("the strategy {strategy} failed: {why}"))
             }
             Self::LookedUp { strategy, found, took, .. } => {
-                (DEBUG, format!("the strategy {strategy} found {found} addresses in {took:.1?}"))
+                EventText::new(DEBUG, format!("the strategy {strategy} found {found} addresses in {took:.1?}"))
             }
             Self::OtherCluster { address, name: Some(name) } => {
-                (INFO, format!("the node at {address} belongs to the cluster {name} and is ignored"))
+                EventText::new(INFO, format!("the node at {address} belongs to the cluster {name} and is ignored"))
             }
             Self::OtherCluster { address, .. } => {
-                (INFO, format!("the node at {address} belongs to another cluster and is ignored"))
+                EventText::new(INFO, format!("the node at {address} belongs to another cluster and is ignored"))
             }
             Self::Unanswered { address, answers: false } => {
-                let remedy = "let UDP and TCP through to its port";
-                (WARN, format!("the node at {address} sends beacons but does not answer; {remedy}"))
+                let problem = format!("the node at {address} sends beacons but does not answer");
+                EventText::new(WARN, problem).with_remedy("let UDP and TCP through to its port")
             }
             Self::Unanswered { address, .. } => {
                 let remedy = "let UDP datagrams of 1,200 bytes through";
-                (WARN, format!("the node at {address} answers small datagrams only; {remedy}"))
+                EventText::new(WARN, format!("the node at {address} answers small datagrams only")).with_remedy(remedy)
             }
             Self::CannotJoin { address, why } => {
-                (WARN, format!("the node at {address} answers, but cannot be joined: {why}"))
+                let problem = format!("the node at {address} answers, but cannot be joined: {}", why.problem());
+                EventText::new(WARN, problem).with_remedy(why.remedy())
             }
             Self::LoopbackOnly { peer } => {
                 let remedy = "set `net` to the subnet that the nodes share";
-                (WARN, format!("this node listens on loopback, so it cannot reach {peer}; {remedy}"))
+                EventText::new(WARN, format!("this node listens on loopback, so it cannot reach {peer}"))
+                    .with_remedy(remedy)
             }
             Self::AddressLost { address } => {
-                let remedy = "give the host an address in the subnets";
-                (WARN, format!("this host lost {address}, where this node listens; {remedy}"))
+                let problem = format!("this host lost {address}, where this node listens");
+                EventText::new(WARN, problem).with_remedy("give the host an address in the subnets")
             }
-            Self::AddressChanged { old, new } => (INFO, format!("this node listens at {new} now, instead of {old}")),
+            Self::AddressChanged { old, new } => {
+                EventText::new(INFO, format!("this node listens at {new} now, instead of {old}"))
+            }
 
             // Nodes that contradict each other
             Self::NameTaken { node, address, keeps: true, .. } => {
-                (WARN, format!("{node} at {address} uses the name or the address of this node and is not admitted"))
+                let problem =
+                    format!("{node} at {address} uses the name or the address of this node and is not admitted");
+                EventText::new(WARN, problem).with_remedy("give that node a unique name and address")
             }
             Self::NameTaken { node, address, .. } => {
-                (WARN, format!("{node} at {address} has the name or the address of this node; give this node its own"))
+                let problem = format!("{node} at {address} has the name or the address of this node");
+                EventText::new(WARN, problem).with_remedy("give this node its own")
             }
             Self::ReplicaChanged { old, new } => {
-                let hint = "was this machine cloned or restored?";
-                (WARN, format!("another process used the replica id {old}, so this node goes on as {new}; {hint}"))
+                let problem = format!("another process used the replica id {old}, so this node goes on as {new}");
+                EventText::new(WARN, problem).with_remedy("was this machine cloned or restored?")
             }
             Self::EntityShardsDiffer { entity, standing, declared } => {
-                let text = format!(
-                    "entity type {entity} keeps its {standing} shards, although this node has {declared}; correct \
-                     this node, or stop all nodes to change the number"
-                );
-                (WARN, text)
+                let problem =
+                    format!("entity type {entity} keeps its {standing} shards, although this node has {declared}");
+                let remedy = "correct this node, or stop all nodes to change the number";
+                EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::SchemaDiffers { table, node, ours, theirs, .. } => {
-                let effect = "neither reads the other's rows";
-                (WARN, format!("{node} uses the types {theirs} for table {table}, not {ours}; {effect}"))
+                let problem = format!(
+                    "{node} uses the types {theirs} for table {table}, not {ours}; neither reads the other's rows"
+                );
+                let remedy = "finish or undo the upgrade, or give the new types a table of their own";
+                EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::NoCommonProtocol { address, theirs, ours } => {
-                let remedy = "update the older one";
-                (WARN, format!("the node at {address} speaks protocol {theirs} and this node speaks {ours}; {remedy}"))
+                let problem = format!("the node at {address} speaks protocol {theirs} and this node speaks {ours}");
+                EventText::new(WARN, problem).with_remedy("update the older one")
             }
 
             // Keys
-            Self::NotAuthentic { address, why } => (WARN, describe_not_authentic(*address, *why)),
-            Self::KeyRefused { address, keys } => (WARN, describe_key_refusal(*address, keys)),
+            Self::NotAuthentic { address, why } => {
+                let (problem, remedy) = describe_not_authentic(*address, *why);
+                EventText::new(WARN, problem).with_remedy(remedy)
+            }
+            Self::KeyRefused { address, keys } => {
+                let (problem, remedy) = describe_key_refusal(*address, keys);
+                EventText::new(WARN, problem).with_remedy(remedy)
+            }
             Self::KeysChanged { keys, mode } => {
                 let plain = if *mode == Mode::Require && !keys.is_empty() { "refuses" } else { "accepts" };
-                (INFO, format!("this node holds {} now, and {plain} plain traffic", KeyId::format_list(keys)))
+                let keys = KeyId::format_list(keys);
+                EventText::new(INFO, format!("this node holds {keys} now, and {plain} plain traffic"))
             }
-            Self::KeyFileIgnored { why } => (WARN, format!("this node keeps its keys: {why}")),
+            Self::KeyFileIgnored { why } => {
+                let problem = format!("this node keeps its keys: {why}");
+                EventText::new(WARN, problem).with_remedy("correct the key file, or the next start fails")
+            }
             Self::Rekeyed { why } => {
-                let level = if matches!(why, RekeyReason::Restored) { WARN } else { INFO };
-                let why = match why {
+                let cause = match why {
                     RekeyReason::CounterExhausted => "a counter of datagrams was used up",
                     RekeyReason::TooManySenders => "it had to remember too many former senders",
                     RekeyReason::KeyRemoved => "a datagram looked like a replay after a key was removed",
-                    RekeyReason::Restored => "it has repeated counters; do not restore a machine with a running node",
+                    RekeyReason::Restored => "it has repeated counters",
                 };
-                (level, format!("this node has derived new secrets, because {why}"))
+                let problem = format!("this node has derived new secrets, because {cause}");
+                if matches!(why, RekeyReason::Restored) {
+                    let remedy = "do not restore a machine with a running node";
+                    EventText::new(WARN, problem).with_remedy(remedy)
+                } else {
+                    EventText::new(INFO, problem)
+                }
             }
-        }
-    }
-
-    /// The member that the event is about.
-    pub(crate) fn member(&self) -> Option<(&NodeId, ReplicaId)> {
-        match self {
-            Self::Joined { node, replica, .. }
-            | Self::Suspected { node, replica, .. }
-            | Self::Down { node, replica, .. }
-            | Self::Left { node, replica, .. }
-            | Self::Rejoined { node, replica, .. }
-            | Self::Stalled { node, replica, .. }
-            | Self::Resumed { node, replica, .. }
-            | Self::RoleGaveUp { node, replica, .. }
-            | Self::RoleExclusionOver { node, replica, .. }
-            | Self::SchemaDiffers { node, replica, .. }
-            | Self::LinkBroken { to: node, replica, .. }
-            | Self::LinkRestored { to: node, replica, .. } => Some((node, *replica)),
-            _ => None,
-        }
-    }
-
-    /// Why a member is Down, as one word.
-    pub(crate) fn down_cause(&self) -> Option<&'static str> {
-        match self {
-            Self::Down { cause, .. } => Some(cause.name()),
-            _ => None,
-        }
-    }
-
-    /// The role that the event is about.
-    pub(crate) fn role(&self) -> Option<&str> {
-        match self {
-            Self::RoleStarted { role, .. }
-            | Self::RoleTokenRaised { role, .. }
-            | Self::RoleMoves { role, .. }
-            | Self::RoleStays { role }
-            | Self::RoleStopped { role, .. }
-            | Self::RoleAborted { role, .. }
-            | Self::RoleCleanupFailed { role, .. }
-            | Self::HandoverTimedOut { role, .. }
-            | Self::RoleStartSlow { role, .. }
-            | Self::RoleSpecDiffers { role, .. }
-            | Self::RoleRemoved { role, .. }
-            | Self::RoleUnplaced { role, .. }
-            | Self::RolePlaced { role, .. }
-            | Self::RoleGaveUp { role, .. }
-            | Self::RoleExclusionOver { role, .. }
-            | Self::HandoverIncomplete { role, .. }
-            | Self::RoleOverlap { role, .. }
-            | Self::RoleGap { role, .. } => Some(role),
-            _ => None,
         }
     }
 }
 
-fn describe_not_authentic(address: SocketAddr, why: NotAuthentic) -> String {
+/// The problem and its remedy.
+fn describe_not_authentic(address: SocketAddr, why: NotAuthentic) -> (String, String) {
     let (what, remedy) = match why {
         NotAuthentic::UnknownKey(key) => (format!("uses key {key}, which this node lacks"), "give both a common key"),
         NotAuthentic::BadTag => ("sends what does not open".to_owned(), "give both the same cluster name"),
         NotAuthentic::PlainHere => ("uses no key".to_owned(), "give it a key of this node"),
         NotAuthentic::NoKeyHere => ("uses a key, and this node has none".to_owned(), "give this node that key"),
     };
-    format!("the process at {address} {what}; if it belongs to this cluster, {remedy}")
+    (format!("the process at {address} {what}"), format!("if it belongs to this cluster, {remedy}"))
 }
 
-pub(super) fn describe_key_refusal(address: SocketAddr, keys: &[KeyId]) -> String {
+/// The problem and its remedy.
+pub(super) fn describe_key_refusal(address: SocketAddr, keys: &[KeyId]) -> (String, &'static str) {
     if keys.is_empty() {
-        format!("the node at {address} requires a key, and this node has none; give it a key of the cluster")
+        let problem = format!("the node at {address} requires a key, and this node has none");
+        (problem, "give it a key of the cluster")
     } else {
-        format!("no node at {address} answers with {}; give both nodes a common key", KeyId::format_list(keys))
+        (format!("no node at {address} answers with {}", KeyId::format_list(keys)), "give both nodes a common key")
     }
 }
 
@@ -518,6 +585,7 @@ pub(crate) fn format_node_name_list(nodes: &[NodeId]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::id::ReplicaId;
     use crate::membership::DownCause;
     use crate::roles::RoleSpec;
 
@@ -535,15 +603,32 @@ mod tests {
     fn members_are_named() {
         let (gary, replica) = (node("gary"), REPLICA);
         assert_logged(&Event::Joined { node: gary.clone(), replica }, Level::INFO, "gary joined");
-        let down = Event::Down { node: gary.clone(), replica, cause: DownCause::ToldBy(node("larry")) };
-        assert_logged(&down, Level::WARN, "gary went down: larry says so");
+        let cause = DownCause::ToldBy(node("larry"));
+        let problem = format!("gary went down: {cause}");
+        let down = Event::Down { node: gary.clone(), replica, cause };
+        assert_eq!((down.problem(), down.log_level()), (problem, Level::WARN));
+        assert!(down.remedy().unwrap().contains("`unisono forget NAME`"));
         assert_eq!(down.down_cause(), Some("told_by"));
         let view = vec![gary.clone(), node("mary")];
         assert_logged(&Event::Converged { view }, Level::DEBUG, "all members agree: gary, mary");
         let broken = Event::LinkBroken { from: node("larry"), to: gary.clone(), replica, over: Some(node("mary")) };
-        let text = "larry and gary do not reach each other; messages go over mary";
+        let text = "larry and gary do not reach each other; messages go over mary; check the firewalls and routes \
+                    between the two nodes";
         assert_logged(&broken, Level::WARN, text);
         assert_eq!(broken.member(), Some((&gary, replica)));
+    }
+
+    #[test]
+    fn a_semicolon_in_user_text_stays_in_the_problem() {
+        let message = "no paper; call\nBob".to_owned();
+        let failed = Event::RoleStopped { role: "gate".to_owned(), why: StopReason::Failed { message } };
+        assert_eq!(failed.problem(), r"role gate stopped on this node: no paper; call\nBob");
+        assert_eq!(failed.remedy().as_deref(), Some("fix the cause of this failure"));
+        let text = r"role gate stopped on this node: no paper; call\nBob; fix the cause of this failure";
+        assert_eq!(failed.to_string(), text);
+
+        let placed = Event::RolePlaced { role: "a; b".to_owned() };
+        assert_eq!((placed.problem(), placed.remedy()), (placed.to_string(), None));
     }
 
     #[test]
@@ -561,7 +646,8 @@ mod tests {
         let gap = |lasted, over| Event::RoleGap { role: "gate".to_owned(), missing: 1, lasted, over };
         let short = gap(Duration::from_millis(1_230), true);
         assert_logged(&short, Level::DEBUG, "role gate lacked 1 instance for 1.2s");
-        assert_logged(&gap(MIN_ROLE_GAP_FOR_INFO_LOG, false), Level::WARN, "role gate has lacked 1 instance for 10.0s");
+        let text = format!("role gate has lacked 1 instance for 10.0s; {ROLE_COUNT_REMEDY}");
+        assert_logged(&gap(MIN_ROLE_GAP_FOR_INFO_LOG, false), Level::WARN, &text);
         assert_eq!((short.role(), short.member()), (Some("gate"), None));
     }
 
@@ -574,8 +660,8 @@ mod tests {
             declared: Box::new(RoleSpec { revision: 2, ..RoleSpec::new("gate") }),
         };
         let newer = differs(3, RoleOrigin::Configuration);
-        let text = "role gate runs by revision 3 of its spec, and this node declares revision 2";
-        assert_logged(&newer, Level::INFO, text);
+        let problem = "role gate runs by revision 3 of its spec, and this node declares revision 2";
+        assert_logged(&newer, Level::INFO, &format!("{problem}; {ROLE_SPEC_REMEDY}"));
         assert_eq!(differs(2, RoleOrigin::RunTime).log_level(), Level::INFO);
         assert_eq!(differs(2, RoleOrigin::Configuration).log_level(), Level::WARN);
     }

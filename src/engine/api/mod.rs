@@ -7,6 +7,7 @@ pub(super) mod cast_drops;
 pub(super) mod config;
 pub(super) mod disk;
 pub(super) mod event;
+mod event_fields;
 pub(super) mod event_text;
 pub(super) mod examination;
 pub(super) mod founding;

@@ -99,34 +99,41 @@ pub enum JoinObstacle {
     Unknown,
 }
 
+impl JoinObstacle {
+    /// A clause about the other node.
+    pub(super) fn problem(self) -> String {
+        match self {
+            Self::PeerUnreachable { advertised } => format!("it advertises {advertised}, and nothing answers there"),
+            Self::SelfUnreachable { advertised, seen_as } => {
+                format!("it sees this node as {seen_as}, and does not reach it at the advertised {advertised}")
+            }
+            Self::SameAddress { advertised } => format!("it advertises {advertised}, as this node does"),
+            Self::StreamsUnanswered { .. } => "its datagrams arrive, but connections to it get no answer".to_owned(),
+            Self::Unknown => "it does not answer the announcements of this node".to_owned(),
+        }
+    }
+
+    pub(super) fn remedy(self) -> String {
+        match self {
+            Self::PeerUnreachable { .. } => {
+                "set `advertise` on that node to an address that leads to it, or open that port".to_owned()
+            }
+            Self::SelfUnreachable { seen_as, .. } => {
+                format!("set `advertise` to an address that leads to this node, probably {}", seen_as.ip())
+            }
+            Self::SameAddress { .. } => "give each node its own address in `advertise`".to_owned(),
+            Self::StreamsUnanswered { port } => {
+                format!("open TCP port {port} to it, or check whether its process is out of file descriptors")
+            }
+            Self::Unknown => "run the doctor on both".to_owned(),
+        }
+    }
+}
+
 /// A clause about the other node, then a semicolon and what to do. Without a period at its end.
 impl fmt::Display for JoinObstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::PeerUnreachable { advertised } => write!(
-                f,
-                "it advertises {advertised}, and nothing answers there; set `advertise` on that node to an address \
-                 that leads to it, or open that port"
-            ),
-            Self::SelfUnreachable { advertised, seen_as } => write!(
-                f,
-                "it sees this node as {seen_as}, and does not reach it at the advertised {advertised}; set `advertise` \
-                 to an address that leads to this node, probably {}",
-                seen_as.ip()
-            ),
-            Self::SameAddress { advertised } => {
-                write!(
-                    f,
-                    "it advertises {advertised}, as this node does; give each node its own address in `advertise`"
-                )
-            }
-            Self::StreamsUnanswered { port } => write!(
-                f,
-                "its datagrams arrive, but connections to it get no answer; open TCP port {port} to it, or check \
-                 whether its process is out of file descriptors"
-            ),
-            Self::Unknown => f.write_str("it does not answer the announcements of this node; run the doctor on both"),
-        }
+        write!(f, "{}; {}", self.problem(), self.remedy())
     }
 }
 

@@ -178,6 +178,19 @@ pub enum Unplaced {
     Apart,
 }
 
+impl Unplaced {
+    /// The doctor adds details that the reason alone does not give.
+    pub(crate) fn remedy(self) -> &'static str {
+        match self {
+            Self::NoKind => "start a node that registers this kind",
+            Self::NoLabels => "add the required labels to a node that registers this kind",
+            Self::AllFailed => "remove the cause of its failures; it is tried again by itself",
+            Self::Partition => "start the missing nodes, or repair the network",
+            Self::Apart => "add a node, or shorten `apart_from`",
+        }
+    }
+}
+
 impl fmt::Display for Unplaced {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {

@@ -4,6 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::engine::Event;
 use crate::util::text::Escaped;
 
 /// A problem that the [doctor](crate::doctor) has found. The texts are for people, and may change in any version.
@@ -175,8 +176,13 @@ impl Check {
         Finding { check: self, severity, problem, remedy }
     }
 
-    /// A finding from the text of an error or an event, which says what to do after its last semicolon.
-    pub(crate) fn finding_from_message(self, severity: Severity, text: &str) -> Finding {
+    pub(crate) fn finding_from_event(self, severity: Severity, event: &Event) -> Finding {
+        let remedy = event.remedy().unwrap_or_else(|| "check this node's log".to_owned());
+        self.finding(severity, event.problem(), remedy)
+    }
+
+    /// A finding from the text of an error, which says what to do after its last semicolon.
+    pub(crate) fn finding_from_error(self, severity: Severity, text: &str) -> Finding {
         let (problem, remedy) = text.rsplit_once("; ").unwrap_or((text, "correct this setting"));
         self.finding(severity, problem, remedy)
     }
@@ -200,5 +206,18 @@ impl fmt::Display for Severity {
 impl fmt::Display for Check {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.serialize(f)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_semicolon_in_an_event_does_not_move_text_between_problem_and_remedy() {
+        let event = Event::KeyFileIgnored { why: "line 1; line 2".to_owned() };
+        let finding = Check::KeyFile.finding_from_event(Severity::Warning, &event);
+        assert!(finding.problem.ends_with(": line 1; line 2"), "{finding}");
+        assert_eq!(Some(finding.remedy), event.remedy());
     }
 }

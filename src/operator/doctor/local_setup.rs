@@ -24,7 +24,7 @@ pub(crate) fn diagnose_discovery(strategies: &[StrategyStatus], stale_after: u32
     let judge = |StrategyStatus { name, error, failures, .. }: &StrategyStatus| {
         let error = error.as_ref()?;
         if let Some((_, check)) = PERMANENT_LOOKUP_ERROR_TEXTS.iter().find(|(words, _)| error.contains(words)) {
-            return Some(check.finding_from_message(Severity::Error, &format!("the strategy {name:?} fails: {error}")));
+            return Some(check.finding_from_error(Severity::Error, &format!("the strategy {name:?} fails: {error}")));
         }
         let problem = format!("the strategy {name:?} fails ({failures} in a row): {error}");
         let remedy = "remove the cause of this error; until then, the strategy finds no new nodes";
@@ -65,9 +65,9 @@ pub(crate) fn sort_by_severity(mut findings: Vec<Finding>) -> Vec<Finding> {
 }
 
 pub(crate) fn no_interface_finding(why: &NoInterface) -> Finding {
-    Check::Subnet.finding_from_message(Severity::Error, &why.to_string())
+    Check::Subnet.finding_from_error(Severity::Error, &why.to_string())
 }
 
 pub(crate) fn ambiguous_address_finding(choice: &AmbiguousAddress) -> Finding {
-    Check::Subnet.finding_from_message(Severity::Warning, &choice.to_string())
+    Check::Subnet.finding_from_error(Severity::Warning, &choice.to_string())
 }

@@ -28,7 +28,7 @@ pub(crate) fn diagnose_peers(own: &DoctorLocalNode, examination: &Examination) -
     for (there, _) in answered.iter().filter(|(_, seen)| seen.has_same_address) {
         let why = JoinObstacle::SameAddress { advertised: own.address };
         let event = Event::CannotJoin { address: there.1, why };
-        findings.push(Check::Advertise.finding_from_message(Severity::Error, &event.to_string()));
+        findings.push(Check::Advertise.finding_from_event(Severity::Error, &event));
     }
     answered.retain(|(_, seen)| !seen.is_alias);
     let mut refused = diagnose_key_mismatches(own, examination, &mut findings);
@@ -106,7 +106,7 @@ fn diagnose_key_mismatches(
         if seen.is_none_or(|seen| seen.replica.is_none()) && refused.insert(*address) {
             let is_wanted = seen.is_some_and(|seen| seen.lead > ExaminedAddressOrigin::ReportedByPeer);
             let severity = if is_wanted { Severity::Error } else { Severity::Warning };
-            let mut finding = Check::OtherKey.finding_from_message(severity, &event.to_string());
+            let mut finding = Check::OtherKey.finding_from_event(severity, event);
             if matches!(event, Event::NotAuthentic { .. }) && !own.keys.is_empty() {
                 finding.problem += &format!(" (this node holds {})", KeyId::format_list(&own.keys));
             }
@@ -153,7 +153,7 @@ fn diagnose_silent_peer(
             if own.address.ip().is_loopback() && !there.1.ip().is_loopback() =>
         {
             let event = Event::LoopbackOnly { peer: there.1 };
-            return Some(Check::Subnet.finding_from_message(Severity::Warning, &event.to_string()));
+            return Some(Check::Subnet.finding_from_event(Severity::Warning, &event));
         }
         (_, StreamConnectResult::Opened | StreamConnectResult::Pending | StreamConnectResult::Untried) => {
             let remedy = "check that a node of this version runs there with the same `cluster`, and is not overloaded";

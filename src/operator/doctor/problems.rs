@@ -12,49 +12,35 @@ const MAX_TIMER_BACKLOG: Duration = Duration::from_secs(10);
 
 /// The finding for a problem that lasts. Those of single roles are left to [`diagnose_roles`](super::diagnose_roles).
 pub(crate) fn problem_finding(event: &Event) -> Option<Finding> {
-    let text = event.to_string();
-    let with_remedy = |check: Check, severity, remedy: &str| check.finding(severity, &text, remedy);
-    let from_text = |check: Check, severity| check.finding_from_message(severity, &text);
-    Some(match event {
-        Event::Unready { .. } => {
-            with_remedy(Check::Unready, Severity::Warning, "check the load of this host, and its link")
-        }
-        Event::BalanceDiffers { .. } => {
-            with_remedy(Check::SettingDiffers, Severity::Warning, "give all nodes the same `balance`")
-        }
-        Event::SchemaDiffers { .. } => with_remedy(
-            Check::SchemaDiffers,
-            Severity::Error,
-            "finish or undo the upgrade, or give the new types a table of their own",
-        ),
-        Event::KeyFileIgnored { .. } => {
-            with_remedy(Check::KeyFile, Severity::Warning, "correct the key file, or the next start fails")
-        }
+    let (check, severity) = match event {
+        Event::Unready { .. } => (Check::Unready, Severity::Warning),
+        Event::BalanceDiffers { .. } => (Check::SettingDiffers, Severity::Warning),
+        Event::SchemaDiffers { .. } => (Check::SchemaDiffers, Severity::Error),
+        Event::KeyFileIgnored { .. } => (Check::KeyFile, Severity::Warning),
         // The correction that is due.
-        Event::TimeCorrected { from, to } => Check::ClusterTime.finding(
-            Severity::Warning,
-            format!("the time of the cluster is {from}, and the clocks of most members show {to}"),
-            "wait a minute: the cluster follows these clocks once all members run release 0.1.2 or later",
-        ),
-        // That is right for the first node of a cluster.
-        Event::FoundedAfterEmptyLookup { .. } => from_text(Check::EmptyLookup, Severity::Note),
-        Event::EvictedStillCount { .. } => from_text(Check::EvictedStillCount, Severity::Error),
-        Event::DisksAwaited { within: Some(_), .. } => from_text(Check::DisksAwaited, Severity::Warning),
-        Event::DisksAwaited { within: None, .. } => from_text(Check::DisksAwaited, Severity::Error),
-        Event::RolesUndeclared { ends: true, .. } => from_text(Check::RoleUndeclared, Severity::Note),
-        Event::RolesUndeclared { ends: false, .. } => from_text(Check::RoleUndeclared, Severity::Warning),
-        Event::MajorityLost { .. } => from_text(Check::MajorityLost, Severity::Error),
-        Event::DiskReplaced { .. } => from_text(Check::DiskReplaced, Severity::Warning),
-        Event::VotersWithoutDisk { .. } | Event::NonVotersVote { .. } => {
-            from_text(Check::UnwantedVoters, Severity::Warning)
+        Event::TimeCorrected { from, to } => {
+            let problem = format!("the time of the cluster is {from}, and the clocks of most members show {to}");
+            let remedy = "wait a minute: the cluster follows these clocks once all members run release 0.1.2 or later";
+            return Some(Check::ClusterTime.finding(Severity::Warning, problem, remedy));
         }
-        Event::HostDiskFails { .. } => from_text(Check::DiskFails, Severity::Warning),
-        Event::TablesDiffer { .. } => from_text(Check::TablesDiffer, Severity::Warning),
-        Event::EntityShardsDiffer { .. } => from_text(Check::SettingDiffers, Severity::Warning),
-        Event::NoCommonProtocol { .. } => from_text(Check::NoCommonProtocol, Severity::Error),
-        Event::AddressLost { .. } => from_text(Check::Subnet, Severity::Error),
+        // That is right for the first node of a cluster.
+        Event::FoundedAfterEmptyLookup { .. } => (Check::EmptyLookup, Severity::Note),
+        Event::EvictedStillCount { .. } => (Check::EvictedStillCount, Severity::Error),
+        Event::DisksAwaited { within: Some(_), .. } => (Check::DisksAwaited, Severity::Warning),
+        Event::DisksAwaited { within: None, .. } => (Check::DisksAwaited, Severity::Error),
+        Event::RolesUndeclared { ends: true, .. } => (Check::RoleUndeclared, Severity::Note),
+        Event::RolesUndeclared { ends: false, .. } => (Check::RoleUndeclared, Severity::Warning),
+        Event::MajorityLost { .. } => (Check::MajorityLost, Severity::Error),
+        Event::DiskReplaced { .. } => (Check::DiskReplaced, Severity::Warning),
+        Event::VotersWithoutDisk { .. } | Event::NonVotersVote { .. } => (Check::UnwantedVoters, Severity::Warning),
+        Event::HostDiskFails { .. } => (Check::DiskFails, Severity::Warning),
+        Event::TablesDiffer { .. } => (Check::TablesDiffer, Severity::Warning),
+        Event::EntityShardsDiffer { .. } => (Check::SettingDiffers, Severity::Warning),
+        Event::NoCommonProtocol { .. } => (Check::NoCommonProtocol, Severity::Error),
+        Event::AddressLost { .. } => (Check::Subnet, Severity::Error),
         _ => return None,
-    })
+    };
+    Some(check.finding_from_event(severity, event))
 }
 
 /// `probed` are the findings of the probes. They say more about a member that is Down, but may have left it out.
@@ -62,14 +48,14 @@ pub(crate) fn diagnose_members(status: &Status, problems: &[Event], probed: &[Fi
     let is_stalled = |member: &&Member| member.stalled && member.liveness != Liveness::Down;
     let stalled = status.members.iter().filter(is_stalled).map(|Member { node, replica, .. }| {
         let event = Event::Stalled { node: node.clone(), replica: *replica };
-        Check::Stalled.finding_from_message(Severity::Warning, &event.to_string())
+        Check::Stalled.finding_from_event(Severity::Warning, &event)
     });
     let named = probed.iter().filter(|finding| finding.severity > Severity::Note);
     let words: BTreeSet<_> = named.flat_map(|finding| finding.problem.split([' ', '(', ')', ','])).collect();
     let down = problems.iter().filter_map(|event| {
         let Event::Down { node, replica, .. } = event else { return None };
         let listed = status.members.iter().find(|member| member.replica == *replica);
-        let remedy = "start it, or check its host and the network; if it will not come back, forget it";
+        let remedy = event.remedy()?;
         (!listed.is_some_and(|member| words.contains(&*member.address.to_string())))
             .then(|| Check::Unreachable.finding(Severity::Warning, format!("{node} is Down"), remedy))
     });

@@ -7,6 +7,7 @@ use crate::cluster::role::SLOW_ROLE_START;
 use crate::engine::{Event, Liveness, RoleHost, RoleStatus, Status, Unplaced, describe_spec_differences};
 use crate::roles::{ClaimState, RoleOrigin, ShardName};
 use crate::time::{Timeline, WallTime};
+use crate::util::text::Escaped;
 
 /// `problems` are those that last, and `now` is the time of the cluster.
 pub(crate) fn diagnose_roles(status: &Status, problems: &[Event], now: WallTime, timeline: &Timeline) -> Vec<Finding> {
@@ -30,15 +31,13 @@ fn diagnose_placement(role: &RoleStatus, has_down_member: bool) -> Option<Findin
             "start a node that registers this type, or remove it with `unisono remove-entity-type`".to_owned()
         }
         // A removal would outrank the configurations of the live members too.
-        (Unplaced::NoKind, None) if may_be_stranded => "start a node that registers this kind".to_owned(),
+        (Unplaced::NoKind, None) if may_be_stranded => why.remedy().to_owned(),
         (Unplaced::NoKind, None) => "start a node that registers this kind, or remove the role".to_owned(),
         (Unplaced::NoLabels, _) => {
             let labels: Vec<_> = spec.requires.iter().map(|(label, value)| format!("{label}={value}")).collect();
             format!("give a node with this kind the labels {}", labels.join(","))
         }
-        (Unplaced::AllFailed, _) => "remove the cause of its failures; it is tried again by itself".to_owned(),
-        (Unplaced::Partition, _) => "start the missing nodes, or repair the network".to_owned(),
-        (Unplaced::Apart, _) => "add a node, or shorten `apart_from`".to_owned(),
+        (Unplaced::AllFailed | Unplaced::Partition | Unplaced::Apart, _) => why.remedy().to_owned(),
     };
     if may_be_stranded {
         let name = &spec.name;
@@ -80,20 +79,16 @@ fn diagnose_role_problem(status: &Status, event: &Event) -> Option<Finding> {
     match event {
         // A role without a place has a finding already.
         Event::RoleGap { role, .. } | Event::RoleOverlap { role, .. } if status.role(role)?.unplaced.is_none() => {
-            let remedy = "see what it waits for with `unisono explain`";
-            Some(Check::RoleCount.finding(Severity::Warning, event.to_string(), remedy))
+            Some(Check::RoleCount.finding_from_event(Severity::Warning, event))
         }
-        Event::RoleRemoved { .. } => {
-            let remedy = "take it out of the configuration, or raise its `revision` there";
-            Some(Check::SettingDiffers.finding(Severity::Warning, event.to_string(), remedy))
-        }
+        Event::RoleRemoved { .. } => Some(Check::SettingDiffers.finding_from_event(Severity::Warning, event)),
         Event::RoleSpecDiffers { standing, declared, origin, .. } => {
             // A higher revision and a change at run time are intended.
             let is_chance = standing.revision == declared.revision && *origin == RoleOrigin::Configuration;
             let severity = if is_chance { Severity::Warning } else { Severity::Note };
-            let problem = format!("{event} ({})", describe_spec_differences(standing, declared));
-            let remedy = "make the configurations equal, and give a changed spec a higher `revision`";
-            Some(Check::SettingDiffers.finding(severity, problem, remedy))
+            let mut finding = Check::SettingDiffers.finding_from_event(severity, event);
+            finding.problem += &format!(" ({})", Escaped(describe_spec_differences(standing, declared)));
+            Some(finding)
         }
         _ => None,
     }

@@ -177,5 +177,5 @@ fn start_error_to_doctor_finding(error: &StartError) -> Finding {
         StartError::Config(ConfigError::HostPort { .. }) => Check::PortUnknown,
         _ => Check::Config,
     };
-    check.finding_from_message(Severity::Error, &error.to_string())
+    check.finding_from_error(Severity::Error, &error.to_string())
 }
