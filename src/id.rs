@@ -34,16 +34,16 @@ pub struct NodeId(Arc<str>);
 #[non_exhaustive]
 pub enum NodeIdError {
     /// The text is empty.
-    #[error("a node name is empty; give it 1 to {} bytes", NodeId::MAX_BYTES)]
+    #[error("the node name is empty; use a name of 1 to {} bytes", NodeId::MAX_BYTES)]
     Empty,
     /// The text is longer than [`NodeId::MAX_BYTES`].
-    #[error("a node name has {bytes} bytes; shorten it to {}", NodeId::MAX_BYTES)]
+    #[error("the node name is {bytes} bytes long; shorten it to at most {} bytes", NodeId::MAX_BYTES)]
     TooLong {
         /// Its length.
         bytes: usize,
     },
     /// The text contains a space or a control character.
-    #[error("the node name {name:?} holds a space or a control character; use printable characters only")]
+    #[error("the node name {name:?} contains a space or a control character; use printable characters only")]
     NotPrintable {
         /// The text.
         name: String,

@@ -93,7 +93,11 @@ impl Azure {
             addresses: addresses.map(|address| address.private_ip_address.clone()).collect(),
             nets: subnets.map(|subnet| format!("{}/{}", subnet.address, subnet.prefix)).collect(),
         };
-        if instance.nets.is_empty() { Err(answer.invalid_body_error("it names no subnet")) } else { Ok(instance) }
+        if instance.nets.is_empty() {
+            Err(answer.invalid_body_error("the response contains no subnet"))
+        } else {
+            Ok(instance)
+        }
     }
 
     async fn machine_name(&self) -> Result<&str, MetadataError> {
@@ -103,7 +107,7 @@ impl Azure {
         let answer = self.http.get(AZURE_INSTANCE_URL_PATH, &[AZURE_METADATA_HEADER]).await?.error_for_status()?;
         let name = answer.json::<AzureInstanceDocument>()?.compute.name;
         if name.is_empty() {
-            return Err(answer.invalid_body_error("it names no machine"));
+            return Err(answer.invalid_body_error("the response contains no VM name"));
         }
         Ok(self.machine_name.get_or_init(|| name))
     }

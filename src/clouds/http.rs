@@ -47,7 +47,9 @@ pub(crate) struct HttpResponse {
 pub enum MetadataError {
     /// It cannot be reached, or does not answer.
     #[doc(alias = "Unreachable")]
-    #[error("{url} does not answer: {why}; is this a machine of that provider?")]
+    #[error(
+        "the metadata service at {url} did not respond: {why}; check that this machine runs on that cloud provider"
+    )]
     Silent {
         /// The URL of the request.
         url: String,
@@ -55,7 +57,7 @@ pub enum MetadataError {
         why: String,
     },
     /// It refuses the request.
-    #[error("{url} answers {status}: {body}")]
+    #[error("the metadata service at {url} returned {status}: {body}")]
     Refused {
         /// The URL of the request.
         url: String,
@@ -66,7 +68,7 @@ pub enum MetadataError {
     },
     /// Its answer is not the documented one.
     #[doc(alias = "InvalidResponse")]
-    #[error("{url} answers something that is not understood: {why}")]
+    #[error("the metadata service at {url} returned an invalid response: {why}")]
     Strange {
         /// The URL of the request.
         url: String,
@@ -117,7 +119,7 @@ impl CloudMetadataClient {
     ) -> Result<HttpResponse, MetadataError> {
         let url = format!("{}{path}", self.base);
         let answer = tokio::time::timeout(self.timeout, send_http_request(&url, method, headers, body)).await;
-        let answer = answer.unwrap_or_else(|_| Err(format!("no answer within {:?}", self.timeout).into()));
+        let answer = answer.unwrap_or_else(|_| Err(format!("timed out after {:?}", self.timeout).into()));
         answer.map_err(|why| MetadataError::Silent { url, why: why.to_string() })
     }
 }
@@ -150,7 +152,7 @@ async fn send_http_request(
     body: Bytes,
 ) -> Result<HttpResponse, BoxedHttpError> {
     let uri: Uri = url.parse()?;
-    let host = uri.host().filter(|_| uri.scheme_str() == Some("http")).ok_or("it does not begin with http://")?;
+    let host = uri.host().filter(|_| uri.scheme_str() == Some("http")).ok_or("the URL does not begin with http://")?;
     let host = host.trim_start_matches('[').trim_end_matches(']');
     let stream = TcpStream::connect(&resolve_host(host, uri.port_u16().unwrap_or(80)).await?[..]).await?;
     let (mut sender, connection) = http1::handshake(TokioIo::new(NoSigpipe(stream))).await?;

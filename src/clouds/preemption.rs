@@ -131,7 +131,7 @@ impl Preemption {
                     if !std::mem::replace(&mut has_reported_hidden, true) {
                         log!(warn,
                             why = %Escaped(&why),
-                            "no notice of preemption will come: the metadata service hides `instance/preempted`, as \
+                            "preemption notices are unavailable: the metadata service hides `instance/preempted`, as \
                              GKE does with Workload Identity; call `leave` on SIGTERM instead"
                         );
                     }
@@ -142,7 +142,7 @@ impl Preemption {
                     if failures == FAILURES_UNTIL_WARNING {
                         log!(warn,
                             why = %Escaped(&why),
-                            "the provider does not say whether it will take this machine away"
+                            "polling the cloud provider for preemption notices keeps failing"
                         );
                     }
                     jittered_pause(failures)

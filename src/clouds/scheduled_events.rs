@@ -91,10 +91,10 @@ impl ScheduledEventTracker {
 fn log_new_event(event: &AzureScheduledEvent, is_upcoming: bool) {
     let (why, not_before) = (format!("Azure: {}", event.event_type), &event.not_before);
     if !is_upcoming {
-        log!(info, why, "an event that has already happened to this machine is ignored");
+        log!(info, why, "ignoring a scheduled event that has already happened to this machine");
     } else if event.stops_machine() {
         log!(info, why, not_before, "this machine will be stopped");
     } else {
-        log!(info, why, not_before, "this machine will be paused for some seconds, and may be found Down");
+        log!(info, why, not_before, "this machine will be frozen for several seconds, and may be declared Down");
     }
 }

@@ -37,16 +37,17 @@ use crate::discovery::{
 /// ```
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct DiscoveryConfig {
-    /// Its name in events, logs and [`Cluster::discovery`](crate::Cluster::discovery). Default: its kind.
+    /// The strategy's name in events, logs and [`Cluster::discovery`](crate::Cluster::discovery). Default: the value of
+    /// `kind`.
     #[serde(default)]
     pub id: Option<String>,
-    /// The pause between two lookups after other nodes were found. Default: that of its kind.
+    /// The interval between lookups once other nodes have been found, 1 ms to 1 day. Default: depends on `kind`.
     #[serde(default, with = "crate::time::span::option")]
     pub interval: Option<Duration>,
-    /// Whether each result is logged. Default: false.
+    /// Whether to log each lookup result. Default: false.
     #[serde(default)]
     pub log_results: bool,
-    /// The kind of strategy, with the keys that only this kind has.
+    /// The type of discovery strategy. Each kind has additional keys.
     #[serde(flatten)]
     pub kind: DiscoveryKind,
 }
@@ -56,63 +57,64 @@ pub struct DiscoveryConfig {
 #[serde(tag = "kind", rename_all = "lowercase", deny_unknown_fields)]
 #[non_exhaustive]
 pub enum DiscoveryKind {
-    /// A fixed list of addresses and host names: [`StaticList`].
+    /// A fixed list of seed addresses and host names: [`StaticList`].
     Static {
-        /// The hosts, see [`Target`](crate::discovery::Target).
+        /// Addresses or host names, each with an optional port; see [`Target`](crate::discovery::Target).
         peers: Vec<String>,
     },
-    /// A list of addresses and host names in a file, which may change: [`File`].
+    /// Reads addresses and host names from a file that may change at runtime: [`File`].
     File {
-        /// Its path.
+        /// The file's path.
         path: PathBuf,
     },
-    /// Other nodes on this host, found without broadcast: [`Local`].
+    /// Finds other nodes on this host without broadcast: [`Local`].
     Local {},
-    /// Finds no other nodes. Use it to try a node alone.
+    /// Finds no other nodes. Use this kind to run a standalone node.
     #[serde(rename = "self")]
     #[doc(alias = "standalone")]
     Itself {},
-    /// Calls to a multicast group: [`Multicast`].
+    /// Sends discovery beacons to a multicast group: [`Multicast`].
     Multicast(MulticastConfig),
-    /// The A and AAAA records of a name. Needs the feature `dns`.
+    /// Resolves a DNS name's A and AAAA records. Requires the `dns` feature.
     Dns {
-        /// The name to look up.
+        /// The DNS name to resolve.
         name: String,
-        /// The port of all nodes. Default: [`Config::own_port`](crate::Config::own_port).
+        /// The port on which all nodes listen. Default: [`Config::own_port`](crate::Config::own_port).
         #[serde(default)]
         port: Option<u16>,
-        /// Which records count: `a`, `aaaa` or `a+aaaa`. Default: `a+aaaa`.
+        /// The record types to query: `a`, `aaaa` or `a+aaaa`. Default: `a+aaaa`.
         #[serde(default)]
         records: AddressRecords,
-        /// The name server, as in `10.0.0.2:53`. Default: those of the system.
+        /// The DNS server, such as `10.0.0.2:53`. Default: the system's DNS servers.
         #[serde(default)]
         server: Option<SocketAddr>,
-        /// How long the name server may take. Default: 2 s.
+        /// The DNS query timeout, 1 ms to 1 day. Default: 2 s.
         #[serde(default, with = "crate::time::span::option")]
         timeout: Option<Duration>,
     },
-    /// The SRV records of a name. Needs the feature `dns`.
+    /// Resolves a DNS name's SRV records. Requires the `dns` feature.
     Srv {
-        /// The name to look up.
+        /// The DNS name to resolve.
         name: String,
-        /// The name server, as in `10.0.0.2:53`. Default: those of the system.
+        /// The DNS server, such as `10.0.0.2:53`. Default: the system's DNS servers.
         #[serde(default)]
         server: Option<SocketAddr>,
-        /// How long the name server may take. Default: 2 s.
+        /// The DNS query timeout, 1 ms to 1 day. Default: 2 s.
         #[serde(default, with = "crate::time::span::option")]
         timeout: Option<Duration>,
     },
-    /// Pods, found by the API of Kubernetes. Needs the feature `kubernetes`.
+    /// Finds pods through the Kubernetes API. Requires the `kubernetes` feature.
     Kubernetes(Box<KubernetesConfig>),
-    /// The containers of the node's own service, found by the metadata service of Rancher. Needs the feature `clouds`.
+    /// Finds the containers of the node's own service through Rancher's metadata service. Requires the `clouds`
+    /// feature.
     Rancher {
-        /// The metadata service. Default: `http://rancher-metadata`.
+        /// The metadata service's `http://` URL. Default: `http://rancher-metadata`.
         #[serde(default)]
         url: Option<String>,
-        /// The port of all nodes. Default: [`Config::own_port`](crate::Config::own_port).
+        /// The port on which all nodes listen. Default: [`Config::own_port`](crate::Config::own_port).
         #[serde(default)]
         port: Option<u16>,
-        /// How long the metadata service may take. Default: 5 s.
+        /// The metadata request timeout, 1 ms to 1 day. Default: 5 s.
         #[serde(default, with = "crate::time::span::option")]
         timeout: Option<Duration>,
     },
@@ -274,7 +276,7 @@ mod tests {
             (r#"discovery = [{ kind = "local", name = "app" }]"#, "discovery", "`name`"),
             (r#"discovery = [{ kind = "static", peers = ["app"] }]"#, "discovery", "own_port"),
             (r#"discovery = [{ kind = "static", peers = ["a b"] }]"#, "discovery", "a b"),
-            (r#"discovery = [{ kind = "local", interval = 0 }]"#, "discovery.interval", "0s is out of bounds"),
+            (r#"discovery = [{ kind = "local", interval = 0 }]"#, "discovery.interval", "0s is out of range"),
             (r#"discovery = [{ kind = "local", interval = "soon" }]"#, "discovery", "a duration such as"),
             (r#"discovery = [{ kind = "local", poll_interval = 1 }]"#, "discovery", "poll_interval"),
             (r#"discovery = [{ kind = "epmd" }]"#, "discovery", "epmd"),

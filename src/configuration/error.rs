@@ -27,7 +27,7 @@ pub(super) const MAX_TOML_BYTES: usize = 2 << 20;
 #[non_exhaustive]
 pub enum ConfigError {
     /// The file cannot be read.
-    #[error("{}: {why}; give the path of a readable TOML file", path.display())]
+    #[error("{}: {why}; specify the path of a readable TOML file", path.display())]
     File {
         /// Its path.
         path: PathBuf,
@@ -35,7 +35,7 @@ pub enum ConfigError {
         why: String,
     },
     /// The text is not valid TOML, has an unknown key, or has a value of the wrong type.
-    #[error("{message}\ncorrect that line, or leave it out to have the default")]
+    #[error("{message}\nfix that line, or remove it to use the default")]
     Toml {
         /// The key on the line at fault; empty where there is none.
         key: String,
@@ -43,7 +43,7 @@ pub enum ConfigError {
         message: String,
     },
     /// An environment variable has a value that is not allowed.
-    #[error("{variable}: {value:?} is not {wanted}; correct the variable or unset it{hint}")]
+    #[error("{variable}: {value:?} is not {wanted}; correct the environment variable or unset it{hint}")]
     Variable {
         /// Its name.
         variable: String,
@@ -55,13 +55,16 @@ pub enum ConfigError {
         hint: &'static str,
     },
     /// A variable that the file names is not set.
-    #[error("{variable}: not set, and the file has no default for it; set it, or write ${{{variable}:-default}}")]
+    #[error(
+        "{variable}: not set in the environment, and the configuration file gives no default; set the variable, or \
+         write ${{{variable}:-default}}"
+    )]
     Unset {
         /// Its name.
         variable: String,
     },
     /// The cluster name is empty or too long.
-    #[error("cluster: the name has {bytes} bytes; give it 1 to {}", MAX_CLUSTER_NAME_BYTES)]
+    #[error("cluster: the name is {bytes} bytes long; use a name of 1 to {} bytes", MAX_CLUSTER_NAME_BYTES)]
     Cluster {
         /// Its length.
         bytes: usize,
@@ -70,26 +73,36 @@ pub enum ConfigError {
     #[error("node: {0}")]
     Node(#[from] NodeIdError),
     /// The subnet is not valid.
-    #[error("net: {:?} is no subnet; write it with the length of its prefix, as in 10.20.0.0/16", excerpt(value))]
+    #[error("net: {:?} is not a valid subnet; use CIDR notation, as in 10.20.0.0/16", excerpt(value))]
     Net {
         /// The text.
         value: String,
     },
     /// The cluster port is 0, but a discovery strategy looks at the ports after it.
-    #[error("port: with 0 the other nodes of the host cannot be found; give one, or name the addresses in `peers`")]
+    #[error(
+        "port: `local` discovery cannot find other nodes on this host if the cluster port is 0; set a non-zero port, \
+         or list the addresses in `peers`"
+    )]
     PortZero,
     /// The node's own port is the cluster port.
-    #[error("own_port: {port} is the cluster port, which the nodes of a host share; take another, or leave it out")]
+    #[error(
+        "own_port: {port} is the cluster port, which all nodes on a host share; choose a different port, or leave \
+         own_port unset"
+    )]
     OwnPort {
         /// The port.
         port: u16,
     },
     /// The cluster port is 65535, so no port after it is left for the node itself.
-    #[error("port: no port comes after 65535 that the node could take for itself; choose a lower one, or set own_port")]
+    #[error(
+        "port: the node listens on the first free port above the cluster port, and there is none above 65535; choose \
+         a lower port, or set own_port"
+    )]
     LastPort,
     /// `bind` is a wildcard address, and `advertise` does not say which address other nodes can send to.
     #[error(
-        "bind: {bind} stands for all addresses of this host; give the one that others send to, or set advertise too"
+        "bind: {bind} is a wildcard address, which other nodes cannot connect to; bind to a specific address, or also \
+         set `advertise`"
     )]
     Wildcard {
         /// The address.
@@ -97,8 +110,8 @@ pub enum ConfigError {
     },
     /// Neither the address of a host nor the name of an interface.
     #[error(
-        "{field}: {:?} is neither an IP address nor the name of an interface; write it as in 10.20.0.5 \
-         or eth0, or for `advertise` as a host name without a port",
+        "{field}: {:?} is neither an IP address nor a network interface name; use a value such as 10.20.0.5 or eth0, \
+         or for `advertise` a host name without a port",
         excerpt(value)
     )]
     Host {
@@ -109,7 +122,8 @@ pub enum ConfigError {
     },
     /// Not an address that other nodes can send to.
     #[error(
-        "{field}: {:?} is no address to send to; write an IP address, as in 10.20.0.5 or 10.20.0.5:4871",
+        "{field}: {:?} is not an address that other nodes can connect to; use a specific IP address, as in 10.20.0.5 \
+         or 10.20.0.5:4871",
         excerpt(value)
     )]
     Address {
@@ -128,8 +142,8 @@ pub enum ConfigError {
     },
     /// Hosts may be found without a port, but this node's own port may change at every start.
     #[error(
-        "{field}: {} may find hosts without a port; set own_port, which then counts for all nodes, or give each host \
-         its port",
+        "{field}: {} may yield hosts without a port; set own_port, which is then assumed for all nodes, or add a port \
+         to each host",
         excerpt(strategy)
     )]
     HostPort {
@@ -139,7 +153,7 @@ pub enum ConfigError {
         strategy: String,
     },
     /// A discovery strategy is not built in.
-    #[error("discovery: the kind `{kind}` is not built in; build unisono with the feature `{feature}`")]
+    #[error("discovery: the kind `{kind}` is not compiled in; build unisono with the feature `{feature}`")]
     DiscoveryFeature {
         /// Its kind.
         kind: &'static str,
@@ -147,7 +161,10 @@ pub enum ConfigError {
         feature: &'static str,
     },
     /// A duration is zero or too long.
-    #[error("{field}: {} is out of bounds; give it {} to {}", format_duration(*value), format_duration(*min), format_duration(*max))]
+    #[error(
+        "{field}: {} is out of range; use a duration from {} to {}",
+        format_duration(*value), format_duration(*min), format_duration(*max)
+    )]
     #[doc(alias = "DurationOutOfRange")]
     Span {
         /// The field.
@@ -160,7 +177,7 @@ pub enum ConfigError {
         max: Duration,
     },
     /// A number is out of bounds.
-    #[error("{field}: {value} is out of bounds; give it {wanted}")]
+    #[error("{field}: {value} is out of range; use {wanted}")]
     Number {
         /// The field.
         field: &'static str,
@@ -186,7 +203,7 @@ pub enum ConfigError {
         why: String,
     },
     /// Both keys and a key file are set.
-    #[error("security.key_file: keys are set as well; put them into the file, or leave the file out")]
+    #[error("security.key_file: `security.keys` is also set; move those keys into the key file, or unset key_file")]
     KeysAndFile,
     /// Timers do not work together.
     #[error("timing: {0}")]
@@ -196,7 +213,7 @@ pub enum ConfigError {
     Role(RoleSpecError),
     /// A label of this node, or its value, is empty or too long.
     #[error(
-        "labels: {:?} has {} bytes; give labels and their values 1 to {}",
+        "labels: {:?} is {} bytes long; use label names and values of 1 to {} bytes",
         excerpt(text), text.len(), RoleSpec::MAX_NAME
     )]
     Label {
@@ -204,43 +221,54 @@ pub enum ConfigError {
         text: String,
     },
     /// This node has too many labels.
-    #[error("labels: {count} are too many; give a node at most {}", RoleSpec::MAX_CONSTRAINTS)]
+    #[error("labels: this node has {count} labels, which is too many; use at most {}", RoleSpec::MAX_CONSTRAINTS)]
     Labels {
         /// Their number.
         count: usize,
     },
     /// A factory was registered for a kind that no role can have.
-    #[error("role_kind: the kind {kind:?} has {} bytes; give it 1 to {}", kind.len(), RoleSpec::MAX_NAME)]
+    #[error(
+        "role_kind: the kind {kind:?} is {} bytes long; use a name of 1 to {} bytes",
+        kind.len(), RoleSpec::MAX_NAME
+    )]
     Kind {
         /// The kind.
         kind: String,
     },
     /// Two factories were registered for one kind.
-    #[error("role_kind: the kind {kind:?} is registered twice; register each kind once, several roles can share it")]
+    #[error(
+        "role_kind: the kind {kind:?} is registered twice; register each kind once (several roles can share a kind)"
+    )]
     KindTwice {
         /// The kind.
         kind: String,
     },
     /// The name of a handler is empty or too long.
-    #[error("handler: {handler:?} has {} bytes; give it 1 to {MAX_HANDLER_NAME}", handler.len())]
+    #[error(
+        "handler: the name {handler:?} is {} bytes long; use a name of 1 to {MAX_HANDLER_NAME} bytes",
+        handler.len()
+    )]
     HandlerName {
         /// The name.
         handler: String,
     },
     /// Two handlers were registered under one name.
-    #[error("handler: {handler:?} is registered twice; give each handler a name of its own")]
+    #[error("handler: {handler:?} is registered twice; give each handler a unique name")]
     HandlerTwice {
         /// The name.
         handler: String,
     },
     /// [`min_nodes`](crate::config::FoundingConfig::min_nodes) is 0, or more than a cluster can have.
-    #[error("founding.min_nodes: {value} is out of bounds; give it 1 to {}", crate::wire::MAX_MEMBERS)]
+    #[error("founding.min_nodes: {value} is out of range; use a number from 1 to {}", crate::wire::MAX_MEMBERS)]
     MinNodes {
         /// The number that was given.
         value: usize,
     },
     /// A loader of [`Config`](crate::Config) met a setting that only [`Settings`](crate::config::Settings) has.
-    #[error("{key}: Config has no such setting; load it with Settings::{loader}, and pass that to Builder::settings")]
+    #[error(
+        "{key}: Config has no such setting; load the configuration with Settings::{loader}, and pass the result to \
+         Builder::settings"
+    )]
     NeedsSettings {
         /// The key in the file, or the environment variable.
         key: String,
@@ -249,7 +277,7 @@ pub enum ConfigError {
     },
     /// A TOML text, with the values of its variables, has more than 2 MiB.
     #[error(
-        "the configuration is longer than the limit of {} KiB; shorten it, or add roles in code with Builder::role",
+        "the configuration exceeds the size limit of {} KiB; shorten it, or add roles in code with Builder::role",
         MAX_TOML_BYTES >> 10
     )]
     TomlTooLong,

@@ -9,7 +9,7 @@ pub(super) fn toml_error_hint(key: &str, message: &str) -> String {
         // The message names the unknown field first, then the known ones.
         let mut names = names.split('`').step_by(2);
         if message.contains("`cluster`") && ["data_dir", "adopt_stale", "detach", "commit_interval"].contains(&key) {
-            return "\nwrite it below `[storage]`".to_owned();
+            return "\nmove this key into the `[storage]` table".to_owned();
         }
         let meant = names.next().and_then(|unknown| {
             closest_name(
@@ -23,7 +23,7 @@ pub(super) fn toml_error_hint(key: &str, message: &str) -> String {
     }
     match key {
         "roles" if message.contains("expected a sequence") => "\nwrite `[[roles]]` above each role",
-        "partition" if message.contains("variant") => "\nit is \"overlap\", \"majority\" or { quorum = 3 }",
+        "partition" if message.contains("variant") => "\nvalid values are \"overlap\", \"majority\" and { quorum = 3 }",
         _ if is_quoted_scalar(message) => "\nwrite the value without quotes",
         _ => "",
     }
@@ -47,7 +47,7 @@ pub(super) fn lookalike_hint(line: &str) -> String {
         let (what, remedy) = match letter {
             '‘' | '’' | '“' | '”' | '„' => ("a typographic quote", "write \" instead"),
             '\u{200b}'..='\u{200f}' | '\u{2060}' | BOM => ("an invisible character", "delete it"),
-            _ if letter.is_whitespace() && !letter.is_ascii() => ("a special space", "write a plain space instead"),
+            _ if letter.is_whitespace() && !letter.is_ascii() => ("a non-ASCII space", "write a plain space instead"),
             _ => return None,
         };
         Some(format!("\nthe line has {what}, U+{:04X}; {remedy}", u32::from(letter)))

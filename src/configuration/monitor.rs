@@ -37,19 +37,20 @@ use super::error::ConfigError;
 #[derive(Clone, Copy, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct MonitorConfig {
-    /// Whether to measure at all. Default: true.
+    /// Whether to sample CPU and memory usage. Default: true.
     pub enabled: bool,
-    /// The pause between two measurements, from a second to a day. Default: 30 s. The CPU usage is averaged over it.
-    /// The first measurement comes after a second. Each one takes a fifth of a millisecond.
+    /// The sampling interval, 1 s to 1 day. Default: 30 s. CPU usage is averaged over the interval. The first sample is
+    /// taken after 1 s. Taking a sample costs 0.2 ms.
     #[serde(with = "crate::time::span")]
     pub interval: Duration,
-    /// How many measurements are kept, at most 10,000,000. Default: 100,000, which is a month and takes 1.6 MB. Memory
-    /// is allocated as the measurements come.
+    /// How many samples are retained, 0 to 10,000,000. Default: 100,000, which is a month and takes 1.6 MB. Memory is
+    /// allocated as samples arrive.
     pub history: usize,
-    /// How much the CPU adds to the load of the node: weight × e^(0.05 × percent). Default: 1.
+    /// The weight of CPU usage, finite and at least 0. CPU usage adds weight × e^(0.05 × percent) to the node's load.
+    /// Default: 1.
     #[serde(deserialize_with = "not_nan")]
     pub cpu_weight: f64,
-    /// How much the memory adds, by the same formula. Default: 1.
+    /// The weight of memory usage, with the same range and formula as `cpu_weight`. Default: 1.
     #[serde(deserialize_with = "not_nan")]
     pub memory_weight: f64,
 }
@@ -92,15 +93,15 @@ impl MonitorConfig {
         let wrong = |field, value: String, wanted| Err(ConfigError::Number { field, value, wanted });
         if !(Duration::from_secs(1)..=MAX_CONFIG_DURATION).contains(&self.interval) {
             let interval = format_duration(self.interval).to_string();
-            return wrong("monitor.interval", interval, "1s to 1day, or set enabled to false");
+            return wrong("monitor.interval", interval, "a duration from 1s to 1day, or set monitor.enabled to false");
         }
         if self.history > 10_000_000 {
-            return wrong("monitor.history", self.history.to_string(), "0 to 10000000");
+            return wrong("monitor.history", self.history.to_string(), "a number from 0 to 10000000");
         }
         for (field, weight) in [("monitor.cpu_weight", self.cpu_weight), ("monitor.memory_weight", self.memory_weight)]
         {
             if !weight.is_finite() || weight < 0.0 {
-                return wrong(field, weight.to_string(), "0 or more, and finite");
+                return wrong(field, weight.to_string(), "a finite number of 0 or more");
             }
         }
         Ok(())
@@ -110,7 +111,7 @@ impl MonitorConfig {
 /// Refuses NaN: a configuration with NaN would not be equal to itself.
 fn not_nan<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Error> {
     let number = f64::deserialize(deserializer)?;
-    if number.is_nan() { Err(D::Error::custom("not a number; give 0 or more")) } else { Ok(number) }
+    if number.is_nan() { Err(D::Error::custom("the weight is NaN; use a number of 0 or more")) } else { Ok(number) }
 }
 
 impl Default for MonitorConfig {

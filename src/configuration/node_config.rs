@@ -48,106 +48,111 @@ use crate::seal::KeySet;
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
-    /// The name of the cluster, 1 to 64 bytes. Nodes ignore clusters with other names. Default: `unisono`.
+    /// The cluster name, 1 to 64 bytes. Nodes ignore clusters with a different name. Default: `unisono`.
     pub cluster: String,
-    /// The stable name of this node, unique within the cluster; see [`NodeId`]. Default: host name and own port, as in
-    /// `larry:4871`. Set it if the node must keep its name when its port changes.
+    /// This node's stable name, unique within the cluster: 1 to 64 bytes without spaces or control characters; see
+    /// [`NodeId`]. Default: host name and `own_port`, as in `larry:4871`. Set `node` if the name must survive a port
+    /// change.
     pub node: Option<String>,
-    /// The subnet that the nodes share, as in `10.20.0.0/16` or `fd00::/64`. Default: `127.0.0.0/8`, all nodes on one
-    /// host.
+    /// The subnet that the nodes share, in CIDR notation: `10.20.0.0/16` or `fd00::/64`. Default: `127.0.0.0/8`, all
+    /// nodes on one host.
     ///
-    /// The node listens on its host's address in this subnet and sends broadcasts to it; in an IPv6 subnet, multicast
-    /// on the link. Several subnets are separated by commas, or are a list in TOML: the node listens in the first one
-    /// in which its host has an address. Nodes that listen on IPv4 and nodes that listen on IPv6 do not reach each
-    /// other.
+    /// The node listens on its host's address in this subnet and sends discovery broadcasts to the subnet (link-local
+    /// multicast for IPv6). For several subnets, use commas or a TOML array: the node listens in the first subnet in
+    /// which its host has an address. IPv4 nodes and IPv6 nodes cannot reach each other.
     #[serde(deserialize_with = "string_or_list")]
     pub net: String,
-    /// The cluster port, on which the nodes of a subnet find each other: UDP, shared by all nodes of a host. It must be
-    /// the same on all nodes. Default: 4870.
+    /// The cluster port: the UDP port for broadcast discovery, shared by all nodes on a host. All nodes must use the
+    /// same cluster port. Default: 4870.
     ///
-    /// With 0 there is no cluster port: the node sends no broadcasts and listens on any free port, and other nodes need
-    /// [its address](crate::Cluster::address) among their `peers`. Use this for tests that run at the same time.
+    /// With port 0, the node sends no broadcasts and listens on any free port, and other nodes must list [its
+    /// address](crate::Cluster::address) in `peers`. Use port 0 for tests that run in parallel.
     pub port: u16,
-    /// The node's own port, UDP and TCP. Default: the first free port after the cluster port, so that many nodes fit on
-    /// one host. 0 means any free port. Set it if a firewall must know the port.
+    /// The UDP and TCP port on which this node listens. Default: the first free port above the cluster port, so that
+    /// many nodes fit on one host. 0 means any free port. Set `own_port` if a firewall needs a fixed port.
     pub own_port: Option<u16>,
-    /// The address to listen on, or the name of the interface that has an address in `net`, as in `eth1`. Default: this
-    /// host's address in `net`, see [`own_address`](crate::discovery::own_address), or the advertised address if this
-    /// host has it. Set it if the host has several addresses there. With `advertise`, `0.0.0.0` and `::` both mean all
-    /// addresses of the advertised version of IP.
+    /// The IP address to listen on, or a network interface with an address in `net`, such as `eth1`. Default: this
+    /// host's address in `net` (see [`own_address`](crate::discovery::own_address)), or the advertised address if it is
+    /// local. Set `bind` if the host has several addresses in `net`. If `advertise` is set, `0.0.0.0` and `::` both
+    /// mean all addresses of the advertised IP version.
     pub bind: Option<String>,
-    /// The address at which other nodes reach this one, if there is address translation between them. With or without a
-    /// port: `10.0.0.5:4871`, `10.0.0.5`, `fd00::5`. Or, without a port, the name of an interface or else of a host. A
-    /// host name is resolved once, at the start, to its address in `net`. Default: the address where the node listens.
+    /// The address at which other nodes reach this node through NAT. Use an IP address with an optional port
+    /// (`10.0.0.5:4871`, `10.0.0.5`, `fd00::5`), or an interface name or host name without a port; interface names take
+    /// precedence. A host name is resolved once, at startup, to its address in `net`. Default: the listen address.
     pub advertise: Option<String>,
-    /// The timers, by kind of network. Default: `local` on a loopback net, `lan` on any other.
+    /// The timer preset for the type of network. Default: `local` on a loopback subnet, otherwise `lan`.
     pub preset: Option<Preset>,
-    /// Timers that differ from those of the preset. Default: none.
+    /// Overrides for individual timers of the preset. Default: none.
     pub timing: TimingConfig,
-    /// The addresses of other nodes with their own ports, as in `10.0.0.5:4871`, or host names, which are resolved each
-    /// time. Default: none.
+    /// Seed nodes, for networks that block broadcast: addresses such as `10.0.0.5:4871`, or host names, which are
+    /// resolved on every attempt. Default: none.
     ///
-    /// For networks where broadcast does not get through. One living node among them is enough. The node tries them as
-    /// long as it runs. Hosts without a port are expected to listen at [`own_port`](Self::own_port).
+    /// One live seed node is enough. The node retries its seed nodes for as long as it runs. A host without a port is
+    /// assumed to listen on [`own_port`](Self::own_port).
     #[doc(alias("seeds", "seed_nodes"))]
     pub peers: Vec<String>,
-    /// More strategies to find other nodes. Default: none.
+    /// Additional discovery strategies for finding other nodes. Default: none.
     pub discovery: Vec<DiscoveryConfig>,
-    /// Whether to look for other nodes by broadcast. Default: true. Without it, `peers` or a strategy must find them.
+    /// Whether to discover other nodes by UDP broadcast. Default: true. If broadcast is off, the node relies on `peers`
+    /// or `discovery`.
     pub broadcast: bool,
     /// Roles that the cluster should keep running. Default: none.
     ///
-    /// All nodes may name the same roles. A node asks for them when it is ready, and hosts the roles whose kind it
-    /// registered. If two specs of a role differ, the one with the higher [`revision`](field@RoleSpec::revision) wins.
-    /// If the revisions are equal, a role that was [changed](crate::Cluster::add_role) or
-    /// [removed](crate::Cluster::remove_role) at run time wins over a configuration, and then the latest request wins.
-    /// When all nodes restart together and none has a [data directory](crate::storage), changes at run time are lost,
-    /// and the roles named here apply.
+    /// All nodes may list the same roles. A node declares its roles once it is ready, and hosts the roles whose kind it
+    /// has registered. If two specs of a role differ, the higher [`revision`](field@RoleSpec::revision) wins. At equal
+    /// revisions, a runtime [change](crate::Cluster::add_role) or [removal](crate::Cluster::remove_role) wins over a
+    /// configuration; otherwise the latest declaration wins. After a full-cluster restart without any [data
+    /// directory](crate::storage), runtime changes are lost and the configured roles apply.
     #[serde(deserialize_with = "role_specs")]
     pub roles: Vec<RoleSpec>,
-    /// Whether running roles are moved so that the nodes host similar numbers. One value applies to the whole cluster;
-    /// see [`Balance`] for which one, if nodes differ. Default: [`Balance::Even`].
+    /// Whether running roles are rebalanced so that nodes host similar numbers of instances. One value applies to the
+    /// whole cluster: if nodes disagree, the least aggressive [`Balance`] value wins. Default: [`Balance::Even`].
     pub balance: Balance,
-    /// The labels of this node, as in `zone = "a"`. Roles can require them or be spread over them. In the environment:
-    /// `UNISONO_LABELS=zone=a,disk=ssd`. At most 64, each name and value of 1 to 128 bytes. Default: none.
+    /// This node's labels, such as `zone = "a"`. Roles can require a label or be spread across its values. The
+    /// environment variable has the form `UNISONO_LABELS=zone=a,disk=ssd`. A node has at most 64 labels, with names and
+    /// values of 1 to 128 bytes. Default: none.
     pub labels: BTreeMap<String, String>,
-    /// How long a role's task may take to end after it was asked to; then it is aborted. Default: 5 s. Longer delays
-    /// moves; shorter cuts off clean-up.
+    /// The shutdown grace period, 0 to 1 day: how long a role's task may take to stop before it is aborted. Default:
+    /// 5 s. A longer period delays role moves; a shorter one can interrupt cleanup.
     #[serde(with = "crate::time::span")]
     #[doc(alias = "grace_period")]
     pub stop_grace: Duration,
-    /// How long [`Cluster::converged`](crate::Cluster::converged) waits. Default: 10 s.
+    /// The timeout of [`Cluster::converged`](crate::Cluster::converged), 1 ms to 1 day. Default: 10 s.
     #[serde(with = "crate::time::span")]
     pub converge_timeout: Duration,
-    /// How long [`Cluster::leave`](crate::Cluster::leave) tries to hand over the roles of this node and the rows that
-    /// only it holds. Default: 5 s.
+    /// How long [`Cluster::leave`](crate::Cluster::leave) tries to hand over this node's roles and unreplicated rows,
+    /// 1 ms to 1 day. Default: 5 s.
     ///
-    /// Half of it is for roles to move. Roles that have not moved by then are asked to end, and start elsewhere when
-    /// this node is gone. **The stop grace of the tasks is not part of this time**, so it may be shorter than any stop
-    /// grace: leaving does not cut off work, except by [`Cluster::leave_within`](crate::Cluster::leave_within).
+    /// Roles get half of the timeout to move. Roles that have not moved by then are asked to stop, and restart
+    /// elsewhere after this node has left. **The timeout excludes the tasks' shutdown grace periods**, so it may be
+    /// shorter than any `stop_grace`: only [`Cluster::leave_within`](crate::Cluster::leave_within) cuts a grace period
+    /// short.
     #[serde(with = "crate::time::span")]
     pub leave_timeout: Duration,
-    /// Whether the node runs on a thread of its own, apart from the application's runtime. Default: true.
+    /// Whether the node runs on a dedicated thread instead of the application's runtime. Default: true.
     ///
-    /// With its own thread, the node still answers when the application blocks all workers of its runtime for some
-    /// seconds, so other nodes do not consider it dead. Roles, handlers and strategies run on the runtime on which the
-    /// node is started. If tokio's clock is paused, as in tests, the node always runs there too.
+    /// With a dedicated thread, the node answers probes even if the application blocks all runtime workers for several
+    /// seconds, so it is not declared Down. Roles, handlers and discovery strategies run on the runtime that started
+    /// the node. If tokio's clock is paused, as in tests, the node always runs on that runtime too.
     ///
-    /// Each message and row then changes its thread once on each side. Turn this off for the lowest latency, if the
-    /// application never blocks its runtime. See [`embedding`](crate::embedding).
+    /// The dedicated thread costs each message and row one thread switch on the sender and one on the receiver. Disable
+    /// `own_thread` for the lowest latency if the application never blocks its runtime. See
+    /// [`embedding`](crate::embedding).
     pub own_thread: bool,
-    /// How long the application's runtime may be blocked before other nodes take over the roles of this node. Default:
-    /// 30 s. After 5 s the node is [stalled](crate::Event::Stalled). Without `own_thread` this setting has no effect:
-    /// the node is blocked too, and is found Down.
+    /// How long the application's runtime may be blocked before this node's roles fail over to other nodes, 1 ms to 1
+    /// day. Default: 30 s. A node whose runtime is blocked for 5 s is reported as [stalled](crate::Event::Stalled).
+    /// Without `own_thread`, `stall_timeout` has no effect: the node is blocked too, and is declared Down.
     #[serde(with = "crate::time::span")]
     pub stall_timeout: Duration,
-    /// Whether and how often the node measures the CPU and the memory of its host, and how much they count when work is
-    /// allocated. Default: every 30 s.
+    /// Whether and how often the node samples its host's CPU and memory usage, and their weights in work allocation.
+    /// Default: every 30 s.
     #[serde(deserialize_with = "super::monitor::table_or_bool")]
     pub monitor: MonitorConfig,
-    /// The keys of this node. Default: none, so any process that reaches the node can join, read and write.
+    /// This node's cluster keys, which encrypt and authenticate traffic. Default: none, so any process that reaches the
+    /// node can join, read and write.
     pub security: SecurityConfig,
-    /// The flight recorder. Default: the node keeps its event log in memory, and records no file.
+    /// The flight recorder, which records a node's run for replay. Default: the node keeps its event log in memory, and
+    /// records no file.
     pub recorder: RecorderConfig,
 }
 
@@ -156,12 +161,12 @@ pub struct Config {
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
 pub enum Preset {
-    /// One host, with round trips of microseconds. Detects a failed node soonest, but is also the first to suspect a
-    /// node that is only busy.
+    /// A single host, with round-trip times of microseconds. This preset detects failures fastest, but is the most
+    /// likely to suspect a node that is only busy.
     Local,
-    /// One data centre, with round trips below a millisecond.
+    /// One data centre, with round-trip times below a millisecond.
     Lan,
-    /// Across continents, with round trips of hundreds of milliseconds, and loss.
+    /// Across continents, with round-trip times of hundreds of milliseconds, and packet loss.
     Wan,
 }
 
@@ -238,7 +243,7 @@ impl Config {
         if !self.peers.is_empty() {
             let peers = StaticList::new(parse_discovery_targets("peers", &self.peers)?);
             if Lookup::needs_port(&peers) && self.fixed_own_port().is_none() {
-                return Err(ConfigError::HostPort { field: "peers", strategy: "the list".to_owned() });
+                return Err(ConfigError::HostPort { field: "peers", strategy: "the peer list".to_owned() });
             }
             strategies.push(Box::new(peers));
         }
@@ -407,6 +412,6 @@ mod tests {
     #[test]
     fn a_duration_out_of_bounds_is_shown_with_its_bounds() {
         let error = check_error(|config| config.stop_grace = Duration::from_secs(90_000));
-        assert_eq!(error.to_string(), "stop_grace: 1day 1h is out of bounds; give it 0s to 1day");
+        assert_eq!(error.to_string(), "stop_grace: 1day 1h is out of range; use a duration from 0s to 1day");
     }
 }

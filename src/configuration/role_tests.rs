@@ -78,7 +78,7 @@ fn a_wrong_field_of_a_role_or_a_label_is_named() {
         ("partition = { quorum = 0 }", "roles.gate: partition"),
         (
             "restarts = { backoff_first = \"20s\" }",
-            "roles.gate: restarts: backoff_first = 20s is above backoff_max = 10s",
+            "roles.gate: restarts: backoff_first = 20s exceeds backoff_max = 10s",
         ),
     ] {
         let text = format!("[[roles]]\nname = \"gate\"\nkind = \"gate\"\n{line}");

@@ -21,14 +21,16 @@ const MAX_KEY_FILE_BYTES: usize = 16 << 10;
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct SecurityConfig {
-    /// Up to four keys, the most preferred one first. Default: none, and all traffic is plain.
+    /// Up to four cluster keys in order of preference, each 32 random bytes in base64. Default: none, so all traffic is
+    /// unencrypted.
     #[serde(deserialize_with = "non_empty_keys", skip_serializing_if = "Vec::is_empty")]
     pub keys: Vec<Key>,
-    /// A file with these keys instead, one on each line. `#` begins a comment. The node does not start without the
-    /// file, and reads it again every 10 s. Default: none.
+    /// A file with one cluster key per line, as an alternative to `keys`. `#` starts a comment. The node requires the
+    /// file at startup, and reloads it every 10 s. Default: none.
     pub key_file: Option<PathBuf>,
-    /// Whether the node also speaks with nodes without a key. Default: [`require`](Mode::Require). A mode without a
-    /// key is an error, so set it to make sure that the node never starts unprotected.
+    /// Whether the node also communicates, unencrypted, with nodes that have no key. Default:
+    /// [`require`](Mode::Require). Setting `mode` without a key is an error, so setting it guarantees that the node
+    /// never starts without a key.
     pub mode: Option<Mode>,
 }
 
@@ -67,7 +69,7 @@ pub(crate) fn read_key_file(path: &Path) -> Result<Vec<Key>, ConfigError> {
         ConfigError::KeyFile { path: if is_key { "(a key, not a path)".into() } else { path.to_owned() }, why }
     };
     let text = read_text_file(path, MAX_KEY_FILE_BYTES, InvalidText::Replace)
-        .map_err(|why| error(format!("{why}; give the path of a readable file with one key in base64 on each line")))?;
+        .map_err(|why| error(format!("{why}; specify the path of a readable file with one base64 key per line")))?;
     KeySet::parse(&text).map_err(|why| {
         let has_fault = |line: &str| why != KeyError::Empty && KeySet::parse(line).is_err_and(|other| other == why);
         match text.lines().position(has_fault) {

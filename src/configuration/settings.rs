@@ -31,13 +31,14 @@ pub struct Settings {
     /// Names, addresses, discovery, roles, timers and keys.
     #[serde(flatten)]
     pub config: Config,
-    /// Whether [the configurations of the members decide](crate::role#deployments) which roles run, so that a
-    /// deployment can drop a role, and a rollback undoes a change. Recommended. Default: false.
+    /// Whether [the current members' configurations decide](crate::role#deployments) which roles run, so that a
+    /// deployment can remove a role and a rollback undoes a change. Enabling this setting is recommended. Default:
+    /// false.
     #[doc(alias = "prune")]
     pub declarative_roles: bool,
-    /// When a node that finds no cluster founds one.
+    /// Controls when a node that finds no existing cluster bootstraps a new one.
     pub founding: FoundingConfig,
-    /// Where the node keeps its durable tables.
+    /// Where the node stores its durable tables.
     pub storage: StorageConfig,
 }
 

@@ -36,75 +36,81 @@ use crate::engine::Timing;
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct TimingConfig {
-    /// How often one member is probed, and how long a probe may take with its indirect stage: 150 ms (`local`), 200 ms
-    /// (`lan`) or 2 s (`wan`). At least twice `probe_timeout`. Shorter detects silent hosts sooner and costs two
-    /// datagrams per node and period.
+    /// The SWIM probe interval, which is also the deadline for a probe including indirect probes. Default: 150 ms
+    /// (`local`), 200 ms (`lan`) or 2 s (`wan`). Range: twice `probe_timeout` to 30 days. A shorter period detects
+    /// unresponsive hosts sooner, at two datagrams per node per period.
     #[serde(with = "crate::time::span::option")]
     pub probe_period: Option<Duration>,
-    /// How long the direct answer to a probe may take before others are asked to probe as well: 50, 70 or 800 ms. Use
-    /// the slowest of a hundred round trips. Shorter causes unnecessary indirect probes; longer leaves them too little
-    /// of the period.
+    /// How long to wait for a direct probe's ack before requesting indirect probes, 1 ms to 30 days. Default: 50, 70 or
+    /// 800 ms. Use the p99 round-trip time. A shorter timeout causes unnecessary indirect probes; a longer one leaves
+    /// them too little of `probe_period`.
     #[serde(with = "crate::time::span::option")]
     pub probe_timeout: Option<Duration>,
-    /// How long a suspect may take to refute before it is Down: 500 ms, 1.4 s or 6 s. At least twice `probe_period`,
-    /// and twice `gossip_interval`. Shorter declares busy members Down and moves their roles. Longer leaves the roles
-    /// of a dead host without a host for longer.
+    /// How long a suspected member has to refute the suspicion before it is declared Down. Default: 500 ms, 1.4 s or
+    /// 6 s. Range: twice the larger of `probe_period` and `gossip_interval`, to 30 days. A shorter timeout declares
+    /// busy members Down and moves their roles; a longer one delays failover.
     #[serde(with = "crate::time::span::option")]
     #[doc(alias = "suspicion_timeout")]
     pub suspicion: Option<Duration>,
-    /// How often news about members is sent on, while there is news: 40, 80 or 300 ms. News needs about log(members)
-    /// rounds.
+    /// How often pending membership updates are gossiped, 1 ms to 30 days. Default: 40, 80 or 300 ms. An update spreads
+    /// in about log(members) rounds.
     #[serde(with = "crate::time::span::option")]
     pub gossip_interval: Option<Duration>,
-    /// How often this node announces itself to a member that is Down, which heals partitions: 1 s.
+    /// How often this node announces itself to a Down member to heal network partitions, 1 ms to 30 days. Default: 1 s.
     #[serde(with = "crate::time::span::option")]
     pub announce_down: Option<Duration>,
-    /// How often the member list is exchanged with a member whose list differs: 10 s.
+    /// How often the member list is exchanged with a member whose list differs, 1 ms to 30 days. Default: 10 s.
     #[serde(with = "crate::time::span::option")]
     pub push_pull: Option<Duration>,
-    /// How long a Down member stays in the list: an hour. At least ten times `suspicion`: if a dead member is forgotten
-    /// early, late datagrams bring it back.
+    /// How long a Down member stays in the SWIM member list. Default: 1 hour. Range: ten times `suspicion` to 30 days.
+    /// If a dead member is dropped too early, delayed datagrams make it reappear.
     #[serde(with = "crate::time::span::option")]
     pub forget_down: Option<Duration>,
-    /// How many members are asked to probe a member that did not answer. News is also sent to this many members at a
-    /// time. Default: 3. With 1, one lost datagram becomes an accusation.
+    /// How many members are asked to probe an unresponsive member, 1 to 255; also the gossip fanout. Default: 3. With a
+    /// value of 1, a single lost datagram causes a false suspicion.
     pub indirect_probes: Option<u8>,
-    /// How many datagrams carry one piece of news: 10, 10 or 15. About three times log2(members).
+    /// How many times each membership update is transmitted, 1 to 255. Default: 10, 10 or 15. Use about
+    /// 3 × log2(members).
     pub transmissions: Option<u8>,
-    /// Minimum time that a new node looks for a cluster before it founds its own: 150 ms, 150 ms or 1 s. The time is
-    /// drawn between this and `alone_after_most`, so that one of several nodes started at once is first. A node with
-    /// peers or strategies [waits longer](crate::config::FoundingConfig), and asks an address again after this time.
+    /// The minimum time that a new node searches for a cluster before bootstrapping one, 1 ms to 30 days. Default:
+    /// 150 ms, 150 ms or 1 s. The actual delay is random, up to `alone_after_most`, so that one of several
+    /// simultaneously started nodes bootstraps first. A node with seed nodes or discovery strategies [waits
+    /// longer](crate::config::FoundingConfig), and retries each address at this interval.
     #[serde(with = "crate::time::span::option")]
     #[doc(alias = "min_bootstrap_delay")]
     pub alone_after_least: Option<Duration>,
-    /// Maximum of that time: 300 ms, 300 ms or 2 s.
+    /// The maximum of the random bootstrap delay. Default: 300 ms, 300 ms or 2 s. Range: `alone_after_least` to
+    /// 30 days.
     #[serde(with = "crate::time::span::option")]
     #[doc(alias = "max_bootstrap_delay")]
     pub alone_after_most: Option<Duration>,
-    /// How long agreement must last to count as converged: 20, 100 or 500 ms. It must be longer than a datagram takes
-    /// to reach all members; otherwise roles move although the view is about to change. Every move waits for it.
+    /// How long the members must agree before the cluster counts as converged, 1 ms to 30 days. Default: 20, 100 or
+    /// 500 ms. `settle` must exceed the time that a datagram takes to reach all members; otherwise roles move just
+    /// before the view changes. Every role move is delayed by `settle`.
     #[serde(with = "crate::time::span::option")]
     pub settle: Option<Duration>,
-    /// How long to wait for agreement before roles that no member runs are started without it: 10 s. At least twice
-    /// `settle`.
+    /// How long to wait for the members to agree before roles that run nowhere are started anyway. Default: 10 s.
+    /// Range: twice `settle` to 30 days.
     #[serde(with = "crate::time::span::option")]
     pub agreement_timeout: Option<Duration>,
-    /// The pause between digests while nothing changes: 1 s, 1 s or 2 s. Each costs two datagrams of about 120 bytes,
-    /// or 500 bytes while tombstones wait to be collected.
+    /// The interval between anti-entropy digests while no data changes. Default: 1 s, 1 s or 2 s. Range: `digest_busy`
+    /// to 30 days. Each digest costs two datagrams of about 120 bytes, or 500 bytes while tombstones await garbage
+    /// collection.
     #[serde(with = "crate::time::span::option")]
     pub digest_idle: Option<Duration>,
-    /// The pause between digests shortly after a change: 50, 100 or 400 ms. Two digests find a loss that no member
-    /// noticed. Steady writes of the application cause a digest only each 600 ms, while the digests are equal.
+    /// The interval between anti-entropy digests shortly after a change, 1 ms to 30 days. Default: 50, 100 or 400 ms.
+    /// An otherwise unnoticed lost write is detected after two digests. Under steady application writes, a digest is
+    /// sent only every 600 ms as long as the digests match.
     #[serde(with = "crate::time::span::option")]
     pub digest_busy: Option<Duration>,
-    /// How long a missing write may be overtaken by later writes of its author before it is fetched: 50, 50 or 200 ms,
-    /// or three round trips if that is longer. The author is asked to resend it, and a repair session follows after the
-    /// same time again.
+    /// How long to wait for a write that is missing from its author's sequence before requesting a retransmission, 1 ms
+    /// to 30 days. Default: 50, 50 or 200 ms, or three round trips if that is longer. Anti-entropy repair follows after
+    /// a second `gap_timeout`.
     #[serde(with = "crate::time::span::option")]
     pub gap_timeout: Option<Duration>,
-    /// How long a member stays Down before it is evicted from the roster: an hour. Until then tombstones are kept for
-    /// it. At least twice `suspicion`. Shorter frees memory sooner, but a member that returns later may bring removed
-    /// rows back.
+    /// How long a member stays Down before it is evicted from the roster. Default: 1 hour. Range: twice `suspicion` to
+    /// 30 days. Tombstones are retained for a Down member until its eviction. A shorter period frees memory sooner, but
+    /// a member that rejoins after eviction may resurrect removed rows.
     #[serde(with = "crate::time::span::option")]
     pub evict_after: Option<Duration>,
 }

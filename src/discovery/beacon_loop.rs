@@ -123,7 +123,7 @@ impl<A: BeaconTransport> BeaconLoop<A> {
                 (address, replica) = wait_until_peer_report_due(find) => {
                     self.pending_reports.pop_first();
                     if self.logs_results {
-                        log!(info, %address, "another node sent a beacon");
+                        log!(info, %address, "received a discovery beacon from another node");
                     }
                     context.report_received_beacon(address, replica).await;
                 }

@@ -65,7 +65,7 @@ impl BeaconSocket {
             Ok(()) => drop(self.joined.insert((group, on.index))),
             // The interface went away and came back between two calls.
             Err(error) if error.kind() == io::ErrorKind::AddrInUse => drop(self.joined.insert((group, on.index))),
-            Err(error) => log!(debug, %group, interface = on.name, %error, "a multicast group was not joined"),
+            Err(error) => log!(debug, %group, interface = on.name, %error, "failed to join a multicast group"),
         }
     }
 
@@ -131,7 +131,7 @@ impl BeaconSocket {
         match bind_shared_beacon_port(self.address) {
             Ok(socket) => {
                 if self.warned {
-                    log!(info, address = %self.address, "this node receives beacons again");
+                    log!(info, address = %self.address, "this node is receiving discovery beacons again");
                 }
                 self.warned = false;
                 self.joined.clear();
@@ -145,7 +145,7 @@ impl BeaconSocket {
         if !self.warned {
             log!(warn,
                 address = %self.address, %error,
-                "this node cannot receive beacons on the cluster port; it tries again every few seconds"
+                "this node cannot receive discovery beacons on the cluster port; retrying every few seconds"
             );
         }
         self.warned = true;

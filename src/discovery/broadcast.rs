@@ -96,8 +96,9 @@ impl BroadcastBeaconTransport {
             self.has_warned = true;
             log!(
                 warn,
-                "no beacon reaches this node at {bound:?}, since that interface has no broadcast; take an `own_port` \
-                 from {first:?} to {last:?}, or name other nodes in `peers` and set `broadcast = false`"
+                "discovery beacons cannot reach this node at {bound:?}, because its network interface does not \
+                 support broadcast; set `own_port` to a port from {first:?} to {last:?}, or list other nodes in \
+                 `peers` and set `broadcast = false`"
             );
         }
     }
@@ -111,7 +112,7 @@ impl BeaconTransport for BroadcastBeaconTransport {
         if targets.is_empty() && bound.ip().is_unspecified() {
             return Ok(());
         }
-        let mut failed = format!("no interface of this host has the address {} any more", bound.ip());
+        let mut failed = format!("no network interface on this host has the address {} any more", bound.ip());
         let mut reaches_all_ports = bound.ip().is_loopback() && self.send_to_loopback_group(bytes);
         let mut sent = reaches_all_ports;
         for target in targets {
@@ -120,13 +121,13 @@ impl BeaconTransport for BroadcastBeaconTransport {
                     sent = true;
                     reaches_all_ports |= target.port() == self.cluster_port;
                 }
-                Err(error) => failed = format!("no beacon can be sent to {target}: {error}"),
+                Err(error) => failed = format!("failed to send a discovery beacon to {target}: {error}"),
             }
         }
         if sent && !reaches_all_ports {
             self.warn_if_out_of_reach(bound);
         }
-        let what_to_do = "check the network, or name other nodes in `peers`";
+        let what_to_do = "check the network, or list other nodes in `peers`";
         if sent { Ok(()) } else { Err(format!("{failed}; {what_to_do}")) }
     }
 

@@ -70,15 +70,15 @@ struct NameServer {
 #[non_exhaustive]
 pub enum DnsError {
     /// There is no such name.
-    #[error("the name {name:?} does not exist (NXDOMAIN); correct it, or create its records")]
+    #[error("the DNS name {name:?} does not exist (NXDOMAIN); correct the name, or create its DNS records")]
     NoName {
         /// The name that was asked for.
         name: String,
     },
     /// The name exists, and has no such records.
     #[error(
-        "the name {name:?} has no {records} records; a headless service lists pods that are not ready only with \
-         publishNotReadyAddresses"
+        "the DNS name {name:?} has no {records} records; for a Kubernetes headless Service, set \
+         publishNotReadyAddresses so that it also lists pods that are not ready"
     )]
     NoRecords {
         /// The name that was asked for.
@@ -87,7 +87,9 @@ pub enum DnsError {
         records: &'static str,
     },
     /// No name server answered, or the answer was an error.
-    #[error("the name server does not resolve {name:?}: {why}; check it, or name another one with `server`")]
+    #[error(
+        "the DNS server failed to resolve {name:?}: {why}; check the DNS server, or set `server` to a different one"
+    )]
     Failed {
         /// The name that was asked for.
         name: String,

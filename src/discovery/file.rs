@@ -32,13 +32,13 @@ pub struct File {
 /// The file has no valid list.
 #[derive(Debug, thiserror::Error)]
 enum HostsFileError {
-    #[error("{}: {why}; give the path of a readable file with one host a line", path.display())]
+    #[error("{}: {why}; specify the path of a readable file with one host per line", path.display())]
     Unreadable { path: PathBuf, why: TextFileError },
     #[error("{}, line {line}: {}", path.display(), excerpt(why))]
     Line { path: PathBuf, line: usize, why: TargetError },
     #[error(
-        "{}, line {line}: {text:?} may be hosts or a remark; put commas between hosts, `:` before a port, and `#` \
-         before a remark",
+        "{}, line {line}: {text:?} could be either hosts or a comment; put commas between hosts, `:` before a port, \
+         and `#` before a comment",
         path.display()
     )]
     Ambiguous { path: PathBuf, line: usize, text: String },
@@ -113,7 +113,7 @@ mod tests {
         assert!(why.contains("line 2") && why.contains("10.0.0.300"), "{why}");
         std::fs::remove_file(&path).unwrap();
         let why = read_hosts_file(&path).unwrap_err().to_string();
-        assert!(why.contains("unisono-peers") && why.contains("give the path"), "{why}");
+        assert!(why.contains("unisono-peers") && why.contains("specify the path"), "{why}");
     }
 
     #[test]
@@ -128,7 +128,7 @@ mod tests {
             assert_eq!(read(text).unwrap(), read("a:1\nb.c").unwrap(), "{text}");
         }
         for text in ["Our hosts", "10.0.0.5 larry", "10.0.0.5 4871", ";10.0.0.5", "10.0.0.5 ; old"] {
-            assert!(read(text).unwrap_err().contains("may be hosts or a remark"), "{text}");
+            assert!(read(text).unwrap_err().contains("could be either hosts or a comment"), "{text}");
         }
         assert!(read(&"x".repeat(100_000)).unwrap_err().len() < 1_000);
         assert!(read(&"#".repeat(MAX_HOSTS_FILE_BYTES + 1)).unwrap_err().contains("1024 KiB"));

@@ -145,11 +145,13 @@ pub struct NoInterface {
 impl fmt::Display for NoInterface {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.name {
-            None => write!(f, "no interface of this host has an address in {}", self.nets)?,
-            Some(name) => write!(f, "no interface {} of this host has an address in {}", Escaped(name), self.nets)?,
+            None => write!(f, "no network interface on this host has an address in {}", self.nets)?,
+            Some(name) => {
+                write!(f, "no network interface named {} on this host has an address in {}", Escaped(name), self.nets)?
+            }
         }
         f.write_str(if self.may_be_behind_nat { "; behind NAT set `bind` to \"0.0.0.0\", or else " } else { "; " })?;
-        f.write_str("configure a net that holds one of")?;
+        f.write_str("set `net` to a subnet that contains one of these addresses")?;
         for (index, (name, address)) in self.found.iter().enumerate() {
             write!(f, "{} {address} ({name})", if index == 0 { ":" } else { "," })?;
         }
@@ -185,14 +187,14 @@ impl AmbiguousAddress {
 impl fmt::Display for AmbiguousAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { net, chosen, others } = self;
-        write!(f, "several interfaces have an address in {net}, and this node takes {} ({})", chosen.ip, chosen.name)?;
+        write!(f, "several interfaces have an address in {net}, and this node uses {} ({})", chosen.ip, chosen.name)?;
         for (index, other) in others.iter().take(Self::MAX_LISTED_ADDRESSES).enumerate() {
             write!(f, "{} {} ({})", if index == 0 { " rather than" } else { "," }, other.ip, other.name)?;
         }
         if others.len() > Self::MAX_LISTED_ADDRESSES {
             write!(f, " and {} more", others.len() - Self::MAX_LISTED_ADDRESSES)?;
         }
-        f.write_str("; set `bind` to the interface that other nodes reach, or narrow `net`")
+        f.write_str("; set `bind` to the interface that other nodes can reach, or narrow `net`")
     }
 }
 
@@ -258,7 +260,7 @@ pub(crate) fn list_interface_addresses() -> Vec<InterfaceAddress> {
             links
         }
         Err(error) => {
-            log!(warn, %error, "the network interfaces of this host cannot be listed");
+            log!(warn, %error, "failed to list this host's network interfaces");
             Vec::new()
         }
     }

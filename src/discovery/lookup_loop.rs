@@ -82,9 +82,9 @@ async fn run_lookup_loop(lookup: &impl Lookup, context: StrategyContext) {
                 let found = state.store_found_addresses(found);
                 failures = 0;
                 if lookup.logs_results() {
-                    log!(info, strategy = lookup.kind(), ?found, "looked for other nodes");
+                    log!(info, strategy = lookup.kind(), ?found, "discovery lookup finished");
                 } else {
-                    log!(debug, strategy = lookup.kind(), ?found, "looked for other nodes");
+                    log!(debug, strategy = lookup.kind(), ?found, "discovery lookup finished");
                 }
                 context.record_lookup_result(began.elapsed(), Ok(&found));
             }
@@ -145,7 +145,7 @@ impl DiscoveryLookupLoop<'_> {
         let timeout = lookup.timeout();
         let answer = self.retry_seeds_during(tokio::time::timeout(timeout, lookup.look_up(self.context))).await;
         answer.unwrap_or_else(|_| {
-            let why = format!("no answer within {timeout:?}");
+            let why = format!("the lookup timed out after {timeout:?}");
             self.context.record_host_name_result(LookupAnswerState::Failing(why.clone()));
             Err(why.into())
         })
@@ -308,7 +308,7 @@ mod tests {
         let task = run(ask("frozen", std::future::pending::<Result<Vec<SocketAddr>, LookupError>>), &context);
         tokio::time::sleep(Duration::from_secs(30)).await;
         let status = context.statuses().remove(0);
-        assert_eq!((status.failures, status.error.as_deref()), (1, Some("no answer within 15s")));
+        assert_eq!((status.failures, status.error.as_deref()), (1, Some("the lookup timed out after 15s")));
         task.abort();
     }
 

@@ -24,21 +24,21 @@ pub(super) const MULTICAST_GROUP_V6: Ipv6Addr = Ipv6Addr::new(0xff12, 0, 0, 0, 0
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct MulticastConfig {
-    /// The port of the group, the same on all nodes. Default: 45892.
+    /// The multicast port, identical on all nodes. Default: 45892.
     pub port: u16,
-    /// The address of the interface to use. It also decides between IPv4 and IPv6. Default: all interfaces, and the
-    /// address family at which the node itself listens.
+    /// The IP address of the interface to use, which also selects IPv4 or IPv6. Default: all interfaces, in the address
+    /// family on which the node listens.
     pub bind: Option<IpAddr>,
-    /// The names of the interfaces to use. Default: all, including those that appear later.
+    /// The names of the network interfaces to use. Default: all, including those that appear later.
     pub interfaces: Vec<String>,
-    /// The group of IPv4. Default: 233.252.1.32.
+    /// The IPv4 multicast group. Default: 233.252.1.32.
     pub group: Ipv4Addr,
-    /// The group of IPv6. Default: `ff12::75:6e69:736f:6e6f`, which stays on the link.
+    /// The IPv6 multicast group. Default: `ff12::75:6e69:736f:6e6f`, which is link-local.
     pub group_v6: Ipv6Addr,
-    /// How many routers a beacon may pass, plus one. Default: 1, which reaches only the link.
+    /// The multicast TTL (hop limit) of discovery beacons, at most 255. Default: 1, which reaches only the local link.
     pub ttl: u8,
-    /// Whether to use the broadcast address of each interface instead of the group, for networks that drop
-    /// multicasts. IPv4 only. Default: false.
+    /// Whether to send to each interface's broadcast address instead of the group, for networks that drop multicast
+    /// (IPv4 only). Default: false.
     pub broadcast_only: bool,
 }
 
@@ -156,8 +156,9 @@ impl BeaconTransport for MulticastBeaconTransport {
     fn send(&mut self, bytes: &[u8]) -> Result<(), String> {
         let group: IpAddr = if self.is_v4 { self.config.group.into() } else { self.config.group_v6.into() };
         let mut failed = match &self.config.interfaces[..] {
-            [] => "no interface of this host has an address of its kind; check the network".to_owned(),
-            names => format!("no interface {} is there; correct `interfaces`", names.join(", ")),
+            [] => "no network interface on this host has a suitable address for multicast discovery; check the network"
+                .to_owned(),
+            names => format!("no usable network interface named {} exists; correct `interfaces`", names.join(", ")),
         };
         let (mut sent, links) = (false, self.selected_interfaces());
         self.beacons.retain_interfaces(&links);
@@ -170,7 +171,10 @@ impl BeaconTransport for MulticastBeaconTransport {
             match self.beacons.send(bytes, to, &link, self.config.ttl) {
                 Ok(()) => sent = true,
                 Err(error) => {
-                    failed = format!("no call can be sent to {to} on {}: {error}; check its route", link.name);
+                    failed = format!(
+                        "failed to send a discovery beacon to {to} on {}: {error}; check the interface's routes",
+                        link.name
+                    );
                 }
             }
         }

@@ -26,36 +26,37 @@ pub enum AddressRecords {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct KubernetesConfig {
-    /// The name of the service whose endpoints are the pods. Default: none; then `selector` chooses the pods.
+    /// The Service whose endpoints are the pods to discover. Default: none, so `selector` selects the pods.
     pub service: Option<String>,
-    /// A label selector for the objects of `source`, as in `app=parking`. Endpoint slices and endpoints have the labels
-    /// of their service. Without `service`, a selector that matches no endpoint slice applies to pods. Default: all.
+    /// A label selector for the `source` resources, such as `app=parking`. Endpoint slices and endpoints carry their
+    /// Service's labels. If `service` is unset and no endpoint slice matches, the selector is applied to pods. Default:
+    /// all.
     pub selector: Option<String>,
     /// A field selector, as in `metadata.name=parking`. Default: all.
     pub field_selector: Option<String>,
-    /// The namespace. Default: that of the service account.
+    /// The namespace to search. Default: the service account's namespace.
     pub namespace: Option<String>,
-    /// Which objects name the pods. Default: endpoint slices.
+    /// The Kubernetes resource type from which pods are discovered. Default: endpoint slices.
     pub source: KubernetesSource,
-    /// Which address of a pod is used. Default: its IP.
+    /// Which of a pod's addresses to connect to. Default: the pod IP.
     pub address: KubernetesAddress,
-    /// The domain of the cluster, for addresses that are names. Default: `cluster.local`.
+    /// The Kubernetes cluster's DNS domain, used if `address` selects a DNS name. Default: `cluster.local`.
     pub cluster_domain: String,
-    /// The port at which all nodes listen. Default: the port named `port_name`, or
+    /// The port on which all nodes listen. Default: the port named `port_name`, or
     /// [`Config::own_port`](crate::Config::own_port).
     pub port: Option<u16>,
-    /// The name of the port, in the service or in the pod, at which nodes listen. Default: none.
+    /// The named Service or pod port on which nodes listen. Default: none.
     pub port_name: Option<String>,
-    /// The API server, as in `https://10.96.0.1:443`. Default: that of the cluster in which the process runs.
+    /// The API server's `https://` URL, such as `https://10.96.0.1:443`. Default: the in-cluster API server.
     pub api_server: Option<String>,
-    /// The directory with `token`, `ca.crt` and `namespace` of the service account.
-    /// Default: where Kubernetes mounts it.
+    /// The directory with the service account's `token`, `ca.crt` and `namespace` files. Default: the standard
+    /// Kubernetes mount path.
     pub service_account: PathBuf,
-    /// Whether the API server may answer from its cache, which is cheaper but may be outdated. Default: true.
+    /// Whether the API server may answer from its cache, which is cheaper but may be stale. Default: true.
     pub cached: bool,
-    /// Whether to watch for changes, in addition to lookups at intervals. Default: true.
+    /// Whether to watch for changes in addition to polling. Default: true.
     pub watch: bool,
-    /// How long the API server may take for an answer. Default: 15 s.
+    /// The API request timeout, 1 ms to 1 day. Default: 15 s.
     #[serde(with = "crate::time::span")]
     pub timeout: Duration,
 }
@@ -86,12 +87,12 @@ impl Default for KubernetesConfig {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum KubernetesSource {
-    /// The endpoint slices of a service, which replace endpoints since Kubernetes 1.33.
+    /// A Service's endpoint slices, which supersede endpoints as of Kubernetes 1.33.
     #[default]
     EndpointSlices,
-    /// Pods, which need no service.
+    /// Pods, listed directly without a Service.
     Pods,
-    /// The endpoints of a service. They have only addresses of its first IP family.
+    /// A Service's endpoints, which contain only addresses of the Service's primary IP family.
     Endpoints,
 }
 
@@ -100,11 +101,11 @@ pub enum KubernetesSource {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum KubernetesAddress {
-    /// Its IP.
+    /// The pod's IP address.
     #[default]
     Ip,
-    /// The name that the cluster's DNS has for its IP, as in `10-1-0-7.default.pod.cluster.local`.
+    /// The cluster DNS name for the pod's IP address, as in `10-1-0-7.default.pod.cluster.local`.
     Dns,
-    /// Its host name within its service, as in `parking-0.parking.default.svc.cluster.local`.
+    /// The pod's host name within its Service, as in `parking-0.parking.default.svc.cluster.local`.
     Hostname,
 }

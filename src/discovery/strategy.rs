@@ -233,9 +233,9 @@ impl StrategyContext {
         let (strategy, before) =
             (self.status.strategy_name(self.strategy_id), self.status.record_lookup(self.strategy_id, took, outcome));
         match why {
-            Some(why) if before == 1 => log!(warn, strategy, why, "this strategy cannot look for other nodes"),
-            Some(why) => log!(debug, strategy, why, "a lookup failed"),
-            None if before > 1 => log!(info, strategy, failures = before, "this strategy works again"),
+            Some(why) if before == 1 => log!(warn, strategy, why, "this discovery strategy is failing"),
+            Some(why) => log!(debug, strategy, why, "a discovery lookup failed"),
+            None if before > 1 => log!(info, strategy, failures = before, "this discovery strategy has recovered"),
             None => {}
         }
     }

@@ -35,7 +35,7 @@ enum DiscoveryTargetHost {
 /// Neither an address nor the name of a host.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error(
-    "{text:?} is neither an address to send to nor the name of a host; write it as in 10.20.0.5:4871, [fd00::5]:4871 or \
+    "{text:?} is neither a valid peer address nor a host name; use a form such as 10.20.0.5:4871, [fd00::5]:4871 or \
      app.example:4871"
 )]
 #[non_exhaustive]
@@ -46,14 +46,14 @@ pub struct TargetError {
 
 /// A host was found, but not the port at which its node listens.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("{host} has no port; add one, as in {host}:4871, or set own_port, which then counts for all nodes")]
+#[error("{host} has no port; add one, as in {host}:4871, or set own_port, which is then assumed for all nodes")]
 pub(super) struct MissingPortError {
     pub(super) host: String,
 }
 
 /// The name of a host could not be resolved.
 #[derive(Debug, thiserror::Error)]
-#[error("the name {name:?} is not resolved: {why}; correct it, or check its record")]
+#[error("failed to resolve the host name {name:?}: {why}; correct the name, or check its DNS record")]
 struct ResolveError {
     name: String,
     why: std::io::Error,

@@ -53,7 +53,7 @@ impl<F> Drop for CatchPanic<F> {
 pub(crate) fn drop_catching_panics<T>(values: impl IntoIterator<Item = T>) {
     for value in values {
         if let Err(why) = catch_panic(|| drop(value)) {
-            log!(error, why, "application code panicked while it was dropped");
+            log!(error, why, "an application value panicked while being dropped");
         }
     }
 }

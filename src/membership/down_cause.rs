@@ -17,7 +17,7 @@ use crate::id::NodeId;
 /// use unisono::member::DownCause;
 ///
 /// let cause = DownCause::ToldBy(NodeId::new("gary")?);
-/// assert_eq!(cause.to_string(), "gary says so");
+/// assert_eq!(cause.to_string(), "reported by gary");
 /// # Ok::<(), unisono::error::NodeIdError>(())
 /// ```
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -66,11 +66,11 @@ impl fmt::Display for DownCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NoAnswer { last_heard: Some(ago) } => {
-                write!(f, "it did not answer, and was last heard {ago:.1?} ago")
+                write!(f, "it did not answer probes, and was last heard from {ago:.1?} ago")
             }
-            Self::NoAnswer { .. } => f.write_str("it did not answer"),
+            Self::NoAnswer { .. } => f.write_str("it did not answer probes"),
             Self::Refused { others } => {
-                f.write_str("its process ended: its host refused connections from ")?;
+                f.write_str("its process exited: its host refused connections from ")?;
                 if !others.is_empty() {
                     let names: Vec<&str> = others.iter().map(NodeId::as_str).collect();
                     write!(f, "{} and ", names.join(", "))?;
@@ -79,7 +79,7 @@ impl fmt::Display for DownCause {
             }
             Self::Replaced => f.write_str("another process runs at its address"),
             Self::Left => f.write_str("it left"),
-            Self::ToldBy(node) => write!(f, "{node} says so"),
+            Self::ToldBy(node) => write!(f, "reported by {node}"),
         }
     }
 }
@@ -91,13 +91,13 @@ mod tests {
     #[test]
     fn each_cause_has_a_text_and_the_same_name_as_in_json() {
         let [gary, harry] = ["gary", "harry"].map(|name| NodeId::new(name).unwrap());
-        let refused = "its process ended: its host refused connections from";
+        let refused = "its process exited: its host refused connections from";
         for (cause, name, text) in [
-            (DownCause::NoAnswer { last_heard: None }, "no_answer", "it did not answer".to_owned()),
+            (DownCause::NoAnswer { last_heard: None }, "no_answer", "it did not answer probes".to_owned()),
             (
                 DownCause::NoAnswer { last_heard: Some(Duration::from_millis(1_400)) },
                 "no_answer",
-                "it did not answer, and was last heard 1.4s ago".to_owned(),
+                "it did not answer probes, and was last heard from 1.4s ago".to_owned(),
             ),
             (DownCause::Refused { others: vec![] }, "refused", format!("{refused} this node")),
             (DownCause::Refused { others: vec![gary.clone()] }, "refused", format!("{refused} gary and this node")),
@@ -108,7 +108,7 @@ mod tests {
             ),
             (DownCause::Replaced, "replaced", "another process runs at its address".to_owned()),
             (DownCause::Left, "left", "it left".to_owned()),
-            (DownCause::ToldBy(gary), "told_by", "gary says so".to_owned()),
+            (DownCause::ToldBy(gary), "told_by", "reported by gary".to_owned()),
         ] {
             assert_eq!((cause.name(), cause.to_string()), (name, text));
             let json = serde_json::to_string(&cause).unwrap();

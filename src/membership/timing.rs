@@ -76,7 +76,7 @@ pub struct SwimTiming {
 #[non_exhaustive]
 pub enum TimingError {
     /// A duration or a count is below its minimum.
-    #[error("{name} is {value}; give it at least {least}")]
+    #[error("{name} is {value}; set it to at least {least}")]
     TooSmall {
         /// The name of the timer.
         name: &'static str,

@@ -13,24 +13,25 @@ use super::error::StorageError;
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct StorageConfig {
-    /// The data directory, which belongs to this node alone. It is created if it is missing. Needs the feature
-    /// `storage`. Default: none, so this node holds durable tables only in memory.
+    /// This node's exclusive data directory, created if missing. Requires the `storage` feature. Default: none, so this
+    /// node holds durable tables only in memory.
     ///
-    /// Some file systems cannot sync a directory, such as CIFS and some of FUSE. Data directories and exports work
-    /// there, and the process logs one warning. A power cut may then lose a file that was just created or renamed.
+    /// CIFS and some FUSE file systems, among others, cannot fsync a directory. Data directories and exports still work
+    /// on such file systems, and the process logs one warning. Without a directory fsync, a power failure may lose a
+    /// newly created or renamed file.
     pub data_dir: Option<PathBuf>,
-    /// Whether to use a directory although it is [stale](crate::storage#stale-disks). Default: false.
+    /// Whether to use the data directory even if it is [stale](crate::storage#stale-disks). Default: false.
     ///
-    /// Rows that the cluster has removed may come back then, and counters can count twice.
+    /// With a stale directory, removed rows may reappear and counters may double-count.
     pub adopt_stale: bool,
-    /// Whether to forget the addresses of members and the list of disks that the directory holds. Default: false.
+    /// Whether to discard the member addresses and the disk list stored in the data directory. Default: false.
     ///
-    /// Set this to run a copy of a directory by itself, and give that node no peers and no broadcast.
+    /// To run a copy of a data directory in isolation, set `detach`, configure no peers, and disable broadcast.
     pub detach: bool,
-    /// For how long after a commit the application's rows wait for the next one; at most 1 s. Default: 0.
+    /// How long application writes are batched after one disk commit before the next, 0 to 1 s. Default: 0.
     ///
-    /// A longer interval writes far fewer bytes. But if all processes are killed, the writes of that interval are lost,
-    /// including acknowledged saves and jobs; see [Commit interval](crate::storage#commit-interval).
+    /// A longer interval writes far fewer bytes. But if all processes are killed, the last interval's writes are lost,
+    /// including acknowledged entity saves and jobs; see [Commit interval](crate::storage#commit-interval).
     #[serde(with = "crate::time::span")]
     pub commit_interval: Duration,
 }
@@ -44,7 +45,8 @@ impl StorageConfig {
                 Err(StorageError::Io { path: path.clone(), why: io::Error::other("the path is empty") })
             }
             Some(path) if path.starts_with("~") => {
-                let why = io::Error::other("only a shell replaces `~`, so write the home directory in full");
+                let why =
+                    io::Error::other("`~` is only expanded by a shell, so write the full path of the home directory");
                 Err(StorageError::Io { path: path.clone(), why })
             }
             _ => Ok(()),

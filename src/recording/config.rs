@@ -20,18 +20,18 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct RecorderConfig {
-    /// The file into which the node records its run. `{node}` stands for the name of the node. A file that is there
-    /// already gets `.1` appended to its name, so a restart keeps the run before it. Default: none, no recording.
+    /// The file to which the node records its run. `{node}` expands to the node name. An existing file is renamed with
+    /// the suffix `.1`, so a restart keeps the previous recording. Default: none, no recording.
     pub file: Option<PathBuf>,
-    /// The size in bytes at which the recording ends; 1,024 if less is given. The node goes on. Default: 1 GiB.
+    /// The file size in bytes at which recording stops; the node keeps running. Values below 1,024 are raised to 1,024.
+    /// Default: 1 GiB.
     pub max_bytes: u64,
-    /// Whether to record hashes instead of the keys and values of rows, and only the sizes of datagrams and frames.
-    /// **Such a file can be listed, but not replayed.** Default: false.
+    /// Whether to record only hashes of row keys and values, and only the sizes of datagrams and frames. **A hashed
+    /// recording can be listed, but not replayed.** Default: false.
     ///
-    /// Names, addresses, specs of roles and texts of errors stay readable.
+    /// Names, addresses, role specs and error messages stay readable in a hashed recording.
     pub hash_values: bool,
-    /// The directory for dumps of the [event log](crate::recorder::Story). Default: the temporary directory of the
-    /// system.
+    /// The directory for [event log](crate::recorder::Story) dumps. Default: the system's temporary directory.
     pub story_dir: Option<PathBuf>,
 }
 

@@ -49,28 +49,31 @@ pub struct KeyId(pub(super) [u8; 4]);
 #[non_exhaustive]
 pub enum KeyError {
     /// The text is not 32 bytes in base64.
-    #[error("a key is 32 random bytes in base64, not a passphrase; make one with `openssl rand -base64 32`")]
+    #[error(
+        "a cluster key must be 32 random bytes in base64, not a passphrase; generate one with \
+         `openssl rand -base64 32`"
+    )]
     Format,
     /// The bytes are printable text, or have few different values.
-    #[error("the bytes of this key are not random; make one with `openssl rand -base64 32`")]
+    #[error("the bytes of this cluster key are not random; generate a key with `openssl rand -base64 32`")]
     NotRandom,
     /// The text is not the id of a key.
-    #[error("the id of a key is eight hexadecimal digits, as in 0a1b2c3d")]
+    #[error("a key id must be eight hexadecimal digits, as in 0a1b2c3d")]
     IdFormat,
     /// The list is empty.
-    #[error("there is no key; give at least one")]
+    #[error("the key list is empty; provide at least one cluster key")]
     Empty,
     /// The list has more than four keys.
-    #[error("{0} keys are too many; keep at most {MAX_CLUSTER_KEYS}")]
+    #[error("{0} cluster keys are too many; keep at most {MAX_CLUSTER_KEYS}")]
     TooMany(usize),
     /// Two keys of the list have the same id.
     #[error("two keys have the id {0}; list each key once, and replace one of them if they differ")]
     SameId(KeyId),
     /// The operating system gave no random bytes.
-    #[error("the operating system gave no random bytes: {0}; check that this process may ask for them")]
+    #[error("the operating system's random number generator failed: {0}; check that this process is allowed to use it")]
     Entropy(String),
     /// This build cannot encrypt.
-    #[error("keys are not built in; build unisono with the feature `encryption`")]
+    #[error("support for cluster keys is not compiled in; build unisono with the feature `encryption`")]
     NotBuiltIn,
 }
 

@@ -12,11 +12,11 @@ use super::key::{Key, KeyError, KeyId, MAX_CLUSTER_KEYS};
 #[non_exhaustive]
 #[doc(alias = "EncryptionMode")]
 pub enum Mode {
-    /// All traffic is sealed. Plain traffic is refused.
+    /// All traffic is encrypted and authenticated. Unencrypted traffic is rejected.
     #[default]
     Require,
-    /// Traffic with nodes that share a key is sealed, and all other traffic is plain. **This keeps no process out.** It
-    /// is the step between no key and `Require` for a cluster that must keep running.
+    /// Traffic with nodes that share a key is encrypted, and all other traffic is unencrypted. **This mode does not
+    /// keep any process out.** Use it as the intermediate step when you enable encryption on a running cluster.
     Prefer,
 }
 

@@ -38,10 +38,10 @@ pub enum SealedStreamError {
     #[error("the peer has no key in common with this node")]
     NoCommonKey,
     /// A handshake message or a record was changed, lost, repeated or forged.
-    #[error("the peer sent bytes that are not authentic")]
+    #[error("data from the peer failed authentication")]
     NotAuthentic,
     /// This node makes no more handshakes for now.
-    #[error("there are too many handshakes")]
+    #[error("the handshake rate limit was exceeded")]
     TooMany,
 }
 

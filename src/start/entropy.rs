@@ -11,7 +11,9 @@ use crate::id::ReplicaId;
 
 /// The operating system gave no random bytes.
 #[derive(Debug, thiserror::Error)]
-#[error("the operating system gave no random bytes ({why}); on early boot, start the node later")]
+#[error(
+    "the operating system's random number generator failed ({why}); if the host is still booting, start the node later"
+)]
 pub struct EntropyError {
     why: String,
 }

@@ -21,13 +21,13 @@ pub enum StartError {
     #[error(transparent)]
     Entropy(#[from] EntropyError),
     /// The operating system could not start a thread for the node.
-    #[error("own_thread: no thread can be started: {0}; raise the limit of threads, or set own_thread to false")]
+    #[error("own_thread: failed to spawn the node's thread: {0}; raise the thread limit, or set own_thread to false")]
     Thread(std::io::Error),
     /// There is no tokio runtime, or it has no IO or no timers.
-    #[error("no tokio runtime is running here; start the node from within one, with its IO and time enabled")]
+    #[error("no usable tokio runtime was found; start the node inside a runtime that has IO and time enabled")]
     NoRuntime,
     /// The file of the recording cannot be created.
-    #[error("recorder.file: {} cannot be created: {why}; name a file in a writable directory", path.display())]
+    #[error("recorder.file: {} cannot be created: {why}; choose a path in a writable directory", path.display())]
     Recorder {
         /// The file.
         path: std::path::PathBuf,

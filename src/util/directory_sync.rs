@@ -22,8 +22,8 @@ pub(crate) fn sync_directory(path: &Path) -> io::Result<()> {
             if !HAS_WARNED.swap(true, Ordering::Relaxed) {
                 log!(warn,
                     target: "unisono::directory_sync",
-                    "the file system of {path:?} cannot sync a directory: {}; a power cut may lose a file that has \
-                     just been created or renamed there",
+                    "the file system of {path:?} cannot fsync a directory: {}; a power failure may lose a file that \
+                     was just created or renamed there",
                     Escaped(&why)
                 );
             }

@@ -22,9 +22,9 @@ const INITIAL_BUFFER_BYTES: usize = 32 << 10;
 pub(crate) enum TextFileError {
     #[error(transparent)]
     Io(#[from] io::Error),
-    #[error("it is longer than the limit of {} KiB", max_bytes >> 10)]
+    #[error("the file exceeds the size limit of {} KiB", max_bytes >> 10)]
     TooLong { max_bytes: usize },
-    #[error("line {line} is not text in UTF-8, or has a zero byte")]
+    #[error("line {line} is not valid UTF-8, or contains a NUL byte")]
     Encoding { line: usize },
 }
 

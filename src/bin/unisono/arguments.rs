@@ -7,24 +7,25 @@ use clap::{Args, Parser, Subcommand};
 pub(crate) const DEFAULT_INSPECTOR_ADDRESS: &str = "127.0.0.1:4869";
 
 const CLI_HELP_FOOTER: &str = "\
-Most commands ask one node. Its program must run an inspector:
+Most commands connect to one node, whose program must run an inspector:
   let inspector = unisono::inspector::Inspector::new(&cluster).serve(Inspector::ADDRESS)?;
+To allow changes, call `allow_changes()` before `serve`. To allow showing rows, call `show_rows()`.
 
-If something is wrong, begin with `unisono doctor` and `unisono events`. Times are in UTC.
-Exit status: 0 on success, 1 on a failure or a warning of the doctor, 2 for wrong arguments.";
+To troubleshoot, start with `unisono doctor` and `unisono events`. Times are in UTC.
+Exit status: 0 on success, 1 on failure or if the doctor reports a warning or error, 2 for invalid arguments.";
 
-/// Shows what a unisono cluster does, and why
+/// Inspect and operate a unisono cluster
 #[derive(Parser)]
 #[command(name = "unisono", version, after_help = CLI_HELP_FOOTER)]
 pub(crate) struct CliArguments {
-    /// The inspector to ask: HOST, HOST:PORT, its link, or the path of its socket
+    /// The inspector to connect to: HOST, HOST:PORT, a URL, or a Unix socket path
     #[arg(long, global = true, env = "UNISONO_AT", default_value = DEFAULT_INSPECTOR_ADDRESS)]
     #[arg(help_heading = "Common options")]
     pub(crate) at: String,
-    /// The token of the inspector; prefer the variable, since other users can read arguments
+    /// The inspector's token; prefer the environment variable, since other users can read arguments
     #[arg(long, global = true, env = "UNISONO_TOKEN", hide_env_values = true, help_heading = "Common options")]
     pub(crate) token: Option<String>,
-    /// Print JSON, one value on each line
+    /// Print JSON, one value per line
     #[arg(long, global = true, help_heading = "Common options")]
     pub(crate) json: bool,
     #[command(subcommand)]
@@ -41,41 +42,41 @@ pub(crate) enum CliCommand {
 
 #[derive(Subcommand)]
 pub(crate) enum InspectorCliCommand {
-    /// Show members, roles and events, live
+    /// Show a live dashboard of members, roles and events
     Top,
-    /// List the members: address, liveness, round trip, key, labels
+    /// List the members: address, liveness, round-trip time, cluster key, labels
     Members,
     /// List the roles, and where they run
     Roles,
-    /// List the last moves of roles, and their reasons
+    /// List recent role moves and their reasons
     Moves,
-    /// Say why a role runs where it does, or nowhere
+    /// Explain a role's placement, or why the role is not running
     Explain {
-        /// The name of the role
+        /// The role name
         role: String,
     },
-    /// Say which roles would move after a change; nothing is changed
+    /// Preview which roles would move after a change, without applying it
     WhatIf(WhatIfArgs),
-    /// List the tables, or the rows of one
+    /// List all tables, or one table's rows
     Tables {
-        /// The table whose rows to show; the inspector must allow that
+        /// The table whose rows to list; the inspector must allow showing rows
         name: Option<String>,
-        /// The number of rows, at most 10000
+        /// Maximum number of rows, up to 10000
         #[arg(long, default_value_t = 100, requires = "name")]
         limit: usize,
-        /// Only keys that contain this text, in any case
+        /// Only list keys that contain this text (case-insensitive)
         #[arg(long, value_name = "TEXT", requires = "name", allow_hyphen_values = true)]
         search: Option<String>,
-        /// Go on where an earlier list ended; that list names the cursor
+        /// Continue from the cursor that a previous listing printed
         #[arg(long, value_name = "CURSOR", requires = "name")]
         from: Option<String>,
     },
-    /// Print one row, with author, time and expiry; the inspector must allow showing rows
+    /// Print one row with its author, timestamp and expiry; the inspector must allow showing rows
     Get(RowKeyArgs),
-    /// Write one row through the types of its table; the inspector must allow changes
+    /// Write one row, using the table's key and value types; the inspector must allow changes
     ///
-    /// The value replaces the whole row, and the former one is printed. A counter takes its new sum. A set or a bag
-    /// takes an array of all its members.
+    /// The value replaces the whole row. The previous value is printed if the inspector allows showing rows. For a
+    /// counter, pass the new total. For a `Set` or `Bag`, pass an array of all elements.
     #[command(
         after_help = "Examples:\n  unisono set settings city München\n  unisono set cars 'B-AB 123' '{\"space\": 417}'"
     )]
@@ -86,140 +87,145 @@ pub(crate) enum InspectorCliCommand {
         #[arg(allow_hyphen_values = true)]
         value: String,
     },
-    /// Remove one row, and print its value; the inspector must allow changes
-    Remove(RowKeyArgs),
-    /// List the entity types, the busiest and the stuck entities of one, or all about one entity
+    /// Remove one row; the inspector must allow changes
     ///
-    /// It starts no entity. For lists of keys and for saved states, the inspector must allow showing rows.
+    /// The removed value is printed if the inspector allows showing rows.
+    Remove(RowKeyArgs),
+    /// List entity types, list a type's busiest and stuck entities, or show one entity
+    ///
+    /// This command never starts an entity. To list keys or show saved state, the inspector must allow showing rows.
     Entity {
-        /// The name of the type
+        /// The entity type
         #[arg(value_name = "TYPE")]
         name: Option<String>,
         /// The key as JSON; a string needs no quotes
         #[arg(allow_negative_numbers = true)]
         key: Option<String>,
     },
-    /// End one entity, also if it hangs; the inspector must allow changes
+    /// Stop one entity, even if it hangs; the inspector must allow changes
     ///
-    /// A saved entity loses only the call that it is in. A plain one has its stop grace to clean up, unless it has been
-    /// in one call for 3 s: then it is aborted without its clean-up. Calls that wait start the entity again.
+    /// A saved entity loses only the call in progress. A plain entity gets its shutdown grace period to clean up, but
+    /// is aborted without cleanup if its current call has run for 3 s. Queued calls restart the entity.
     EndEntity {
-        /// The name of the type
+        /// The entity type
         #[arg(value_name = "TYPE")]
         name: String,
         /// The key as JSON; a string needs no quotes
         #[arg(allow_negative_numbers = true)]
         key: String,
     },
-    /// List the job queues, or the failed jobs of one
+    /// List the job queues, or one queue's dead-lettered jobs
     Jobs {
-        /// The queue whose failed jobs to show; the inspector must allow showing rows
+        /// The queue whose dead-lettered jobs to list; the inspector must allow showing rows
         queue: Option<String>,
-        /// The number of jobs, at most 1000
+        /// Maximum number of jobs, up to 1000
         #[arg(long, default_value_t = 100, requires = "queue")]
         limit: usize,
     },
-    /// Show whether a job waits, runs or has failed; the inspector must allow showing rows
+    /// Show whether a job is waiting, running or dead-lettered; the inspector must allow showing rows
     Job {
-        /// The name of the queue
+        /// The queue name
         queue: String,
-        /// The id of the job
+        /// The job id
         #[arg(allow_negative_numbers = true)]
         id: String,
     },
-    /// Let no worker begin a job of a queue; the inspector must allow changes
+    /// Pause a queue, so that workers start no new jobs; the inspector must allow changes
     Pause {
-        /// The name of the queue
+        /// The queue name
         queue: String,
     },
-    /// End the pause of a queue; the inspector must allow changes
+    /// Resume a paused queue; the inspector must allow changes
     Resume {
-        /// The name of the queue
+        /// The queue name
         queue: String,
     },
-    /// Give a failed job all its attempts again; the inspector must allow changes
+    /// Retry a dead-lettered job with its attempts reset; the inspector must allow changes
     Retry(JobArgs),
-    /// Remove a job, and abort it if it runs; the inspector must allow changes
+    /// Remove a job, aborting it if it is running; the inspector must allow changes
     Discard(JobArgs),
-    /// Remove the shards of an entity type that no program has any more; the inspector must allow changes
+    /// Remove the shards of an entity type that no member registers any more; the inspector must allow changes
     ///
-    /// Saved states stay. A program that has the type brings it back.
+    /// Saved entity state is kept. A node that registers the type recreates its shards.
     RemoveEntityType {
-        /// Its name; that of a job queue is jobs:QUEUE
+        /// The entity type; for a job queue, use jobs:QUEUE
         name: String,
     },
-    /// Let the configurations of the present members apply to a role; the inspector must allow changes
+    /// Reset a role to the current members' configurations; the inspector must allow changes
     ///
-    /// The role ends if no member has it. This also undoes changes at run time.
+    /// The role stops if no member's configuration declares it. A reset also undoes runtime changes to the role.
     ResetRole {
-        /// Its name
+        /// The role name
         name: String,
     },
-    /// List the last events
+    /// List recent events
     Events {
-        /// Go on with new events
+        /// Keep printing new events
         #[arg(short, long)]
         follow: bool,
     },
-    /// Print each change of a table or of one key; the inspector must allow that
+    /// Stream the changes to a table or to one key; the inspector must allow showing rows
     Watch {
-        /// The name of the table
+        /// The table name
         table: String,
         /// Only this key, as JSON; a string needs no quotes
         #[arg(allow_negative_numbers = true)]
         key: Option<String>,
     },
-    /// List how busy the members are
+    /// List each member's load
     Load,
-    /// Check network, clocks, names and keys, and say what to do
+    /// Check the network, clocks, node names and cluster keys, and suggest remedies
     ///
-    /// Without options, this asks the running node. With --config, --cluster, --net or --peers, it asks no inspector,
-    /// and checks those settings on this host before a node starts.
+    /// Without options, the doctor checks the running node. With --config, --cluster, --net or --peers, the doctor
+    /// needs no inspector, and checks those settings on this host before a node starts.
     Doctor(NodeSettingsArgs),
-    /// Measure the round trip between two members
+    /// Measure the round-trip time between two members
     Rtt {
-        /// The member that asks
+        /// The member that sends the ping
         from: String,
-        /// The member that answers
+        /// The member that replies
         to: String,
     },
-    /// Print the last minutes of the flight recorder, with times and causes
+    /// Print the flight recorder's last few minutes, with timestamps and causes
     ///
     /// To record a whole run for `replay`, start the node with UNISONO_RECORD=FILE.
     Record,
-    /// Let the node hand over its roles and rows, and leave; for a preStop hook
+    /// Make the node hand over its roles and rows, then leave; the inspector must allow changes
+    ///
+    /// Use this command for a graceful shutdown, for example in a preStop hook.
     Drain,
-    /// Forget a node that is down and will not come back, and stop waiting for its disk
+    /// Forget a permanently Down node, and stop waiting for its disk; the inspector must allow changes
     Forget {
-        /// Its name
+        /// The node name
         node: String,
     },
     /// Write a backup of the replicated tables; the inspector must allow showing rows
     ///
-    /// The file is replaced only by a complete backup. Only its owner can read it. It is not encrypted.
+    /// An existing file is replaced only once the backup is complete. The backup file is readable only by its owner,
+    /// and is not encrypted.
     Export {
         /// The file to write, on this host; `-` for standard output
         file: PathBuf,
-        /// Only this table; may be repeated
+        /// Export only this table; repeatable
         #[arg(long, value_name = "NAME")]
         table: Vec<String>,
     },
     /// Merge a backup into the tables; the inspector must allow changes
     ///
-    /// Newer rows stay. Rows that were removed since the export may come back; to be sure of that, use `restore`. A
-    /// damaged file imports nothing.
+    /// Rows that are newer than the backup are kept. Rows removed since the export may reappear; to guarantee that they
+    /// do, use `restore`. If the file is corrupt, nothing is imported.
     Import {
         /// The file that `export` wrote, on this host; `-` for standard input
         file: PathBuf,
     },
-    /// Make tables equal to a backup; the inspector must allow changes
+    /// Roll tables back to a backup; the inspector must allow changes
     ///
-    /// What was written to these tables since the export is lost. The command prints what it will add, change and
-    /// remove, and then does so without a question. A damaged file changes nothing.
+    /// Writes to the restored tables since the export are lost. The command prints what it will add, change and remove,
+    /// and proceeds without asking for confirmation. If the file is corrupt, nothing is changed.
     Restore {
         /// The file that `export` wrote, on this host; `-` for standard input
         file: PathBuf,
-        /// Only this table; may be repeated; default: all tables of the backup
+        /// Restore only this table; repeatable; default: all tables in the backup
         #[arg(long, value_name = "NAME")]
         table: Vec<String>,
         /// Only print what would be added, changed and removed
@@ -230,41 +236,41 @@ pub(crate) enum InspectorCliCommand {
 
 #[derive(Subcommand)]
 pub(crate) enum LocalCliCommand {
-    /// Try a way to find nodes from this host, without a node
+    /// Test a discovery strategy from this host, without starting a node
     #[command(after_help = "Examples:\n  unisono discover local\n  unisono discover dns name=app.example port=4871")]
     Discover {
-        /// broadcast, static, file, local, multicast, dns, srv, kubernetes or rancher; default: those of the settings
+        /// broadcast, static, file, local, multicast, dns, srv, kubernetes or rancher; default: as configured
         kind: Option<String>,
-        /// The settings of that kind, as in a file
+        /// The strategy's settings, with the same keys as in the TOML file
         #[arg(value_name = "KEY=VALUE")]
         options: Vec<String>,
-        /// How long to look
+        /// How long to search
         #[arg(long = "for", value_name = "TIME", default_value = "3s")]
         span: humantime::Duration,
         #[command(flatten)]
         settings: NodeSettingsArgs,
     },
-    /// Print a new key for a cluster
+    /// Generate and print a new cluster key
     Keygen,
-    /// Repeat a recorded run, and check that each step has the same outcome
+    /// Replay a recorded run, and verify that each step has the same outcome
     ///
-    /// It reads the recordings of all earlier versions. If a step has another outcome, it prints the remaining steps
-    /// without repeating them, names the version that recorded, and fails.
+    /// Recordings from all earlier versions are supported. If a step diverges, the command prints the remaining steps
+    /// without replaying them, names the version that made the recording, and fails.
     Replay {
-        /// The file that the node wrote
+        /// The recording file
         file: PathBuf,
         /// Print each step
         #[arg(long)]
         steps: bool,
     },
-    /// Print the completions for a shell
+    /// Print a shell completion script
     Completions {
         /// The shell
         shell: clap_complete::Shell,
     },
-    /// Print the manual page, as in `unisono man | man -l -`
+    /// Print the man page, as in `unisono man | man -l -`
     Man {
-        /// Write the pages of all commands into this directory instead
+        /// Write the man pages of all commands to this directory instead
         #[arg(long, value_name = "DIRECTORY")]
         to: Option<PathBuf>,
     },
@@ -272,7 +278,7 @@ pub(crate) enum LocalCliCommand {
 
 #[derive(Args)]
 pub(crate) struct RowKeyArgs {
-    /// The name of the table
+    /// The table name
     pub(crate) table: String,
     /// The key as JSON; a string needs no quotes
     #[arg(allow_negative_numbers = true)]
@@ -287,12 +293,12 @@ impl RowKeyArgs {
 
 #[derive(Args)]
 pub(crate) struct JobArgs {
-    /// The name of the queue
+    /// The queue name
     queue: String,
-    /// The id of the job
+    /// The job id
     #[arg(allow_negative_numbers = true, required_unless_present = "all_failed")]
     id: Option<String>,
-    /// All jobs that have failed for good
+    /// All dead-lettered jobs in the queue
     #[arg(long, conflicts_with = "id")]
     all_failed: bool,
 }
@@ -312,29 +318,29 @@ impl JobArgs {
 #[derive(Args)]
 #[group(required = true)]
 pub(crate) struct WhatIfArgs {
-    /// This member dies
+    /// Assume that this member fails
     #[arg(long, value_name = "NODE")]
     pub(crate) without: Vec<String>,
-    /// A member of this name joins, and can run all roles that need no label
+    /// Assume that a member with this name joins, and can run all roles that require no label
     #[arg(long, value_name = "NODE")]
     pub(crate) with: Vec<String>,
-    /// A role gets another number of instances; `all` for one on every node
+    /// Assume this instance count for a role; `all` means one per node
     #[arg(long, value_name = "ROLE=NUMBER")]
     pub(crate) count: Vec<String>,
 }
 
 #[derive(Args, Default, PartialEq)]
 pub(crate) struct NodeSettingsArgs {
-    /// The TOML file of a node; UNISONO_* variables apply as well
+    /// A node's TOML configuration file; UNISONO_* variables also apply
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
-    /// The name of the cluster
+    /// The cluster name
     #[arg(long, value_name = "NAME")]
     pub(crate) cluster: Option<String>,
-    /// The subnet of the nodes, as in 10.0.0.0/24
+    /// The nodes' subnet, as in 10.0.0.0/24
     #[arg(long)]
     pub(crate) net: Option<String>,
-    /// Other nodes, separated by commas or spaces
+    /// Seed nodes, separated by commas or spaces
     #[arg(long, value_delimiter = ',', value_name = "HOST:PORT")]
     pub(crate) peers: Vec<String>,
 }

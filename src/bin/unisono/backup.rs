@@ -31,7 +31,10 @@ pub(crate) async fn run_export(
 ) -> CliResult {
     let is_piped = path.as_os_str() == PIPE;
     if is_piped && io::stdout().is_terminal() {
-        return Err("a backup is binary; give a file, or pipe it into a program".into());
+        return Err(
+            "a backup is binary and cannot be written to a terminal; specify a file, or pipe the output into a program"
+                .into(),
+        );
     }
     let query: Vec<_> = tables.iter().map(|table| ("table", table.as_str())).collect();
     let body = client.open_body("export", &query).await?;
@@ -41,7 +44,9 @@ pub(crate) async fn run_export(
     }
     let name = path.clone();
     let summary = tokio::task::spawn_blocking(move || save_backup(reader, path)).await?.map_err(|why| match why {
-        BackupError::Truncated { .. } => format!("{} is unchanged: the node broke off; export again", name.display()),
+        BackupError::Truncated { .. } => {
+            format!("{} is unchanged: the download from the node was interrupted; export again", name.display())
+        }
         why => format!("{}: {why}", name.display()),
     })?;
     out.print(&json!(summary), |_| format!("{} holds {summary}", name.display()))
@@ -51,8 +56,10 @@ pub(crate) async fn run_export(
 async fn export_to_stdout(reader: DownloadReader, out: CliOutputPrinter) -> CliResult {
     let checked = tokio::task::spawn_blocking(move || check_backup(CopyToStdout(reader))).await?;
     let summary = checked.map_err(|why| match why {
-        BackupError::Truncated { .. } => "the backup is incomplete: the node broke off; export again".to_owned(),
-        BackupError::Io(why) => format!("the backup is incomplete: standard output failed: {why}"),
+        BackupError::Truncated { .. } => {
+            "the backup is incomplete: the download from the node was interrupted; export again".to_owned()
+        }
+        BackupError::Io(why) => format!("the backup is incomplete: writing to standard output failed: {why}"),
         why => why.to_string(),
     })?;
     out.print_beside_file(&json!(summary), &format!("wrote {summary}"));
@@ -80,7 +87,8 @@ pub(crate) async fn run_restore(
         return out.print(&preview, |_| format!("{text}\nnothing was changed"));
     }
     // A closed pipe must not look like a restore that succeeded.
-    out.print(&preview, |_| text).map_err(|why| format!("nothing was restored: standard output failed: {why}"))?;
+    out.print(&preview, |_| text)
+        .map_err(|why| format!("nothing was restored: writing to standard output failed: {why}"))?;
     out.print(&client.upload("restore", &query, UploadBody::from_start(&file)?.boxed()).await?, views::json_text_field)
 }
 
@@ -101,7 +109,7 @@ fn format_preview(report: &RestoreReport) -> String {
 fn open_checked(path: &Path) -> Result<File, CliError> {
     if path.as_os_str() == PIPE {
         if io::stdin().is_terminal() {
-            return Err("standard input is a terminal; give a file, or pipe a backup into this command".into());
+            return Err("standard input is a terminal; specify a file, or pipe a backup into this command".into());
         }
         return copy_checked(io::stdin().lock()).map_err(|why| format!("standard input: {why}").into());
     }
@@ -120,7 +128,7 @@ fn open_checked(path: &Path) -> Result<File, CliError> {
 fn copy_checked(pipe: impl Read) -> Result<File, CliError> {
     let path = std::env::temp_dir().join(format!("unisono-piped-{}", std::process::id()));
     save_backup(pipe, &path).map_err(|why| match why {
-        BackupError::Io(why) => format!("it cannot be copied to {}: {why}; check TMPDIR", path.display()),
+        BackupError::Io(why) => format!("the backup cannot be copied to {}: {why}; check TMPDIR", path.display()),
         why => why.to_string(),
     })?;
     let file = File::open(&path);

@@ -99,9 +99,11 @@ impl InspectorClient {
             .map_err(|_| self.no_response_error())??;
         if response.status() == StatusCode::NOT_FOUND {
             let at = &self.address;
-            return Err(
-                format!("what listens at {at} cannot {route}; ask the inspector of a node of this version").into()
-            );
+            return Err(format!(
+                "the server at {at} does not support {route}; connect to a node that runs the same version as this \
+                 command"
+            )
+            .into());
         }
         if response.status() == StatusCode::BAD_REQUEST {
             response = send(file).await.map_err(|_| self.no_response_error())?;
@@ -119,7 +121,7 @@ impl InspectorClient {
 
     async fn connect(&self) -> Result<SendRequest<RequestBody>, CliError> {
         match self.host_and_path() {
-            Some(("https:", _)) => Err("TLS is not spoken here, so forward the port".into()),
+            Some(("https:", _)) => Err("this command does not support TLS, so use port forwarding".into()),
             Some((host, _)) => {
                 let has_port = host.contains(':') && !host.ends_with(']');
                 let port = if self.address.starts_with("http://") { HTTP_PORT } else { INSPECTOR_PORT };
@@ -129,7 +131,7 @@ impl InspectorClient {
             #[cfg(unix)]
             None => http_handshake(tokio::net::UnixStream::connect(&self.address).await?).await,
             #[cfg(not(unix))]
-            None => Err("it has no port".into()),
+            None => Err("the address has no port".into()),
         }
     }
 
@@ -148,7 +150,7 @@ impl InspectorClient {
     ) -> Result<Response<Incoming>, CliError> {
         let connected =
             timeout(INSPECTOR_CONNECT_TIMEOUT, self.connect()).await.unwrap_or_else(|late| Err(late.into()));
-        let remedy = "run one in the program of the node (see `unisono --help`), or give its HOST:PORT with --at";
+        let remedy = "start an inspector in the node's program (see `unisono --help`), or pass its HOST:PORT with --at";
         let mut sender =
             connected.map_err(|why| format!("no inspector answers at {} ({why}); {remedy}", self.address))?;
         let (host, path) = self.host_and_path().unwrap_or(("localhost", ""));
@@ -175,11 +177,15 @@ impl InspectorClient {
     }
 
     fn not_an_inspector_error(&self) -> CliError {
-        format!("what listens at {} does not answer as an inspector does; its usual port is 4869", self.address).into()
+        format!(
+            "the server at {} is not a unisono inspector; check the address (the inspector's default port is 4869)",
+            self.address
+        )
+        .into()
     }
 
     fn no_response_error(&self) -> CliError {
-        format!("the inspector at {} does not answer any more; check its process, or ask another node", self.address)
+        format!("the inspector at {} stopped responding; check its process, or connect to another node", self.address)
             .into()
     }
 }

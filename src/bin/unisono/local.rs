@@ -20,7 +20,7 @@ pub(crate) async fn run_local_command(verb: LocalCliCommand, out: CliOutputPrint
             let mut config = load_settings(settings)?.config;
             if kind.as_deref() == Some("broadcast") {
                 if !options.is_empty() {
-                    return Err("broadcast has no options; give --net and --cluster".into());
+                    return Err("broadcast discovery takes no KEY=VALUE options; use --net and --cluster".into());
                 }
                 config = Config { broadcast: true, peers: Vec::new(), discovery: Vec::new(), ..config };
             } else if let Some(kind) = kind {
@@ -40,7 +40,8 @@ pub(crate) async fn run_local_command(verb: LocalCliCommand, out: CliOutputPrint
         LocalCliCommand::Replay { file, steps } => return run_replay(&file, steps, out),
         LocalCliCommand::Man { to: Some(directory) } => {
             let written = clap_mangen::generate_to(CliArguments::command(), &directory);
-            return written.map_err(|why| format!("{}: {why}; give a writable directory", directory.display()).into());
+            return written
+                .map_err(|why| format!("{}: {why}; specify a writable directory", directory.display()).into());
         }
         LocalCliCommand::Man { to: None } => clap_mangen::Man::new(CliArguments::command()).render(&mut page)?,
         LocalCliCommand::Completions { shell } => {
@@ -75,7 +76,8 @@ fn discovery_options_to_json(kind: &str, options: &[String], peers: Vec<String>)
     let mut table = Map::from_iter([("kind".to_owned(), kind.into())]);
     table.extend((kind == "static").then(|| ("peers".to_owned(), peers.into())));
     for option in options {
-        let (key, text) = option.split_once('=').ok_or_else(|| format!("{option}: write it as KEY=VALUE"))?;
+        let (key, text) =
+            option.split_once('=').ok_or_else(|| format!("invalid option {option}; write it as KEY=VALUE"))?;
         let plain = if ["peers", "interfaces"].contains(&key) { text.split(',').collect() } else { text.into() };
         table.insert(key.to_owned(), serde_json::from_str(text).unwrap_or(plain));
     }
@@ -89,12 +91,14 @@ async fn run_discover(config: &Config, span: Duration, out: CliOutputPrinter) ->
         config.discover(span).await?
     };
     if strategies.is_empty() {
-        return Err("there is nothing to try; name a kind, as in `unisono discover local`, or give --config".into());
+        return Err(
+            "no discovery strategy to test; name a kind, as in `unisono discover local`, or pass --config".into()
+        );
     }
     let results = strategies.iter().map(|it| json!({ "strategy": it.name, "found": it.found, "error": it.error }));
     out.print(&results.collect(), |results| TextTable::from_json_fields(["strategy", "found", "error"], results))?;
     let has_found = strategies.iter().any(|strategy| !strategy.found.is_empty());
-    if has_found { Ok(()) } else { Err("no address was found; check the settings, or look longer with --for".into()) }
+    if has_found { Ok(()) } else { Err("no address was found; check the settings, or search longer with --for".into()) }
 }
 
 fn run_replay(file: &Path, steps: bool, out: CliOutputPrinter) -> CliResult {

@@ -155,7 +155,9 @@ async fn run_doctor(settings: NodeSettingsArgs, client: &InspectorClient, out: C
     };
     out.print(&findings, views::format_doctor_findings)?;
     if is_alone_on_loopback {
-        out.print_hint("this node is alone on loopback; to meet other hosts or containers, set `net` to their subnet");
+        out.print_hint(
+            "this node is alone on loopback; to reach nodes on other hosts or containers, set `net` to their subnet",
+        );
     }
     match views::json_array_items(&findings).filter(|finding| finding["severity"] != "note").count() {
         0 => Ok(()),

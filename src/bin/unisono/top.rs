@@ -99,7 +99,7 @@ impl TerminalDashboard {
                 self.events.truncate(MAX_DASHBOARD_EVENTS);
             }
             Err(why) => {
-                self.connection_error = Some(sanitize_for_terminal(&format!("this is the last known state: {why}")));
+                self.connection_error = Some(sanitize_for_terminal(&format!("showing the last known state: {why}")));
             }
         }
     }
@@ -195,7 +195,7 @@ mod tests {
         let mut screen = TerminalDashboard::default();
         screen.on_update(Ok(("state".to_owned(), json!({ "roles": roles, "split": { "silent": ["harry"] } }))));
         let first = render_to_string(&mut screen, 80, 24);
-        assert!(first.contains("no answer from harry") && first.contains(r"gate-0\u{1b}"), "{first}");
+        assert!(first.contains("no response from harry") && first.contains(r"gate-0\u{1b}"), "{first}");
         assert!(
             [KeyCode::Char('3')].into_iter().chain([KeyCode::PageDown; 9]).all(|key| screen.on_key_press(key.into()))
         );

@@ -241,12 +241,12 @@ pub(crate) fn cluster_summary(state: &Value) -> (String, bool) {
     let (all, short) =
         (json_array_items(&state["members"]).count(), json_array_items(&state["roles"]).filter(lacks).count());
     let problem = [
-        state["ended"].as_str().map(|why| format!("this node does not run: {why}")),
+        state["ended"].as_str().map(|why| format!("this node is not running: {why}")),
         state["split"]
             .get("silent")
-            .map(|silent| format!("a split, or failed hosts: no answer from {}", format_cell(silent))),
+            .map(|silent| format!("network partition or failed hosts: no response from {}", format_cell(silent))),
         state["blocker"].as_str().map(|why| format!("not agreed: {why}")),
-        (short > 0).then(|| format!("roles that do not run as often as wanted: {short}")),
+        (short > 0).then(|| format!("roles with missing or extra instances: {short}")),
     ];
     let problem = problem.into_iter().flatten().next();
     let (node, cluster, verdict) =

@@ -122,7 +122,7 @@ impl<F: Fn(&str) -> Option<OsString>> SubstitutionScanner<F> {
     /// `rest` begins with `${`.
     fn on_reference(&mut self, rest: &str, depth: usize) -> Result<usize, ConfigError> {
         let Some(end) = find_closing_brace(rest) else {
-            return Err(self.error("", "`${` has no `}`; add it, or write `$${` for the text `${`"));
+            return Err(self.error("", "`${` has no closing `}`; add it, or write `$${` for a literal `${`"));
         };
         let inside = &rest[2..end];
         let (name, default) = inside.split_once(':').map_or((inside, None), |(name, default)| (name, Some(default)));
@@ -131,14 +131,15 @@ impl<F: Fn(&str) -> Option<OsString>> SubstitutionScanner<F> {
             return Err(self.error(name, "`:+` is not supported; for a default that begins with `+`, write `:-+`"));
         }
         let value = (self.lookup)(name).map(OsString::into_string).transpose();
-        let value = value.map_err(|_| self.error(name, "the value of the variable is not UTF-8"))?;
+        let value = value.map_err(|_| self.error(name, "the variable's value is not valid UTF-8"))?;
         // A shell leaves the carriage return in a value that comes from a file with the line ends of Windows.
         let value = value.as_deref().map(|value| value.trim_end_matches('\r')).filter(|value| !value.is_empty());
         match (value, default.filter(|default| !default.starts_with('?'))) {
             (Some(value), _) => self.push_value(name, value)?,
             (None, None) => return Err(ConfigError::Unset { variable: excerpt(name) }),
             (None, Some(_)) if depth == MAX_DEFAULT_DEPTH => {
-                return Err(self.error(name, &format!("defaults are nested more than {MAX_DEFAULT_DEPTH} deep")));
+                return Err(self
+                    .error(name, &format!("variable defaults are nested more than {MAX_DEFAULT_DEPTH} levels deep")));
             }
             (None, Some(default)) => self.scan(default.strip_prefix(['-', '=']).unwrap_or(default), depth + 1)?,
         }
@@ -155,8 +156,7 @@ impl<F: Fn(&str) -> Option<OsString>> SubstitutionScanner<F> {
         let is_word = value.chars().all(|letter| letter.is_ascii_alphanumeric() || "_+-.:".contains(letter));
         if !(is_word || self.expects_value && is_list_of_values(value)) {
             // The value may be a secret, so the message does not show it.
-            let why =
-                "outside of quotes, a variable must hold a TOML value and nothing else; for a text, put it in quotes";
+            let why = "an unquoted variable must contain only a TOML value; for a string, put the variable in quotes";
             return Err(self.error(name, why));
         }
         self.expects_value = false;
@@ -246,7 +246,10 @@ mod tests {
             ("a = ${X}", "'''"),
         ] {
             let error = parse_with(text, value).unwrap_err();
-            assert!(error.field() == "X" && error.to_string().contains("put it in quotes"), "{value}: {error}");
+            assert!(
+                error.field() == "X" && error.to_string().contains("put the variable in quotes"),
+                "{value}: {error}"
+            );
         }
     }
 
@@ -257,7 +260,7 @@ mod tests {
             ("a = ${Y}", "write ${Y:-default}"),
             ("\na = '${X'\nb = { c = 1 }", "line 2: `${` has no `}`"),
             ("a = '${X:+b}'", "line 1: ${X}: `:+` is not supported"),
-            (&nested, "nested more than 8 deep"),
+            (&nested, "nested more than 8 levels deep"),
             (&"${X}".repeat(3_000), "2048 KiB"),
         ] {
             let error = parse_with(text, &"x".repeat(1_000)).unwrap_err().to_string();

@@ -40,7 +40,7 @@ fn a_wrong_key_or_type_is_shown_with_its_line() {
         ("preset = \"moon\"", "preset", "moon"),
         ("balance = \"on\"", "balance", "on"),
         ("[[roles]]\nname = \"gate\"\nkind = \"gate\"\ncont = 2", "cont", "line 4"),
-        ("[monitor]\ncpu_weight = nan", "cpu_weight", "not a number"),
+        ("[monitor]\ncpu_weight = nan", "cpu_weight", "the weight is NaN"),
         ("[[roles]]\nkind = \"gate\"", "roles", "name"),
         ("cluster_net = \"10.0.0.0/8\"", "cluster_net", "did you mean `net`?"),
         ("[roles]\nname = \"gate\"", "roles", "write `[[roles]]`"),
@@ -48,14 +48,14 @@ fn a_wrong_key_or_type_is_shown_with_its_line() {
         ("net = ", "net", "net"),
         ("\u{feff}port = '4870'", "port", "without quotes\ncorrect"),
         ("broadcast = 'false'", "broadcast", "without quotes"),
-        ("cluster =\u{a0}'shop'", "cluster", "a special space, U+00A0"),
+        ("cluster =\u{a0}'shop'", "cluster", "a non-ASCII space, U+00A0"),
         ("cluster = “shop”", "cluster", "a typographic quote"),
         ("port = 1\u{200b}", "port", "an invisible character"),
     ] {
         let error = Config::from_toml_str(text).unwrap_err();
         assert!(matches!(error, ConfigError::Toml { .. }), "{error:?}");
         assert_eq!(error.field(), key, "{error}");
-        assert!(error.to_string().contains(shown) && error.to_string().contains("correct that line"), "{error}");
+        assert!(error.to_string().contains(shown) && error.to_string().contains("fix that line"), "{error}");
     }
 }
 
@@ -179,7 +179,7 @@ fn a_wrong_variable_is_named_and_an_empty_one_is_unset() {
     let error = Config::default().with_env([("UNISONO_STOP_GRACE", "5 apples")]).unwrap_err();
     assert!(error.to_string().contains("\"5 apples\" is not a duration such as \"5s\""), "{error}");
     let error = Config::default().with_env([("UNISONO_PORT", "4870 # ours")]).unwrap_err();
-    assert!(error.to_string().contains("a comment needs a line of its own"), "{error}");
+    assert!(error.to_string().contains("a comment must be on its own line"), "{error}");
 }
 
 #[test]
@@ -213,8 +213,8 @@ fn a_wrong_founding_setting_is_named() {
         ("port = 1\n[founding]\nwait = 'soon'", "wait", "line 3"),
         ("[foundng]\nwait = 0", "foundng", "did you mean `founding`"),
         ("declarative_role = true", "declarative_role", "did you mean `declarative_roles`"),
-        ("founding.min_nodes = 0", "founding.min_nodes", "give it 1 to 4096"),
-        ("founding.wait = '2days'", "founding.wait", "out of bounds"),
+        ("founding.min_nodes = 0", "founding.min_nodes", "use a number from 1 to 4096"),
+        ("founding.wait = '2days'", "founding.wait", "out of range"),
     ] {
         let error = Settings::from_toml_str(text).and_then(|settings| settings.check()).unwrap_err();
         assert!(error.field() == field && error.to_string().contains(says), "{error}");

@@ -26,7 +26,7 @@ pub(super) fn warn_of_unknown_variables(keys: &[String], config: &Config) {
 fn warning(key: &str, has_key: bool) -> String {
     let name = excerpt(&format!("{ENV_PREFIX}{key}"));
     let is_about_keys = key.contains("KEY") || key.starts_with("SECURITY");
-    let effect = if is_about_keys && !has_key { ", and these settings have no cluster key" } else { "" };
+    let effect = if is_about_keys && !has_key { ", and no cluster key is configured" } else { "" };
     let remedy =
         intended(key).map_or("check its spelling".to_owned(), |key| format!("did you mean {ENV_PREFIX}{key}?"));
     format!("{name} is not a setting and is ignored{effect}; {remedy}")
@@ -51,7 +51,10 @@ mod tests {
             guesses.map(intended),
             [Some("KEYS"), Some("KEY_MODE"), Some("STORAGE_DATA_DIR"), Some("PEERS"), None]
         );
-        assert!(warning("SECURITY_KEY_FILE", false).ends_with("no cluster key; did you mean UNISONO_KEY_FILE?"));
+        assert!(
+            warning("SECURITY_KEY_FILE", false)
+                .ends_with("no cluster key is configured; did you mean UNISONO_KEY_FILE?")
+        );
         assert!(warning("SECURITY_KEY_FILE", true).ends_with("is ignored; did you mean UNISONO_KEY_FILE?"));
     }
 

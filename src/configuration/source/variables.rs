@@ -42,7 +42,7 @@ pub(super) fn read_env_variables<N: AsRef<OsStr>, V: AsRef<OsStr>>(
         let meant = name.trim_matches(is_padding).to_ascii_uppercase();
         let Some(key) = meant.strip_prefix(ENV_PREFIX) else { continue };
         if name != meant {
-            log!(warn, "{:?} is ignored; spell it {:?}", excerpt(name), excerpt(&meant));
+            log!(warn, "the environment variable {:?} is ignored; rename it to {:?}", excerpt(name), excerpt(&meant));
             continue;
         }
         let value = value.as_ref().to_string_lossy();
@@ -90,8 +90,8 @@ pub(super) fn apply_to_config(
         "NET" => config.net = split_list(value).collect::<Vec<_>>().join(", "),
         "PORT" | "OWN_PORT" if variable.is_service_link() => log!(
             warn,
-            "{}={:?} is ignored: Kubernetes sets it for a service of that name; set the variable to a port, or \
-             enableServiceLinks to false",
+            "{}={:?} is ignored: Kubernetes injects this variable for a Service with a matching name; set the \
+             variable to a port number, or set enableServiceLinks to false",
             Escaped(name),
             excerpt(value)
         ),
@@ -165,7 +165,7 @@ impl EnvVariable<'_> {
             let (name, raw) = (self.name, excerpt(self.raw));
             log!(
                 warn,
-                "{}: quotes and comments are part of the name {raw:?}; remove them if they are not meant",
+                "{}: quotes and comments are treated as part of the name {raw:?}; remove them if that is unintended",
                 Escaped(name)
             );
         }
@@ -202,7 +202,7 @@ impl EnvVariable<'_> {
 
     /// Labels, as in `zone=a,disk=ssd`. Only commas separate them, because a value may hold spaces.
     fn labels(&self) -> Result<BTreeMap<String, String>, ConfigError> {
-        let wrong = || self.error("labels as in `zone=a,disk=ssd`, each given once");
+        let wrong = || self.error("a list of labels such as `zone=a,disk=ssd`, with each name used once");
         let mut labels = BTreeMap::new();
         for part in self.value.split(',').map(str::trim).filter(|part| !part.is_empty()) {
             let (label, value) = part.split_once('=').ok_or_else(wrong)?;
@@ -212,7 +212,7 @@ impl EnvVariable<'_> {
             }
             if let Some(several) = respell_as_several_labels(value) {
                 let (name, one, several) = (self.name, excerpt(part), excerpt(&format!("{label}={several}")));
-                log!(warn, "{}: {one:?} is one label; for several, write {several:?}", Escaped(name));
+                log!(warn, "{}: {one:?} is parsed as one label; for several labels, write {several:?}", Escaped(name));
             }
         }
         Ok(labels)
@@ -236,7 +236,7 @@ impl EnvVariable<'_> {
     }
 
     fn error(&self, wanted: &'static str) -> ConfigError {
-        let hint = if self.has_comment() { "; in an env file, a comment needs a line of its own" } else { "" };
+        let hint = if self.has_comment() { " (in an env file, a comment must be on its own line)" } else { "" };
         let value = excerpt(&redact_secret_keys(self.raw));
         ConfigError::Variable { variable: self.name.to_owned(), value, wanted, hint }
     }
@@ -261,7 +261,7 @@ impl FromStr for Mode {
         match text {
             "require" => Ok(Self::Require),
             "prefer" => Ok(Self::Prefer),
-            _ => Err("no such mode; there are `require` and `prefer`"),
+            _ => Err("unknown security mode; use `require` or `prefer`"),
         }
     }
 }
@@ -274,7 +274,7 @@ impl FromStr for Preset {
             "local" => Ok(Self::Local),
             "lan" => Ok(Self::Lan),
             "wan" => Ok(Self::Wan),
-            _ => Err("no such preset; there are `local`, `lan` and `wan`"),
+            _ => Err("unknown preset; use `local`, `lan` or `wan`"),
         }
     }
 }

@@ -50,7 +50,7 @@ impl StubResolver {
     pub(super) async fn load(server: Option<SocketAddr>, timeout: Duration) -> Result<Arc<Self>, QueryError> {
         let loaded = run_detached(move || Self::load_blocking(server, timeout)).await;
         let loaded = loaded.unwrap_or_else(|why| Err(why.into()));
-        loaded.map(Arc::new).map_err(|why| QueryError::Failed(format!("resolv.conf is not usable: {why}")))
+        loaded.map(Arc::new).map_err(|why| QueryError::Failed(format!("failed to load resolv.conf: {why}")))
     }
 
     fn load_blocking(server: Option<SocketAddr>, timeout: Duration) -> Result<Self, NetError> {
@@ -159,7 +159,7 @@ impl StubResolver {
                 }
             }
         }
-        Err(QueryError::Failed(format!("{name} gets {}", failures.join(", "))))
+        Err(QueryError::Failed(format!("the query for {name} got {}", failures.join(", "))))
     }
 }
 

@@ -80,7 +80,7 @@ fn the_error_lists_what_the_host_has() {
     let told = own_address(&"203.0.113.0/29".parse().unwrap(), None).unwrap_err().to_string();
     assert!(told.contains("203.0.113.0/29") && told.contains("127.0.0.1 (lo"), "{told}");
     let told = own_address(&"127.0.0.0/8".parse().unwrap(), Some("wire9")).unwrap_err().to_string();
-    assert!(told.contains("no interface wire9") && told.contains("127.0.0.1 (lo"), "{told}");
+    assert!(told.contains("no network interface named wire9") && told.contains("127.0.0.1 (lo"), "{told}");
 }
 
 /// Covers a subnet wider or narrower than the interface's, and a single address with a route on the link. With the

@@ -46,7 +46,7 @@ impl PodCache {
         if let Some(version) = list.version.filter(|_| watches) {
             watch_task.spawn(async move {
                 let Err(why) = watch_objects(&query, version, &sender).await;
-                log!(debug, why = why.to_string(), "the watch of Kubernetes has ended; a list follows");
+                log!(debug, why = why.to_string(), "the Kubernetes watch stopped; falling back to a list request");
             });
         }
         Self { objects, listed_at: Instant::now(), _watch_task: watch_task }
@@ -83,7 +83,7 @@ async fn watch_objects(
         let began = Instant::now();
         tokio::time::timeout(MAX_KUBERNETES_WATCH_DURATION, apply_events(query, &mut version, objects)).await??;
         if began.elapsed() < KUBERNETES_POLL_INTERVAL {
-            return Err("the API server has closed it early".into());
+            return Err("the API server closed the watch early".into());
         }
     }
 }

@@ -8,16 +8,20 @@ use std::time::Duration;
 pub enum KubernetesError {
     /// The configuration does not say which pods are meant.
     #[error(
-        "nothing says which pods are meant; set `selector` or `field_selector`, or for endpoints and endpoint slices the \
-         name of their `service`"
+        "Kubernetes discovery has no pod selection; set `selector` or `field_selector`, or set `service` if the \
+         source is endpoints or endpoint slices"
     )]
     AnyPod,
     /// The process runs in no cluster, and no API server is configured.
-    #[error("KUBERNETES_SERVICE_HOST is not set: this is not a Kubernetes pod; set `api_server`, or look elsewhere")]
+    #[error(
+        "KUBERNETES_SERVICE_HOST is not set, so this is not a Kubernetes pod; set `api_server`, or use another \
+         discovery strategy"
+    )]
     Outside,
     /// The token would be sent unencrypted.
     #[error(
-        "api_server: {url:?} does not begin with https://; without it others can read the token of the service account"
+        "api_server: {url:?} does not begin with https://, which would expose the service account token; use an \
+         https:// URL"
     )]
     Plain {
         /// The configured URL.
@@ -33,8 +37,8 @@ pub enum KubernetesError {
     },
     /// The API server denies access to this service account.
     #[error(
-        "the API server refuses ({code}): {message}; give the service account a role that may `list` and `watch` \
-         {what}, with the rule {rule}, and bind it as in examples/kubernetes/chart",
+        "the API server refuses ({code}): {message}; give the service account an RBAC role that may `list` and \
+         `watch` {what}, with the rule {rule}, and bind it as in examples/kubernetes/chart",
         rule = rbac_rule(.what)
     )]
     Forbidden {
@@ -46,15 +50,18 @@ pub enum KubernetesError {
         what: &'static str,
     },
     /// The API server did not answer in time.
-    #[error("the API server gave no answer within {0:?}; check the network, or set `timeout`")]
+    #[error("the API server did not respond within {0:?}; check the network, or raise `timeout`")]
     Slow(Duration),
     /// The API server cannot be asked, or returned another error.
-    #[error("the API server cannot be asked: {0}; see whether `api_server` and the service account belong together")]
+    #[error(
+        "the request to the API server failed: {0}; check that `api_server` and the service account belong to the \
+         same Kubernetes cluster"
+    )]
     Failed(String),
     /// The API server does not accept the token of the service account.
     #[error(
         "the API server refuses (401): the token in {path} has expired, was revoked, or is for another cluster; \
-         mount it as a projected volume, which Kubernetes renews, and not by `subPath`"
+         mount the token as a projected volume, which Kubernetes renews, and not with `subPath`"
     )]
     #[non_exhaustive]
     Unauthorized {
@@ -75,8 +82,8 @@ pub enum KubernetesError {
     },
     /// No object matches the selectors. Like a name without a DNS record, this counts as an answer.
     #[error(
-        "no {what} in the namespace {namespace:?} match {selectors:?}; correct the selector, which applies to these \
-         objects, or set `source` or `namespace`"
+        "no {what} in the namespace {namespace:?} match {selectors:?}; correct the selector (it is matched against \
+         {what}), or set `source` or `namespace`"
     )]
     #[non_exhaustive]
     NoMatch {

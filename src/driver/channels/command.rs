@@ -31,7 +31,7 @@ pub(in crate::driver) const MAX_QUEUED_ENGINE_REQUESTS: usize = 256;
 
 /// The node does not run any more: it left, its driver was dropped, or its event loop panicked (see the log).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the node does not run any more; start a new one")]
+#[error("the node is no longer running; start a new node")]
 pub struct NodeGone;
 
 /// Sends commands to a driver. Cheap to clone; does not keep the driver alive.

@@ -36,12 +36,14 @@ pub enum Ended {
 impl std::fmt::Display for Ended {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
-            Self::Left => "it left the cluster",
-            Self::Stopped => "the last handle to it was dropped",
-            Self::NameTaken => "another process has its name",
-            Self::DirectoryCopied => "its data directory is a copy of that of a live member; see `storage.detach`",
-            Self::Runtime => "the runtime on which it ran was shut down",
-            Self::Panicked => "it panicked, and the log says where",
+            Self::Left => "the node left the cluster",
+            Self::Stopped => "the last handle to the node was dropped",
+            Self::NameTaken => "another process is using the node's name",
+            Self::DirectoryCopied => {
+                "the node's data directory is a copy of a live member's directory; see `storage.detach`"
+            }
+            Self::Runtime => "the node's tokio runtime was shut down",
+            Self::Panicked => "the node's event loop panicked (see the log for details)",
         })
     }
 }

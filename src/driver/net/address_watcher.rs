@@ -178,7 +178,7 @@ impl OwnAddressWatcher {
                     sockets = Some(moved);
                 }
                 Err(error) => {
-                    log!(warn, %ip, %error, "this node cannot listen at the new address of its host yet");
+                    log!(warn, %ip, %error, "this node cannot listen on its host's new address yet");
                     return None;
                 }
             }

@@ -180,7 +180,7 @@ fn bind_tcp_and_udp(address: SocketAddr) -> io::Result<UdpAndTcpSockets> {
     let udp = Socket::new(Domain::for_address(address), Type::DGRAM, Some(Protocol::UDP))?;
     for buffer in [udp.set_recv_buffer_size(SOCKET_BUFFER_BYTES), udp.set_send_buffer_size(SOCKET_BUFFER_BYTES)] {
         if let Err(error) = buffer {
-            log!(debug, %error, "the size of a socket buffer was not changed");
+            log!(debug, %error, "failed to resize a socket buffer");
         }
     }
     if address.is_ipv4() {

@@ -23,19 +23,22 @@ pub enum BindError {
         last: u16,
     },
     /// The configured port is taken.
-    #[error("{address} is in use; choose another port, or none to take the first free one")]
+    #[error("{address} is in use; choose another port, or leave own_port unset to use the first free port")]
     Occupied {
         /// The configured port on the own address.
         address: SocketAddr,
     },
     /// The configured port is the cluster port, which all nodes of the host share.
-    #[error("{port} is the cluster port, which is kept for beacons; choose another own port, or none")]
+    #[error(
+        "{port} is the cluster port, which is reserved for discovery beacons; choose a different own_port, or leave \
+         it unset"
+    )]
     ClusterPort {
         /// The port.
         port: u16,
     },
     /// The configured own address is not in the subnet.
-    #[error("the address {bind} to bind is outside the cluster's net {nets}; correct one of them")]
+    #[error("the bind address {bind} is outside the cluster's subnet {nets}; correct `bind` or `net`")]
     BindOutside {
         /// The address.
         bind: IpAddr,
@@ -44,8 +47,8 @@ pub enum BindError {
     },
     /// The advertised address is not in the subnet, so that others would ignore the node.
     #[error(
-        "the advertised address {advertise} is outside the cluster's net {nets}; correct one of them, or behind NAT \
-         set `net` to the subnet of the advertised addresses, and `bind` to \"0.0.0.0\""
+        "the advertised address {advertise} is outside the cluster's subnet {nets}; correct `advertise` or `net`, or \
+         behind NAT set `net` to the subnet of the advertised addresses, and `bind` to \"0.0.0.0\""
     )]
     AdvertiseOutside {
         /// The address.
@@ -54,7 +57,7 @@ pub enum BindError {
         nets: Nets,
     },
     /// The operating system refuses for another reason.
-    #[error("{address} cannot be bound: {source}; give an address of this host, and a port that this user may open")]
+    #[error("{address} cannot be bound: {source}; use an address of this host, and a port that this user may open")]
     Io {
         /// The address.
         address: SocketAddr,
@@ -63,8 +66,8 @@ pub enum BindError {
     },
     /// The advertised address and the bound one are not both IPv4 or both IPv6.
     #[error(
-        "the advertised address {advertise} and the bound address {bind} use different versions of IP; give \
-         `advertise`, `bind` and `net` the same version"
+        "the advertised address {advertise} and the bind address {bind} use different IP versions; use the same IP \
+         version for `advertise`, `bind` and `net`"
     )]
     AdvertiseFamily {
         /// The advertised address.
@@ -74,8 +77,8 @@ pub enum BindError {
     },
     /// The name to advertise is no interface of this host, and cannot be resolved as a host name.
     #[error(
-        "{name:?} is no interface with an address here, and cannot be resolved as a host name: {source}; correct the \
-         name, or give an IP address"
+        "{name:?} is not a local network interface with an address, and cannot be resolved as a host name: {source}; \
+         correct the name, or use an IP address"
     )]
     AdvertiseUnresolved {
         /// The name.

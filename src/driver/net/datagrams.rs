@@ -112,7 +112,7 @@ impl DatagramSocket {
     /// Sends a datagram or drops it. Returns `Unreachable` if the operating system reports that it cannot be delivered.
     pub(in crate::driver) fn send(&mut self, now: Instant, to: SocketAddr, bytes: &[u8]) -> Option<Input> {
         if bytes.len() > MAX_DATAGRAM_BYTES {
-            log!(trace, %to, bytes = bytes.len(), "a datagram is too long and was dropped");
+            log!(trace, %to, bytes = bytes.len(), "dropped an oversized datagram");
             DriverCounters::increment(&self.counts.datagrams_oversized);
             return None;
         }
@@ -121,7 +121,7 @@ impl DatagramSocket {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => &self.counts.datagrams_blocked,
             Err(error) => {
                 DriverCounters::increment(&self.counts.datagram_errors);
-                log!(trace, %to, %error, "a datagram was not sent");
+                log!(trace, %to, %error, "failed to send a datagram");
                 return (is_unreachable_error(error.kind()) && self.should_report_unreachable(now, to))
                     .then_some(Input::Unreachable { to });
             }

@@ -114,11 +114,11 @@ impl Drop for FrameMemoryReservation<'_> {
 /// Why a stream is closed instead of read.
 #[derive(Debug, thiserror::Error)]
 pub(in crate::driver) enum FrameError {
-    #[error("the connection broke: {0}")]
+    #[error("the connection failed: {0}")]
     Broken(#[from] io::Error),
-    #[error("the peer began a frame of {length} bytes, and may send {longest}")]
+    #[error("the peer started a frame of {length} bytes, but the limit is {longest}")]
     TooLong { length: usize, longest: usize },
-    #[error("the peer began a frame and did not go on with it in time")]
+    #[error("timed out waiting for the rest of a frame from the peer")]
     Late(#[from] Elapsed),
     #[error(transparent)]
     Refused(#[from] SealedStreamError),

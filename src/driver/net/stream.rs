@@ -64,7 +64,7 @@ impl StreamTaskContext {
 
     /// Counts the reason for which the stream is closed.
     fn count_error(&self, error: &FrameError) {
-        log!(debug, stream = self.stream.0, %error, "a stream was closed");
+        log!(debug, stream = self.stream.0, %error, "closed a TCP connection");
         DriverCounters::increment(match error {
             FrameError::TooLong { .. } => &self.counts.frames_oversized,
             FrameError::Late(_) => &self.counts.frames_late,
@@ -89,7 +89,7 @@ pub(in crate::driver) async fn connect_and_serve(
             serve_stream(tcp, ConnectionSide::Connected, frames, wiring).await;
         }
         Err(error) => {
-            log!(debug, %to, %error, "a stream was not opened");
+            log!(debug, %to, %error, "failed to open a TCP connection");
             let refused = error.kind() == io::ErrorKind::ConnectionRefused;
             wiring.send_to_event_loop(Input::ConnectFailed { stream, refused }).await;
         }
@@ -235,11 +235,11 @@ async fn write_all(
         match timeout(WRITE_STALL_TIMEOUT, write.write_buf(&mut left)).await {
             Ok(Ok(1..)) => progress.on_bytes(),
             Ok(ended) => {
-                log!(debug, stream = wiring.stream.0, ?ended, "a stream broke");
+                log!(debug, stream = wiring.stream.0, ?ended, "a write to a TCP connection failed");
                 return false;
             }
             Err(_) => {
-                log!(debug, stream = wiring.stream.0, "a stream was closed, because its peer does not read");
+                log!(debug, stream = wiring.stream.0, "closed a TCP connection because the peer is not reading");
                 DriverCounters::increment(&wiring.counts.streams_stalled);
                 return false;
             }

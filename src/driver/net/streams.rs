@@ -131,7 +131,7 @@ impl StreamTasks {
         self.next_accepted += 2;
         let displaced = self.slots.acquire(stream, from.ip());
         if displaced.is_some() && self.eviction_warnings.try_report(Instant::now(), (), STREAM_EVICTION_LOG_INTERVAL) {
-            log!(warn, %from, "too many nodes that are not members open streams, so old streams are closed");
+            log!(warn, %from, "too many TCP connections from non-members; closing old connections");
         }
         let closed = displaced.and_then(|displaced| self.evict(displaced));
         let is_known = self.keys.current_keys().is_empty();
@@ -169,7 +169,12 @@ impl StreamTasks {
     pub(in crate::driver) fn send(&mut self, stream: StreamId, frame: Bytes) -> Option<Input> {
         let OpenStream { frames, .. } = self.open.get(&stream)?;
         if frame.len() > MAX_FRAME_BYTES {
-            log!(error, stream = stream.0, bytes = frame.len(), "a frame is too long, so its stream was closed");
+            log!(
+                error,
+                stream = stream.0,
+                bytes = frame.len(),
+                "closed a TCP connection because an outgoing frame exceeds the size limit"
+            );
             DriverCounters::increment(&self.counts.frames_oversized);
         } else {
             match frames.try_send(frame) {
@@ -177,7 +182,7 @@ impl StreamTasks {
                 // The `Closed` of this stream arrives soon.
                 Err(mpsc::error::TrySendError::Closed(_)) => return None,
                 Err(mpsc::error::TrySendError::Full(_)) => {
-                    log!(error, stream = stream.0, "a stream was closed, because its queue of frames is full");
+                    log!(error, stream = stream.0, "closed a TCP connection because its send queue is full");
                     DriverCounters::increment(&self.counts.streams_stalled);
                 }
             }
@@ -259,7 +264,7 @@ pub(in crate::driver) async fn accept_tcp_streams(listener: TcpListener, accepte
             // For example, the process is out of file descriptors. Retrying at once would only waste processor time.
             Err(error) => {
                 if !backoff.has_failed() {
-                    log!(warn, %error, "streams cannot be accepted; trying again every second");
+                    log!(warn, %error, "failed to accept TCP connections; retrying every second");
                 }
                 tokio::time::sleep(backoff.next_pause()).await;
             }

@@ -21,14 +21,14 @@ const TCP_KEEPALIVE_TIME: Duration = Duration::from_secs(60);
 pub(super) fn set_stream_options(tcp: &TcpStream) {
     // Frames are whole messages, so waiting for more bytes would only delay them.
     if let Err(error) = tcp.set_nodelay(true) {
-        log!(debug, %error, "TCP_NODELAY was refused");
+        log!(debug, %error, "failed to set TCP_NODELAY");
     }
     let keepalive = TcpKeepalive::new().with_time(TCP_KEEPALIVE_TIME);
     // There, one call sets both times.
     #[cfg(windows)]
     let keepalive = keepalive.with_interval(TCP_KEEPALIVE_TIME);
     if let Err(error) = SockRef::from(tcp).set_tcp_keepalive(&keepalive) {
-        log!(debug, %error, "TCP keepalive was refused");
+        log!(debug, %error, "failed to enable TCP keepalive");
     }
 }
 

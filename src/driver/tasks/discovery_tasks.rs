@@ -149,13 +149,13 @@ async fn restart_strategy(mut strategy: Box<dyn Strategy>, context: &StrategyCon
         let started = Instant::now();
         // Inside an async block, so that a panic of `run` itself is caught too.
         let ended = catch_future_panic(async { strategy.run(context.clone()).await }).await;
-        let why = ended.err().unwrap_or_else(|| "it returned".to_owned());
+        let why = ended.err().unwrap_or_else(|| "the strategy's `run` returned".to_owned());
         if started.elapsed() > MAX_DISCOVERY_RESTART_DELAY * 2 {
             backoff.reset();
         }
         let delay = backoff.next_pause();
         let strategy = strategy.name();
-        log!(warn, strategy, why, ?delay, "a discovery strategy ended and will be started again");
+        log!(warn, strategy, why, ?delay, "a discovery strategy exited and will be restarted");
         tokio::time::sleep(delay).await;
     }
 }

@@ -35,7 +35,7 @@ pub trait Plumbing: Send + Sync + 'static {
     fn tried(&self, address: SocketAddr, took: Duration, outcome: Result<(), LookupError>) {
         match outcome {
             Ok(()) => log!(info, %address, ?took, "connected"),
-            Err(why) => log!(warn, %address, ?took, why = %Escaped(why), "not connected"),
+            Err(why) => log!(warn, %address, ?took, why = %Escaped(why), "failed to connect to a discovered address"),
         }
     }
 }

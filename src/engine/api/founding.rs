@@ -28,31 +28,35 @@ use serde::{Deserialize, Serialize};
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct FoundingConfig {
-    /// The time after the start at which all waits for lookups and for members end, 0 to 1 day. Default: 5 s. Raise it
-    /// if lookups take longer. Below 3 s, a seed that restarts may found a second cluster before the members find it.
+    /// How long after startup the node may wait for discovery lookups and existing members before it bootstraps a
+    /// cluster, 0 to 1 day. Default: 5 s. Raise `wait` if lookups take longer. Below 3 s, a restarted seed node may
+    /// bootstrap a second cluster before the members find it.
     #[serde(with = "crate::time::span")]
     pub wait: Duration,
-    /// Whether this node never founds a cluster: it is not ready until it has joined one. Default: false.
+    /// If true, this node never bootstraps a cluster, and is not ready until it has joined one. Default: false.
     ///
-    /// A node that may found, and starts together with nodes that only join, may take 6 s more (preset `wan`: 40 s).
+    /// A node that starts together with join-only nodes may take 6 s longer to bootstrap (40 s with the `wan` preset).
     pub join_only: bool,
-    /// The minimum number of new nodes, this node included, that this node must know before it founds a cluster: 1 to
-    /// 4,096. Default: 1. The node joins a running cluster of any size.
+    /// How many new nodes, including itself, this node must discover before it bootstraps a cluster: 1 to 4,096.
+    /// Default: 1. The node joins a running cluster of any size.
     ///
-    /// No member of the new cluster is ready before that many voters have joined, and their disks are merged.
+    /// No member of the new cluster is ready until `min_nodes` voters have joined and their stored data is merged.
     #[doc(alias = "bootstrap_expect")]
     pub min_nodes: usize,
-    /// Whether an unconfirmed node also confirms itself after 60 s if it is alone. Default: false, so that a rollout
-    /// stops at the first node whose lookups fail.
+    /// Whether a lone node that bootstrapped while discovery was pending or failing (an unconfirmed node) becomes ready
+    /// anyway after 60 s. Default: false, so that a rollout stops at the first node whose lookups fail.
     pub confirm_alone: bool,
-    /// For how long saved entities and jobs [wait for the other disks](crate::guide#one-history) after a stop of all,
-    /// counted from the last one that arrived: 0 to 1 day. Default: 10 s. In production, take 5 minutes.
+    /// How long saved entities and jobs [wait for the other nodes' disks](crate::guide#one-history) after a
+    /// full-cluster restart, measured from when the latest disk rejoined: 0 to 1 day. Default: 10 s. In production, use
+    /// 5 minutes.
     ///
-    /// What needs a [`Majority`](crate::role::PartitionPolicy::Majority) never goes on without most of the disks.
+    /// Anything with the [`Majority`](crate::role::PartitionPolicy::Majority) partition policy waits indefinitely for a
+    /// majority of the disks.
     #[serde(with = "crate::time::span")]
     pub wait_for_disks: Duration,
-    /// Whether this node is a [non-voting member](crate::guide#non-voting-members), as a web node should be: it counts
-    /// in no majority, and hosts nothing that needs one or waits for a disk. It implies `join_only`. Default: false.
+    /// Whether this node is a [non-voting member](crate::guide#non-voting-members), as a web node should be. A
+    /// non-voting member counts toward no majority, and hosts nothing that needs a majority or waits for a disk.
+    /// `non_voting` implies `join_only`. Default: false.
     #[doc(alias = "learner")]
     pub non_voting: bool,
 }

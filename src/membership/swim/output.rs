@@ -44,7 +44,7 @@ pub enum SwimOutput {
 
 /// Why a datagram was dropped. Drops are counted. No action is needed, unless the sender is a member.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("malformed datagram, dropped: {why}; look for a sender of another version at its source")]
+#[error("dropped a malformed datagram: {why}; check whether the sender runs a different version")]
 pub struct SwimDropReason {
     pub(in crate::membership) why: String,
 }

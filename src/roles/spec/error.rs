@@ -12,13 +12,16 @@ use crate::util::text::Escaped;
 #[non_exhaustive]
 pub enum RoleSpecError {
     /// The name is empty or too long.
-    #[error("roles: name {name:?} has {} bytes; give it 1 to {}", name.len(), RoleSpec::MAX_NAME)]
+    #[error("roles: the name {name:?} is {} bytes long; use a name of 1 to {} bytes", name.len(), RoleSpec::MAX_NAME)]
     Name {
         /// The name.
         name: String,
     },
     /// The kind is empty or too long.
-    #[error("roles.{role}: kind has {bytes} bytes; give it 1 to {}", RoleSpec::MAX_NAME, role = Escaped(.role))]
+    #[error(
+        "roles.{role}: kind is {bytes} bytes long; use a name of 1 to {} bytes",
+        RoleSpec::MAX_NAME, role = Escaped(.role)
+    )]
     Kind {
         /// The role.
         role: String,
@@ -26,14 +29,14 @@ pub enum RoleSpecError {
         bytes: usize,
     },
     /// The count is 0.
-    #[error("roles.{role}: count is 0; ask for at least 1 instance, or leave the role out", role = Escaped(.role))]
+    #[error("roles.{role}: count is 0; request at least 1 instance, or remove the role", role = Escaped(.role))]
     CountZero {
         /// The role.
         role: String,
     },
     /// The arguments are too long.
     #[error(
-        "roles.{role}: arguments have {bytes} bytes; at most {} fit",
+        "roles.{role}: the arguments are {bytes} bytes long; shorten them to at most {} bytes",
         RoleSpec::MAX_ARGUMENTS, role = Escaped(.role)
     )]
     Arguments {
@@ -44,7 +47,7 @@ pub enum RoleSpecError {
     },
     /// The arguments cannot be written as JSON.
     #[error(
-        "roles.{role}: the arguments cannot be written as JSON ({why}); give maps keys that are texts",
+        "roles.{role}: the arguments cannot be serialized as JSON ({why}); use strings as map keys",
         role = Escaped(.role), why = Escaped(.why)
     )]
     ArgumentsType {
@@ -55,19 +58,19 @@ pub enum RoleSpecError {
     },
     /// There would be too many roles in the cluster.
     #[error(
-        "roles: a cluster runs at most {} roles; remove some, or let one role do the work of several",
+        "roles: a cluster runs at most {} roles; remove some roles, or combine several into one",
         RoleSpec::MAX_ROLES
     )]
     TooMany,
     /// Two roles have the same name.
-    #[error("roles: {role:?} is declared twice; give each role a name of its own")]
+    #[error("roles: {role:?} is declared twice; give each role a unique name")]
     Duplicate {
         /// The role.
         role: String,
     },
     /// A label, the value of a label, or the name of a role to keep apart from is empty or too long.
     #[error(
-        "roles.{role}: {field}: {label:?} has {} bytes; give it 1 to {}",
+        "roles.{role}: {field}: {label:?} is {} bytes long; use 1 to {} bytes",
         label.len(), RoleSpec::MAX_NAME, role = Escaped(.role)
     )]
     Label {
@@ -80,7 +83,7 @@ pub enum RoleSpecError {
     },
     /// There are too many constraints.
     #[error(
-        "roles.{role}: {field} names {count}, and at most {} may be named",
+        "roles.{role}: {field} has {count} entries; list at most {}",
         RoleSpec::MAX_CONSTRAINTS, role = Escaped(.role)
     )]
     TooManyConstraints {
@@ -93,7 +96,8 @@ pub enum RoleSpecError {
     },
     /// The role is to be kept apart from itself.
     #[error(
-        "roles.{role}: apart_from names the role itself, which never shares a node with itself: leave that out",
+        "roles.{role}: apart_from lists the role itself, but instances of one role never share a node anyway; remove \
+         that entry",
         role = Escaped(.role)
     )]
     ApartFromItself {
@@ -102,7 +106,7 @@ pub enum RoleSpecError {
     },
     /// The quorum is 0 nodes.
     #[error(
-        "roles.{role}: partition: a quorum of 0 nodes is none; ask for at least 1, or for `overlap`",
+        "roles.{role}: partition: the quorum must be greater than zero; use at least 1, or use `overlap`",
         role = Escaped(.role)
     )]
     NoQuorum {
@@ -111,7 +115,7 @@ pub enum RoleSpecError {
     },
     /// The first pause before a restart is longer than the longest.
     #[error(
-        "roles.{role}: restarts: backoff_first = {} is above backoff_max = {}; swap them or raise the second",
+        "roles.{role}: restarts: backoff_first = {} exceeds backoff_max = {}; swap them or raise backoff_max",
         format_duration(*first),
         format_duration(*longest), role = Escaped(.role)
     )]

@@ -28,55 +28,58 @@ use crate::time::span;
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RoleSpec {
-    /// Unique within the cluster, 1 to 128 bytes.
+    /// The role name: unique within the cluster, 1 to 128 bytes.
     pub name: String,
-    /// The kind of task: nodes that registered this kind can host the role. Usually several roles share one factory,
-    /// whose name this is (`gate` for `gate-1` to `gate-4`). Default: the name of the role.
+    /// The role kind, 1 to 128 bytes: only nodes that registered a factory under this name can host the role. Several
+    /// roles usually share one kind (`gate` for `gate-1` to `gate-4`). Default: the role name.
     #[serde(default)]
     pub kind: String,
-    /// Passed to the factory unchanged. In a configuration it can be any value except a date, such as
-    /// `arguments = { deck = 2 }`, which [`RoleContext::arguments_as`](crate::RoleContext::arguments_as) reads.
+    /// Arguments passed unchanged to the role's factory, at most 16 KiB. In TOML, use any value except a date, such as
+    /// `arguments = { deck = 2 }`, and read it with [`RoleContext::arguments_as`](crate::RoleContext::arguments_as).
     #[serde(default, deserialize_with = "arguments::read")]
     pub arguments: String,
-    /// How many instances, at least 1; or [`EVERY_NODE`](Self::EVERY_NODE), which is `"all"` in a configuration.
+    /// The number of instances, at least 1, or `"all"` ([`EVERY_NODE`](Self::EVERY_NODE) in code) for one per node.
     #[serde(default = "one", with = "count")]
     pub count: u32,
-    /// The revision of this spec: if two specs have the same name, the one with the higher revision wins. If the
-    /// revisions are equal, a change at run time ([`Cluster::add_role`](crate::Cluster::add_role),
+    /// The spec's revision number: if two specs have the same name, the higher revision wins. At equal revisions, a
+    /// runtime change ([`Cluster::add_role`](crate::Cluster::add_role),
     /// [`Cluster::remove_role`](crate::Cluster::remove_role)) wins over a configuration. Between two configurations, or
-    /// two changes at run time, the last one written wins.
+    /// two runtime changes, the last write wins.
     ///
-    /// Raise it whenever you change a role in the configuration. Then the new spec applies as soon as the first
-    /// upgraded node is ready, even if the role was changed at run time before. Nodes that are not upgraded yet can
-    /// restart without bringing the old spec back. A rollback needs [`declarative_roles`](crate::role#deployments).
+    /// Increase `revision` whenever you change a role in the configuration. The new spec then applies as soon as the
+    /// first upgraded node is ready, even if the role was previously changed at runtime. Nodes that are not yet
+    /// upgraded can restart without restoring the old spec. A rollback requires
+    /// [`declarative_roles`](crate::role#deployments).
     ///
-    /// If you keep the revision, a rolling upgrade also ends with the new spec, unless the role was changed at run
-    /// time. But during the upgrade, each node that starts with a different spec replaces the current one, and the role
-    /// alternates between the old and the new spec.
+    /// If you leave `revision` unchanged, the new spec still applies after a rolling upgrade, unless the role was
+    /// changed at runtime. But during the upgrade, each starting node replaces the current spec with its own, so the
+    /// role flaps between the old and the new spec.
     #[serde(default)]
     pub revision: u64,
-    /// The labels, with their values, that a node must have to host the role.
+    /// The labels and values that a node must have to host the role: at most 64, each 1 to 128 bytes.
     #[serde(default)]
     pub requires: BTreeMap<String, String>,
-    /// Roles that never share a node with this one. It is enough if one of the two roles names the other.
+    /// Anti-affinity: up to 64 roles that never share a node with this role. Only one of the two roles needs to list
+    /// the other.
     #[serde(default)]
     pub apart_from: BTreeSet<String>,
-    /// The label over whose values the instances are spread, such as `zone`. The count has priority: if only one zone
-    /// is left, all instances run there.
+    /// The label across whose values the instances are spread, such as `zone`. `count` takes priority over spreading:
+    /// if only one zone is left, all instances run there.
     #[serde(default)]
     pub spread_over: Option<String>,
-    /// What happens to the role when the network is partitioned.
+    /// What happens to the role during a network partition.
     #[serde(default)]
     pub partition: PartitionPolicy,
-    /// How it moves from one node to another.
+    /// Whether the old instance stops before or after the new one starts when the role moves.
     #[serde(default)]
     pub handover: Handover,
-    /// How often its task is restarted when it fails.
+    /// The restart policy for a failed task. Restarts use exponential backoff from `backoff_first` up to `backoff_max`.
+    /// After more than `max_failures` failures within `window`, the node gives up the role for the `exclusion` period.
     #[serde(default)]
     pub restarts: Restarts,
-    /// How long its task may take to end after it is asked to; then the task is aborted. The same limit applies when
-    /// the node [leaves](crate::Cluster::leave). `None`: the limit of the node
-    /// ([`Config::stop_grace`](crate::Config::stop_grace)). Nodes exchange it in whole milliseconds, rounded down.
+    /// The role's shutdown grace period: how long its task may take to stop before it is aborted, including when the
+    /// node [leaves](crate::Cluster::leave). Default: the node's [`Config::stop_grace`](crate::Config::stop_grace). The
+    /// value is rounded down to whole milliseconds.
     #[serde(default, with = "crate::time::span::option")]
     pub stop_grace: Option<Duration>,
 }

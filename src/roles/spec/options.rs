@@ -22,21 +22,22 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum PartitionPolicy {
-    /// Every side runs the full count, so there are always at least as many instances as wanted.
+    /// Every side of a partition runs the full `count`, so the cluster never has fewer instances than requested.
     #[default]
     Overlap,
-    /// Only the side that sees more than half of the nodes in the roster runs the role. Nodes that are Down count until
-    /// they are evicted: after an hour, or by a call of [`Cluster::forget`](crate::Cluster::forget). On a side without
-    /// a majority they count beyond that hour, until they return or are forgotten; see
-    /// [`guide`](crate::guide#what-is-promised-of-roles). A newcomer that has never answered this side counts only for
-    /// a minute. After a stop of all, [most of the disks](crate::guide#one-history) must be back too.
+    /// Only the side of a partition that sees more than half of the nodes in the roster runs the role. Down nodes count
+    /// toward the total until they are evicted: after an hour, or by [`Cluster::forget`](crate::Cluster::forget). On a
+    /// side without a majority, Down nodes keep counting after that hour, until they rejoin or are forgotten; see
+    /// [`guide`](crate::guide#what-is-promised-of-roles). A joining node that has never answered this side counts for
+    /// only a minute. After a full-cluster restart, [a majority of the disks](crate::guide#one-history) must also be
+    /// back.
     ///
-    /// A node asks the role to end once it has seen half of the nodes or more as Down for `settle`. Newcomers that
-    /// still pull the rows keep a role running, but start none. A side that regains the majority stops counting evicted
-    /// nodes after `evict_after`.
+    /// A node asks the role to stop once it has seen at least half of the nodes as Down for the `settle` time. Joining
+    /// nodes that are still in their initial sync count toward keeping a role running, but not toward starting one. A
+    /// side that regains the majority stops counting evicted nodes after `evict_after`.
     Majority,
-    /// Only a side that sees at least this number of nodes runs the role. If the number is more than half of all nodes,
-    /// at most one side runs it; if it is lower, several sides may.
+    /// Only a side of a partition that sees at least this many nodes (1 or more) runs the role. If the quorum is more
+    /// than half of all nodes, at most one side runs the role; with a lower quorum, several sides may.
     Quorum(u32),
 }
 
@@ -46,11 +47,11 @@ pub enum PartitionPolicy {
 #[non_exhaustive]
 #[doc(alias = "handoff")]
 pub enum Handover {
-    /// The old instance ends before the new one starts: never two instances, and none for a moment.
+    /// The old instance stops before the new one starts: the two never overlap, but briefly neither runs.
     #[default]
     BreakBeforeMake,
-    /// The new instance runs before the old one ends: always an instance, and one too many for a moment. A node
-    /// that leaves waits for at most half its `leave_timeout`.
+    /// The new instance starts before the old one stops: there is no gap, but briefly both run. A leaving node waits
+    /// for the new instance for at most half of its `leave_timeout`.
     MakeBeforeBreak,
 }
 

@@ -82,15 +82,20 @@ impl Builder {
         }
         let lacks_disk = !self.factories.has_data_dir && !self.founding.non_voting;
         if let Some(entity) = self.factories.disk_types.first().filter(|_| lacks_disk) {
-            let why = "it waits for the disk, and this node has no data directory; set `data_dir`, or \
-                       `founding.non_voting` on a web node";
+            let why = "this type uses `wait_for_disk`, but this node has no data directory; set `data_dir`, or set \
+                       `founding.non_voting` on a node without a disk, such as a web node";
             return Err(ConfigError::Entity { entity: entity.clone(), why: why.to_owned() });
         }
         if !self.factories.shards.is_empty() {
             RoleSpec::validate_all(&[&self.config.roles[..], &self.factories.shards[..]].concat())?;
         }
         for role in self.config.roles.iter().filter(|role| !self.factories.has_kind(&role.kind)) {
-            log!(info, role = role.name, kind = role.kind, "this role has to run on another node");
+            log!(
+                info,
+                role = role.name,
+                kind = role.kind,
+                "this node has not registered the role's kind, so the role must run on another node"
+            );
         }
         Ok(())
     }
