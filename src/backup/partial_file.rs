@@ -26,7 +26,7 @@ impl PartialFile {
                 opened => return opened.map(|file| (Self(Some(partial.into())), file)),
             }
         }
-        Err(io::Error::other("too many files that end in `.partial` are beside it"))
+        Err(io::Error::other("too many `.partial` files exist next to the target file"))
     }
 
     fn rename(mut self, to: &Path) -> io::Result<()> {
@@ -51,7 +51,7 @@ pub(crate) fn replace_file<T, E: From<io::Error>>(
     write: impl FnOnce(&mut File) -> Result<T, E>,
 ) -> Result<T, E> {
     if path.symlink_metadata().is_ok_and(|former| !former.is_file()) {
-        return Err(io::Error::new(ErrorKind::AlreadyExists, "it exists and is no regular file").into());
+        return Err(io::Error::new(ErrorKind::AlreadyExists, "the path exists and is not a regular file").into());
     }
     let (partial, mut file) = PartialFile::create(path)?;
     let written = write(&mut file)?;

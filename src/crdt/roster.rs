@@ -404,7 +404,9 @@ impl<'de> Deserialize<'de> for Roster {
         let mut roster = Self::new();
         for (replica, admission) in list {
             if !admission.is_valid() || roster.entries.last_key_value().is_some_and(|(last, _)| *last >= replica) {
-                return Err(serde::de::Error::custom("a roster is out of order, or an entry is out of bounds"));
+                return Err(serde::de::Error::custom(
+                    "the roster's entries are out of order, or an entry exceeds a limit",
+                ));
             }
             roster.join_entry(replica, &admission);
         }

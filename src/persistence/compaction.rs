@@ -126,7 +126,7 @@ impl Compaction {
 
     /// A step or the replacement has failed, or a commit beside the copy.
     pub(super) fn on_failure(&mut self, volume: &dyn Volume, why: &DataFileError) {
-        log!(warn, why = %Escaped(why), "the data file cannot be compacted now");
+        log!(warn, why = %Escaped(why), "compaction of the data file failed");
         self.copy = None;
         volume.discard_new_file();
         self.not_before = Some(Instant::now() + self.pauses.next_pause());

@@ -77,7 +77,7 @@ pub enum DataFileError {
     #[error("{0}")]
     Damaged(String),
     /// A later release has written it.
-    #[error("it has format {0}")]
+    #[error("the data file has the newer format {0}")]
     NewerFormat(u32),
 }
 
@@ -189,7 +189,7 @@ impl DataFile {
 
     fn check_totals(&self, totals: &[RowTotals; 2]) -> Result<(), DataFileError> {
         if totals.map(|totals| totals.hash_sum) != self.state.sums {
-            return Err(DataFileError::Damaged("the sum of its rows is wrong".to_owned()));
+            return Err(DataFileError::Damaged("the checksum of its rows is wrong".to_owned()));
         }
         Ok(())
     }
@@ -403,5 +403,5 @@ fn decode_row<'a>(key: &[u8], value: &[u8], last_table: &'a mut Option<TableName
 /// The database may panic on a page that is damaged.
 fn catch_damage<T>(access: impl FnOnce() -> Result<T, DataFileError>) -> Result<T, DataFileError> {
     catch_unwind(AssertUnwindSafe(access))
-        .unwrap_or_else(|_| Err(DataFileError::Damaged("the database panicked on it".to_owned())))
+        .unwrap_or_else(|_| Err(DataFileError::Damaged("the database panicked while accessing it".to_owned())))
 }

@@ -7,17 +7,17 @@ use std::path::PathBuf;
 #[non_exhaustive]
 pub enum StorageError {
     /// The program was built without the feature `storage`.
-    #[error("this program cannot store rows; build it with the feature `storage` of unisono")]
+    #[error("this program was built without storage support; enable the unisono feature `storage`")]
     NotBuilt,
     /// Another node uses the directory.
-    #[error("{path:?} is in use by another node; stop that one, or give each node a directory of its own")]
+    #[error("{path:?} is in use by another node; stop that node, or give each node its own directory")]
     #[non_exhaustive]
     InUse {
         /// The directory.
         path: PathBuf,
     },
     /// The directory holds the rows of another cluster.
-    #[error("{path:?} belongs to the cluster {cluster:?}; use that name, or another directory")]
+    #[error("{path:?} belongs to the cluster {cluster:?}; use that cluster name, or another directory")]
     #[non_exhaustive]
     OtherCluster {
         /// The directory.
@@ -26,7 +26,7 @@ pub enum StorageError {
         cluster: String,
     },
     /// A later release has written the directory.
-    #[error("{path:?} has format {format}, and this release reads up to {supported}; run a later release")]
+    #[error("{path:?} has format {format}, but this release only reads formats up to {supported}; run a later release")]
     #[non_exhaustive]
     NewerFormat {
         /// The directory; or its data file, if a later version of the database redb has written that.
@@ -37,7 +37,9 @@ pub enum StorageError {
         supported: u32,
     },
     /// The operating system refused to create, read or write a file.
-    #[error("{path:?} cannot be used: {why}; name a directory that this process may write, on a disk with free space")]
+    #[error(
+        "{path:?} cannot be used: {why}; choose a directory that this process can write to, on a disk with free space"
+    )]
     #[non_exhaustive]
     Io {
         /// The directory.

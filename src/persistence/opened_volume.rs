@@ -69,7 +69,7 @@ impl OpenedVolume {
             };
             let kept = volume.set_aside("damaged").map(as_unicode).map_err(io_error)?;
             // The event follows when the node is ready, but its start may still fail.
-            log!(warn, "the data file is renamed to {kept:?}, because {}", Escaped(&reason));
+            log!(warn, "the data file was quarantined as {kept:?}, because {}", Escaped(&reason));
             set_aside = Some((kept, reason));
         }
     }

@@ -114,7 +114,7 @@ impl EventLogBuffer {
     pub(crate) fn log_command(&self, command: &Command) {
         let what = match command {
             Command::Leave { .. } => "leave".to_owned(),
-            Command::SetTiming { .. } => "change its timers".to_owned(),
+            Command::SetTiming { .. } => "change its timing settings".to_owned(),
             Command::Evict { node, .. } => format!("forget {node}"),
             Command::AddRole { spec, .. } => format!("add the role {}", spec.name),
             Command::RemoveRole { role, .. } => format!("remove the role {role}"),

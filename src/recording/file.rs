@@ -58,7 +58,7 @@ pub(crate) fn read_recording_entry<T: DeserializeOwned>(from: &mut impl Read) ->
 pub(super) fn create_private_file(path: &Path) -> io::Result<File> {
     if let Ok(former) = path.symlink_metadata() {
         if !former.is_file() {
-            return Err(io::Error::new(ErrorKind::AlreadyExists, "it exists and is no regular file"));
+            return Err(io::Error::new(ErrorKind::AlreadyExists, "the path exists and is not a regular file"));
         }
         let mut kept = path.as_os_str().to_owned();
         kept.push(".1");

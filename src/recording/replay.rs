@@ -25,7 +25,7 @@ use crate::util::text::Escaped;
 /// The outputs of a step differ from the recorded ones. Either the engine has changed
 /// since, or it depends on more than its inputs.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("step {step} ({record}) gave other outputs than in the recording: {outputs:?}")]
+#[error("step {step} ({record}) produced outputs that differ from the recording: {outputs:?}")]
 #[non_exhaustive]
 pub struct Diverged {
     /// The number of the step, from 0.
@@ -46,11 +46,12 @@ pub struct Diverged {
 #[non_exhaustive]
 pub enum ReplayError {
     /// The file cannot be read.
-    #[error("the recording cannot be read: {0}; check its path, and run as the user of the node")]
+    #[error("the recording cannot be read: {0}; check its path, and run as the same user as the node")]
     Io(#[from] io::Error),
     /// The file is no recording, or one in the format of a later version.
     #[error(
-        "this is no recording that this version reads: it begins with {first_line:?}; use the version that recorded it"
+        "the file is not a recording that this version can read: it begins with {first_line:?}; use the version that \
+         recorded it"
     )]
     NotARecording {
         /// The beginning of the file. That of a recording names its version.
@@ -64,15 +65,15 @@ pub enum ReplayError {
     },
     /// The first step that differs. The steps after it were listed only.
     #[error(
-        "{0}; version {version} recorded it, and this engine decides differently, or the file was changed; the \
-         {listed} steps after it were listed only; to repeat them, replay an unchanged file with the build that \
-         recorded it",
+        "{0}; version {version} recorded the file, and either this engine behaves differently or the file was changed; \
+         the {listed} later steps were listed but not replayed; to replay them, use an unchanged file and the build \
+         that recorded it",
         version = .0.recorded_by.as_deref().unwrap_or("unknown"),
         listed = .0.listed
     )]
     Diverged(Diverged),
     /// The file has [hashed values](crate::config::RecorderConfig::hash_values). Its steps were listed only.
-    #[error("{steps} steps were listed but not repeated, because values are hashed; record without hash_values")]
+    #[error("{steps} steps were listed but not replayed, because values are hashed; record without hash_values")]
     Hashed {
         /// Number of steps.
         steps: u64,
@@ -245,7 +246,7 @@ impl fmt::Display for ReplayedStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:>7} {} {}", self.number, format_wall_time(self.at.as_millis()), Escaped(&self.what))?;
         if self.after_divergence {
-            f.write_str(" (not repeated)")?;
+            f.write_str(" (not replayed)")?;
         }
         self.outputs.iter().try_for_each(|output| write!(f, "\n{:>35}{}", "└ ", Escaped(output)))
     }
@@ -254,10 +255,12 @@ impl fmt::Display for ReplayedStep {
 impl fmt::Display for Replayed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let node = Escaped(self.node.as_ref().map_or("a node", NodeId::as_str));
-        write!(f, "{} steps of {node} repeated to the same trace hash {:016x}; ", self.steps, self.trace_hash)?;
+        write!(f, "{} steps of {node} replayed to the same trace hash {:016x}; ", self.steps, self.trace_hash)?;
         match &self.end {
             Some(why) => write!(f, "the recording ends because {why}"),
-            None => f.write_str("the file is cut there: the process was killed, it still runs, or its disk failed"),
+            None => f.write_str(
+                "the file is truncated there: the process was killed or is still running, or its disk failed",
+            ),
         }
     }
 }

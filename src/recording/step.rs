@@ -66,11 +66,13 @@ pub enum RecordingEnd {
 impl fmt::Display for RecordingEnd {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Stopped => f.write_str("it was stopped, or its node ended"),
+            Self::Stopped => f.write_str("it was stopped, or its node shut down"),
             Self::Panicked => f.write_str("the engine panicked; please report it"),
             Self::SizeLimit => f.write_str("the file reached its size limit; raise recorder.max_bytes"),
-            Self::Backlog => f.write_str("more than 16 MiB waited for the disk; use a faster disk or smaller writes"),
-            Self::Failed(why) => write!(f, "the file cannot be written: {why}; check the room on its disk"),
+            Self::Backlog => {
+                f.write_str("more than 16 MiB was waiting to be written to disk; use a faster disk or smaller writes")
+            }
+            Self::Failed(why) => write!(f, "the file cannot be written: {why}; check the free disk space"),
         }
     }
 }

@@ -158,7 +158,7 @@ impl RecordingWriter {
         if let Some(why) = end.filter(|why| *why != RecordingEnd::Stopped) {
             log!(warn,
                 target: "unisono", path = %Escaped(path.display()),
-                "the recording has ended: {}", Escaped(&why)
+                "the recording has stopped: {}", Escaped(&why)
             );
         }
         self.changed.notify_all();

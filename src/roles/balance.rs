@@ -84,7 +84,7 @@ impl FromStr for Balance {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let found =
             [Self::Off, Self::Sticky, Self::Even, Self::Rendezvous].into_iter().find(|balance| balance.name() == text);
-        found.ok_or("no such balance; there are `rendezvous`, `even`, `sticky` and `off`")
+        found.ok_or("unknown balance mode; use `rendezvous`, `even`, `sticky` or `off`")
     }
 }
 

@@ -30,7 +30,7 @@ const MAX_WHAT_IF_CHANGES: usize = 256;
 /// # Ok::<(), unisono::error::NodeIdError>(())
 /// ```
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[must_use = "it changes nothing; hand it to Cluster::what_if"]
+#[must_use = "a plan changes nothing; pass it to Cluster::what_if"]
 #[doc(alias = "dry_run")]
 pub struct WhatIf {
     changes: Vec<WhatIfChange>,
@@ -48,7 +48,7 @@ enum WhatIfChange {
 
 /// A planned node that is not in the cluster yet.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[must_use = "hand it to WhatIf::with_node"]
+#[must_use = "pass it to WhatIf::with_node"]
 pub struct NewNode {
     node: NodeId,
     kinds: BTreeSet<String>,
@@ -92,25 +92,25 @@ pub struct Move {
 #[non_exhaustive]
 pub enum WhatIfError {
     /// No node of that name is in view.
-    #[error("no node {node} is in view; see `Cluster::members` for those that are")]
+    #[error("no node {node} is in view; `Cluster::members` lists the members")]
     NoSuchNode {
         /// The name.
         node: NodeId,
     },
     /// A node of that name is in view already.
-    #[error("{node} is in view already; use another name, or remove that node first")]
+    #[error("{node} is already in view; use another name, or remove that node first")]
     NodeExists {
         /// The name.
         node: NodeId,
     },
     /// No role has that name.
-    #[error("no role {role:?} is asked for; see `Cluster::roles` for those that are, or add it first")]
+    #[error("no role {role:?} is declared; add the role first, or see `Cluster::roles` for the declared roles")]
     NoSuchRole {
         /// The name.
         role: String,
     },
     /// The plan has more than 256 changes.
-    #[error("{changes} changes are planned; plan at most {MAX_WHAT_IF_CHANGES} at once")]
+    #[error("the plan has {changes} changes; plan at most {MAX_WHAT_IF_CHANGES} at once")]
     TooManyChanges {
         /// Their number.
         changes: usize,
@@ -119,7 +119,7 @@ pub enum WhatIfError {
     #[error(transparent)]
     Role(#[from] super::RoleSpecError),
     /// The node that was asked does not run any more.
-    #[error("this node does not run any more (`Cluster::ended` says why), or is leaving; use another node")]
+    #[error("this node has stopped (see `Cluster::ended` for the reason) or is shutting down; use another node")]
     Gone,
 }
 

@@ -108,21 +108,21 @@ macro_rules! __signal {
     };
     (@methods $visibility:vis count $signal:ident [$($about:tt)*]) => {
         $crate::internal::paste! {
-            #[doc = ::core::concat!("One more of `", ::core::stringify!($signal), "`.\n")]
+            #[doc = ::core::concat!("Increments `", ::core::stringify!($signal), "`.\n")]
             $($about)*
             #[allow(dead_code)]
             $visibility fn [<increment_ $signal>](&self) {
                 self.$signal.increment();
             }
 
-            #[doc = ::core::concat!("One less of `", ::core::stringify!($signal), "`, but never less than none.\n")]
+            #[doc = ::core::concat!("Decrements `", ::core::stringify!($signal), "`, but never below zero.\n")]
             $($about)*
             #[allow(dead_code)]
             $visibility fn [<decrement_ $signal>](&self) {
                 self.$signal.decrement();
             }
 
-            #[doc = ::core::concat!("One more of `", ::core::stringify!($signal), "` until what is returned is dropped.\n")]
+            #[doc = ::core::concat!("Increments `", ::core::stringify!($signal), "` until the guard is dropped.\n")]
             $($about)*
             #[allow(dead_code)]
             $visibility fn [<hold_ $signal>](&self) -> $crate::internal::signals::Held {
@@ -132,14 +132,14 @@ macro_rules! __signal {
     };
     (@methods $visibility:vis percent $signal:ident [$($about:tt)*]) => {
         $crate::__signal!(@set $visibility percent_ $signal [$($about)*]
-            "How many percent of `" "` are used up, from 0 to 100.\n");
+            "Sets the utilization of `" "` in percent, from 0 to 100.\n");
     };
     (@methods $visibility:vis amount $signal:ident [$($about:tt)*]) => {
-        $crate::__signal!(@set $visibility set_amount_ $signal [$($about)*] "How much `" "` there is, 0 or more.\n");
+        $crate::__signal!(@set $visibility set_amount_ $signal [$($about)*] "Sets the amount `" "` (0 or more).\n");
     };
     (@methods $visibility:vis pre_processed $signal:ident [$($about:tt)*]) => {
         $crate::__signal!(@set $visibility pre_processed_ $signal [$($about)*]
-            "What `" "` adds to the score of this node, 0 or more.\n");
+            "Sets the value that `" "` adds to this node's load score, which must be 0 or more.\n");
     };
     // The spec of this signal has already caused an error.
     (@methods $($other:tt)*) => {};
@@ -147,7 +147,7 @@ macro_rules! __signal {
         $crate::internal::paste! {
             #[doc = ::core::concat!($before, ::core::stringify!($signal), $after)]
             $($about)*
-            #[doc = "\n# Errors\n\nIf it is out of bounds; the sample before still counts."]
+            #[doc = "\n# Errors\n\nIf the sample is out of range; the previous sample stays in effect."]
             #[allow(dead_code)]
             $visibility fn [<$prefix $signal>](
                 &self,

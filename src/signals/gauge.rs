@@ -13,7 +13,7 @@ use crate::util::text::Escaped;
 pub enum SampleError {
     /// Not a number.
     #[error(
-        "{signal}: not a number is no sample; leave it out while there is nothing to measure (0 divided by 0?)",
+        "{signal}: the sample is NaN (0 divided by 0?); skip the sample while there is nothing to measure",
         signal = Escaped(.signal)
     )]
     NotANumber {
@@ -22,7 +22,8 @@ pub enum SampleError {
     },
     /// Infinite.
     #[error(
-        "{signal}: an infinite sample would shut this node out; give the largest value that makes sense instead",
+        "{signal}: an infinite sample would exclude this node from allocation; use the largest meaningful finite value \
+         instead",
         signal = Escaped(.signal)
     )]
     Infinite {
@@ -31,7 +32,8 @@ pub enum SampleError {
     },
     /// Below 0.
     #[error(
-        "{signal}: {value} is negative; give 0 or more, a signal says how busy a node is, not how free",
+        "{signal}: {value} is negative; use 0 or more, since a load signal measures how busy a node is, not its free \
+         capacity",
         signal = Escaped(.signal)
     )]
     Negative {
@@ -42,7 +44,7 @@ pub enum SampleError {
     },
     /// A percentage above 100.
     #[error(
-        "{signal}: {value} is no percentage; give 0 to 100, or declare the signal as an amount",
+        "{signal}: {value} is not a valid percentage; use 0 to 100, or declare the signal as an amount",
         signal = Escaped(.signal)
     )]
     Percent {
@@ -141,7 +143,7 @@ impl fmt::Debug for Gauge {
 
 /// Counts one until it is dropped, even if a future is cancelled or a thread panics.
 #[derive(Debug)]
-#[must_use = "it counts until it is dropped, which is at once"]
+#[must_use = "the signal is decremented again as soon as this guard is dropped"]
 #[doc(alias = "CountGuard")]
 pub struct Held(Arc<Gauge>);
 

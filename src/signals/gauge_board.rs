@@ -16,7 +16,8 @@ use crate::util::text::Escaped;
 pub enum SignalsError {
     /// A signal with this name exists already, with another kind or weight.
     #[error(
-        "the signal {name} is a {there} on this node and not a {wanted}; rename one of them, or declare both alike",
+        "the signal {name} is already declared on this node as {there}, not as {wanted}; rename one of the signals, or \
+         make both declarations identical",
         name = Escaped(.name)
     )]
     Conflict {
@@ -29,7 +30,7 @@ pub enum SignalsError {
     },
     /// There would be too many signals.
     #[error(
-        "{signals} signals on one node are too many; declare {} at most, and add up what belongs together",
+        "{signals} signals on one node are too many; declare at most {}, and combine related signals",
         GaugeBoard::MAX_SIGNALS
     )]
     TooMany {

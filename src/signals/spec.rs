@@ -56,12 +56,12 @@ impl SignalSpec {
     /// application does not compile in these cases.
     pub const fn new(name: &'static str, kind: SignalKind, weight: f64) -> Self {
         assert!(!name.is_empty() && name.len() <= Self::MAX_NAME, "a signal needs a name of 1 to 64 bytes");
-        assert!(weight.is_finite() && weight >= 0.0, "the weight of a signal has to be 0 or more, and finite");
+        assert!(weight.is_finite() && weight >= 0.0, "the weight of a signal must be finite and 0 or more");
         let mut index = 0;
         while index < Self::BUILT_IN.len() {
             assert!(
                 !const_str_eq(name, Self::BUILT_IN[index]),
-                "cpu, memory and roles are built in; give this signal another name, or leave it out"
+                "cpu, memory and roles are built-in signals; rename this signal, or omit it"
             );
             index += 1;
         }

@@ -69,7 +69,8 @@ impl<'a> BothForms<'a> {
             let bounds = forms.differences.iter().flat_map(|(part, _)| [part.start, part.end]);
             bounds.chain([forms.readable.len()]).is_sorted()
         };
-        let cause = || ValueCause::NotDecoded("its two forms are damaged".to_owned());
+        let cause =
+            || ValueCause::NotDecoded("the value's positional and self-describing encodings are damaged".to_owned());
         postcard::from_bytes(bytes)
             .ok()
             .filter(is_valid)

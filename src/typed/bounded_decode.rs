@@ -29,7 +29,7 @@ impl ValueDecodeError {
         match self.cause {
             ValueCause::NotDecoded(why) => why,
             ValueCause::TooDeep => too_deep_message(),
-            _ => "its type needs field names".to_owned(),
+            _ => "its type requires the self-describing encoding (field names)".to_owned(),
         }
     }
 }

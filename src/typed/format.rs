@@ -125,7 +125,10 @@ fn reject_trailing_bytes<T>(value: T, rest: usize) -> Result<T, ValueDecodeError
     if rest == 0 {
         return Ok(value);
     }
-    Err(ValueDecodeError { offset: usize::MAX, cause: ValueCause::NotDecoded(format!("{rest} bytes are left over")) })
+    Err(ValueDecodeError {
+        offset: usize::MAX,
+        cause: ValueCause::NotDecoded(format!("{rest} trailing bytes after the value")),
+    })
 }
 
 struct LimitedWriter {

@@ -10,7 +10,10 @@ use crate::util::text::{has_escaped_control, with_json_escapes};
 pub(super) fn parse_key<K: Serialize + DeserializeOwned>(text: &str) -> Result<K, String> {
     let parsed = parse_json(text);
     if parsed.is_err() && !begins_like_json(text) && has_escaped_control(text) {
-        return Err("it has an escape but no double quotes, which a shell may have removed; write '\"…\"'".to_owned());
+        return Err(
+            "the key has an escape sequence but no double quotes, which a shell may have removed; write '\"…\"'"
+                .to_owned(),
+        );
     }
     parsed.or_else(|why| parse_as_string(text, why))
 }

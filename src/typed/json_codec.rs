@@ -46,7 +46,7 @@ impl EncodedValue {
             Self::Row(row) => Ok(Bytes::copy_from_slice(row)),
             Self::Shares(rows) => {
                 let winner = ranked_versions(rows).map_err(decode_error_text)?.into_iter().next();
-                Ok(winner.and_then(|winner| winner.state).ok_or("it has no state")?)
+                Ok(winner.and_then(|winner| winner.state).ok_or("the entity has no state")?)
             }
         }
     }
@@ -128,7 +128,7 @@ fn is_changed_by_json<T: TableValue>(value: &EncodedValue) -> Result<bool, Strin
 /// Without the advice of the error, which is too long for each row of a list.
 fn decode_error_text(error: RowError) -> String {
     match error {
-        RowError::Decode { why, .. } => format!("it is not of this table's type ({why})"),
+        RowError::Decode { why, .. } => format!("it does not match this table's type ({why})"),
         other => other.to_string(),
     }
 }

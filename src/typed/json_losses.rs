@@ -51,9 +51,9 @@ impl<'a> Comparison<'a> {
             (Value::Number(number), Value::String(name)) if name == "inf" || name == "-inf" => {
                 Err(format!("{}{number} is too large for its type", self.place()))
             }
-            (Value::String(text), _) if text == LEFT_OUT && self.path.len() >= MIN_DEPTH_OF_CUT => {
-                Err(format!("it is nested too deep for JSON, and has {LEFT_OUT} in place of its innermost parts"))
-            }
+            (Value::String(text), _) if text == LEFT_OUT && self.path.len() >= MIN_DEPTH_OF_CUT => Err(format!(
+                "the value is nested too deeply for JSON, and has {LEFT_OUT} in place of its innermost parts"
+            )),
             (Value::Array(items), _) => {
                 for (index, given) in items.iter().enumerate() {
                     self.compare_part(Step::Index(index), given, &read[index])?;

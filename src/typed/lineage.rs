@@ -80,8 +80,10 @@ impl ReplicaShareLineage {
 
     /// Splits a share into its lineage and its payload.
     pub(super) fn split_from_payload(bytes: &[u8]) -> Result<(Self, &[u8]), RowError> {
-        postcard::take_from_bytes(bytes)
-            .map_err(|error| RowError::Decode { what: "value", why: format!("it is no share of a value: {error}") })
+        postcard::take_from_bytes(bytes).map_err(|error| RowError::Decode {
+            what: "value",
+            why: format!("the row is not a valid CRDT share: {error}"),
+        })
     }
 
     /// The bytes of a share: this lineage, then the payload.

@@ -31,8 +31,8 @@ const MARK: [u8; 7] = *b"\x80\x00\xd7uNi\xb5";
 /// A larger value goes in one form, with which it may still fit into a message.
 const MAX_BOTH_FORMS_BYTES: usize = crate::wire::MAX_FRAME_BYTES - 2_048;
 
-const POSITION_LIMITS: &str = "without field names, a message cannot use `#[serde(tag)]`, `untagged`, `flatten`, \
-                               `skip_serializing_if` or types such as `serde_json::Value`";
+const POSITION_LIMITS: &str = "with the positional encoding, a message cannot use `#[serde(tag)]`, `untagged`, \
+                               `flatten`, `skip_serializing_if` or types such as `serde_json::Value`";
 
 const HOW_TO_GET_NAMES: &str = "use `.named()`, or `const NAMED: bool = true` in the protocol";
 
@@ -268,11 +268,11 @@ impl fmt::Display for DecodeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let type_name = self.type_name;
         match &self.cause {
-            DecodeCause::OtherPositions(bytes) => write!(f, "{bytes} bytes that are no {type_name}"),
-            DecodeCause::NeedsNames => write!(f, "a {type_name} cannot be decoded; {POSITION_LIMITS}"),
+            DecodeCause::OtherPositions(bytes) => write!(f, "{bytes} bytes that are not a valid {type_name}"),
+            DecodeCause::NeedsNames => write!(f, "a {type_name} cannot be deserialized; {POSITION_LIMITS}"),
             // serde quotes the value, which may be long.
-            DecodeCause::OtherNames(why) => write!(f, "a value that is no {type_name} ({why:.200})"),
-            DecodeCause::OtherLocalType => write!(f, "a value of another type than {type_name} on this very node"),
+            DecodeCause::OtherNames(why) => write!(f, "a value that is not a valid {type_name} ({why:.200})"),
+            DecodeCause::OtherLocalType => write!(f, "a value sent within this node whose type is not {type_name}"),
         }
     }
 }
@@ -324,7 +324,7 @@ mod tests {
             Names.encode_unchecked(&Some(())),
             Names.encode_unchecked(&Some(Inner(None))),
         ] {
-            assert!(refused.unwrap_err().contains("would arrive as `None`"));
+            assert!(refused.unwrap_err().contains("would be deserialized as `None`"));
         }
         let kept = (Some(Some(1_u8)), Some(vec![None::<u8>]), Some(Ok::<_, ()>(None::<u8>)), None::<()>);
         assert_eq!(decode_message(&Names.encode_unchecked(&kept).unwrap()), Ok(kept));

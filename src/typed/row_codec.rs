@@ -19,10 +19,10 @@ use crate::util::text::Escaped;
 #[non_exhaustive]
 pub enum RowError {
     /// The key encodes to no bytes, as `()` does.
-    #[error("the key encodes to no bytes at all; use a key type with a value in it, such as `String`")]
+    #[error("the key encodes to zero bytes; use a key type that holds data, such as `String`")]
     KeyEmpty,
     /// The key is too long.
-    #[error("the key has {bytes} bytes encoded and {most} fit; use a shorter key, or a hash of it")]
+    #[error("the encoded key has {bytes} bytes, which exceeds the limit of {most}; use a shorter key, or a hash of it")]
     KeyTooLong {
         /// Its encoded length. For a set, this includes the element.
         bytes: usize,
@@ -31,15 +31,18 @@ pub enum RowError {
     },
     /// The value is too long.
     #[error(
-        "the value has {bytes} bytes encoded and {MAX_VALUE} fit; split it over several rows, or keep a reference; if \
-         a merge has made it so large, shrink it enough in one write, or remove its key"
+        "the encoded value has {bytes} bytes, which exceeds the limit of {MAX_VALUE}; split it across several rows, or \
+         store a reference (if a merge made it this large, shrink it below the limit in one write, or remove its key)"
     )]
     ValueTooLong {
         /// Its encoded length.
         bytes: usize,
     },
     /// The `Serialize` of the key or value failed.
-    #[error("the {what} cannot be encoded ({why}); change the value, or its `Serialize`", why = Escaped(.why))]
+    #[error(
+        "the {what} cannot be serialized ({why}); change the value, or its `Serialize` implementation",
+        why = Escaped(.why)
+    )]
     Encode {
         /// `key` or `value`.
         what: &'static str,
@@ -47,7 +50,7 @@ pub enum RowError {
         why: String,
     },
     /// The encoded bytes [do not decode to the same](crate::versions#what-comes-back) key or value.
-    #[error("the {what} could not be read again: {why}", why = Escaped(.why))]
+    #[error("the {what} does not round-trip through serialization: {why}", why = Escaped(.why))]
     #[doc(alias = "NoRoundTrip")]
     OneWay {
         /// `key` or `value`.
@@ -57,15 +60,15 @@ pub enum RowError {
     },
     /// An update would drop fields that a newer program has put into the row.
     #[error(
-        "the row has fields that this program does not know, in a part that the update changes; let a node with the newer program \
-         do it, or put the whole row with `insert`"
+        "the update would drop fields of the row that this version of the application does not know; run the update on \
+         a node with the newer version, or replace the whole row with `insert`"
     )]
     #[doc(alias = "UnknownFields")]
     Unknown,
     /// The bytes are not a key or a value of this type.
     #[error(
-        "the {what} is not of this table's type ({why}); some node writes another schema under this table's name: \
-         give the new schema a table of its own",
+        "the {what} does not match this table's type ({why}), because some node writes a different schema under this \
+         table's name; give the new schema its own table",
         why = Escaped(.why)
     )]
     Decode {
@@ -81,8 +84,8 @@ impl RowError {
     #[cold]
     pub(super) fn not_written(what: &'static str, error: &ValueError) -> Self {
         let why = error.describe(match what {
-            "key" => "keys never have names, so use a key type without these, such as a tuple or a `String`",
-            _ => "make the table one of `Lww<_, Named>`",
+            "key" => "keys always use the positional encoding, so use a plain key type, such as a tuple or a `String`",
+            _ => "use a table of type `Lww<_, Named>`",
         });
         if matches!(error.cause, ValueCause::NotEncoded(_)) {
             Self::Encode { what, why }
@@ -215,7 +218,7 @@ mod tests {
         assert_eq!(encode_key(&longest).unwrap().len(), MAX_KEY);
         let error = encode_key(&format!("{longest}k")).unwrap_err();
         assert_eq!(error, RowError::KeyTooLong { bytes: MAX_KEY + 1, most: MAX_KEY });
-        assert!(error.to_string().contains("1024 fit"), "{error}");
+        assert!(error.to_string().contains("the limit of 1024;"), "{error}");
         assert_eq!(encode_key(&()), Err(RowError::KeyEmpty));
     }
 

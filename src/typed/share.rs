@@ -149,7 +149,7 @@ pub(super) fn decode_replica_share<'a>(
     row_key: &'a [u8],
     row_value: &'a [u8],
 ) -> Result<DecodedReplicaShare<'a>, RowError> {
-    let foreign = |what| RowError::Decode { what, why: "it is no share of a value".to_owned() };
+    let foreign = |what| RowError::Decode { what, why: "the row is not a valid CRDT share".to_owned() };
     let (_, part, replica) = split_replica_share_key(row_key).ok_or_else(|| foreign("key"))?;
     let (node, payload) = row_value.split_first_chunk::<NODE_NAME_HASH_BYTES>().ok_or_else(|| foreign("value"))?;
     Ok(DecodedReplicaShare {

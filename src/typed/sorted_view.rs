@@ -104,7 +104,7 @@ impl<I: Ord + Clone + Send + Sync> SortedView<I> {
     fn sort_position(&self, key: &RowKey, value: &Value) -> Option<(I, RowKey)> {
         let sorted = (self.sort)(key, value)?;
         // A sort key without an order, such as a NaN, would make every later comparison with it panic.
-        assert!(sorted.cmp(&sorted).is_eq(), "the order of a row is not equal to itself");
+        assert!(sorted.cmp(&sorted).is_eq(), "the sort key of a row is not equal to itself (is it NaN?)");
         Some((sorted, key.clone()))
     }
 

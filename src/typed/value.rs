@@ -187,14 +187,14 @@ pub trait TableValue: sealed::SealedValue + 'static {
     #[doc(hidden)]
     fn read_row(row: &[u8]) -> Result<Self::Value, RowError> {
         let _ = row;
-        Err(RowError::Decode { what: "value", why: "it is made of shares".to_owned() })
+        Err(RowError::Decode { what: "value", why: "the value is stored as per-node CRDT shares".to_owned() })
     }
 
     /// Combines the shares of a key into its value. There is at least one share.
     #[doc(hidden)]
     fn fold(shares: &[DecodedReplicaShare<'_>]) -> Result<Self::Value, RowError> {
         let _ = shares;
-        Err(RowError::Decode { what: "value", why: "it is not made of shares".to_owned() })
+        Err(RowError::Decode { what: "value", why: "the value is not stored as per-node CRDT shares".to_owned() })
     }
 
     /// Whether the values are plain rows that can be decoded whatever they contain.
@@ -352,7 +352,7 @@ impl<C: CvRDT + Serialize + DeserializeOwned + 'static> TableValue for Merge<C> 
 
     fn fold(shares: &[DecodedReplicaShare<'_>]) -> Result<C, RowError> {
         let mut values = shares.iter().map(|share| decode_value::<C>(share.payload));
-        let nothing = || RowError::Decode { what: "value", why: "it has no share".to_owned() };
+        let nothing = || RowError::Decode { what: "value", why: "the value has no CRDT share".to_owned() };
         let first = values.next().ok_or_else(nothing)??;
         values.try_fold(first, |mut whole, next| {
             whole.merge(next?);

@@ -37,34 +37,41 @@ impl ValueError {
         let text = match &self.cause {
             ValueCause::NotEncoded(why) => excerpt(why),
             ValueCause::NotDecoded(why) => {
-                format!("{}; let its `Deserialize` accept what its `Serialize` writes", excerpt(why))
+                format!("{}; make the type's `Deserialize` accept what its `Serialize` writes", excerpt(why))
             }
             ValueCause::WideInteger(why) => format!(
-                "{}; serde reads no 128-bit integer under `tag`, `untagged` or `flatten`: write it as a string, or \
-                 leave out the attribute",
+                "{}; serde cannot deserialize a 128-bit integer under `tag`, `untagged` or `flatten`: serialize it as \
+                 a string, or remove the attribute",
                 excerpt(why)
             ),
-            ValueCause::TooDeep => return format!("{}; make it flatter, or split it", too_deep_message()),
+            ValueCause::TooDeep => return format!("{}; nest it less, or split it", too_deep_message()),
             ValueCause::NeedsNames => format!(
-                "`#[serde(tag)]`, `untagged`, `flatten` and types such as `serde_json::Value` need field names: \
-                 {how_to_get_names}"
+                "`#[serde(tag)]`, `untagged`, `flatten` and types such as `serde_json::Value` require the \
+                 self-describing encoding: {how_to_get_names}"
             ),
             ValueCause::SkippedField(field) => {
-                format!("`skip_serializing_if` leaves out its field `{field}`, which needs names: {how_to_get_names}")
+                format!(
+                    "`skip_serializing_if` omits the field `{field}`, which requires the self-describing encoding: \
+                     {how_to_get_names}"
+                )
             }
             ValueCause::NullInOption => {
-                "`Some(None)`, `Some(())` or `Some(Value::Null)` would arrive as `None`; use an enum".to_owned()
-            }
-            ValueCause::Differs => "it comes back as another value; put the most specific variant of an untagged enum \
-                                    first, and a variant with `#[serde(skip)]` last"
-                .to_owned(),
-            ValueCause::OtherVariant => {
-                "it comes back as another value, with another variant; put a variant with `#[serde(skip)]` last"
+                "`Some(None)`, `Some(())` or `Some(Value::Null)` would be deserialized as `None`; use an enum"
                     .to_owned()
             }
-            ValueCause::Unordered => "a `HashSet` or `HashMap` has no fixed order, so an equal key or element is not \
-                                      found again; use a `BTreeSet` or `BTreeMap`"
-                .to_owned(),
+            ValueCause::Differs => {
+                "it deserializes to a different value; put the most specific variant of an untagged enum first, and a \
+                 variant with `#[serde(skip)]` last"
+                    .to_owned()
+            }
+            ValueCause::OtherVariant => {
+                "it deserializes to a different enum variant; put a variant with `#[serde(skip)]` last".to_owned()
+            }
+            ValueCause::Unordered => {
+                "a `HashSet` or `HashMap` has no stable order, so a lookup would miss an equal key or element; use a \
+                 `BTreeSet` or `BTreeMap`"
+                    .to_owned()
+            }
         };
         if self.path.is_empty() { text } else { format!("at `{}`: {text}", excerpt(&self.path)) }
     }
@@ -73,11 +80,14 @@ impl ValueError {
     pub(super) fn warn_once(self, type_name: &'static str) {
         log_once(format!("{type_name} {}", self.path), move || {
             let why = self.describe("");
-            log!(warn, parent: None, r#type = type_name, why = %Escaped(why), "a value does not come back equal");
+            log!(warn,
+                parent: None, r#type = type_name, why = %Escaped(why),
+                "a value changes in a serialization round trip"
+            );
         });
     }
 }
 
 pub(super) fn too_deep_message() -> String {
-    format!("it is nested more than {MAX_DECODE_NESTING_DEPTH} levels deep, or has too many empty parts")
+    format!("the value is nested more than {MAX_DECODE_NESTING_DEPTH} levels deep, or has too many zero-sized elements")
 }

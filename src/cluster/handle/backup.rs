@@ -27,13 +27,13 @@ pub enum ExportError {
     #[error("this node is not ready yet; wait for `Cluster::wait_ready` first")]
     NotReady,
     /// The node knows no replicated table of this name.
-    #[error("this node has no replicated table {0:?}; check the name, and note that local tables are not exported")]
+    #[error("this node has no replicated table {0:?}; check the name (local tables are not exported)")]
     UnknownTable(String),
     /// The operating system or the writer reported an error.
-    #[error("the backup cannot be written: {0}; check the path, its permissions and the free space")]
+    #[error("the backup cannot be written: {0}; check the path, its permissions and the free disk space")]
     Io(#[from] io::Error),
     /// The node does not run any more.
-    #[error("this node does not run any more, or is leaving: {0}; use another node")]
+    #[error("this node has stopped or is shutting down: {0}; use another node")]
     Gone(Ended),
 }
 
@@ -48,17 +48,17 @@ pub enum ImportError {
     #[error(transparent)]
     Denied(Denial),
     /// The node does not run any more.
-    #[error("this node does not run any more, or is leaving: {0}; try again on another node")]
+    #[error("this node has stopped or is shutting down: {0}; try again on another node")]
     Gone(Ended),
     /// A table was chosen that the backup does not hold. No row was written.
     #[error(
-        "the backup has no table {0:?}; check the name, and note that it holds an empty table only if that is durable"
+        "the backup has no table {0:?}; check the name (a backup includes an empty table only if the table is durable)"
     )]
     UnknownTable(String),
     /// The rows would not fit into the memory of this node. No row was written. Only Linux reports the free memory.
     #[error(
-        "the backup needs about {} MiB of memory, and this node has {} MiB free; nothing was changed; give all nodes \
-         more memory, or restore fewer tables",
+        "the backup needs about {} MiB of memory, but this node has only {} MiB free, so nothing was changed; give all \
+         nodes more memory, or restore fewer tables",
         .needed.div_ceil(1 << 20),
         .free >> 20
     )]

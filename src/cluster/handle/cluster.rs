@@ -107,7 +107,7 @@ impl Cluster {
     /// [`Event::TimeCorrected`](crate::Event::TimeCorrected). Before the node is ready, it may be the host's clock.
     ///
     /// # Panics
-    /// In a closure of `update` or of an index. Read it before.
+    /// If called in an `update` closure or an index function. Read the time before the write.
     #[doc(alias("cluster_time", "clock"))]
     pub fn now(&self) -> crate::time::WallTime {
         self.node.cluster_time()
@@ -181,12 +181,18 @@ impl Cluster {
     }
 
     /// The data and the view of this node at this moment, to print, to log or to compare in a test.
+    ///
+    /// # Panics
+    /// If called in an `update` closure or an index function.
     pub fn snapshot(&self) -> ClusterSnapshot {
         ClusterSnapshot::capture(&self.status(), &self.node.context, self.storage(), false)
     }
 
     /// [`Cluster::snapshot`] with every row of every table, which may be large. [`ClusterSnapshot::rows`] has
     /// those of [readable](Table::readable) tables as JSON.
+    ///
+    /// # Panics
+    /// If called in an `update` closure or an index function.
     pub fn snapshot_with_rows(&self) -> ClusterSnapshot {
         ClusterSnapshot::capture(&self.status(), &self.node.context, self.storage(), true)
     }
@@ -200,6 +206,9 @@ impl Cluster {
     }
 
     /// The digests of all replicated data: nodes with equal data have equal digests. Takes constant time.
+    ///
+    /// # Panics
+    /// If called in an `update` closure or an index function.
     pub fn digest(&self) -> Digests {
         Digests::from_store(&self.node.context.store)
     }

@@ -18,10 +18,10 @@ pub enum OperateError {
     #[error(transparent)]
     Denied(Denial),
     /// The event loop of the node did not answer in time.
-    #[error("this node did not answer in time; look at the load of this host, and try again")]
+    #[error("this node did not respond in time; check the load on this host, and try again")]
     NoAnswer,
     /// The node does not run any more.
-    #[error("this node does not run any more, or is leaving: {0}; use another node")]
+    #[error("this node has stopped or is shutting down: {0}; use another node")]
     Gone(Ended),
 }
 
@@ -30,7 +30,9 @@ pub enum OperateError {
 #[non_exhaustive]
 pub enum LeaveError {
     /// Some rows that this node wrote reached no other member in time, although there are other members.
-    #[error("left, and no other member is known to hold {rows}; write them again elsewhere")]
+    #[error(
+        "the node left the cluster, but no other member is known to hold {rows}; write the rows again on another node"
+    )]
     Unsaved {
         /// The rows.
         rows: Unsaved,
@@ -38,7 +40,8 @@ pub enum LeaveError {
     /// Tasks were aborted, because they did not end within their stop grace, or before the deadline of
     /// [`Cluster::leave_within`](crate::Cluster::leave_within). Work that they had not finished by then is not done.
     #[error(
-        "left, and aborted {}{}; give them more time, or let them look for their end more often",
+        "the node left the cluster, but aborted {}{}; raise `stop_grace`, or make the tasks check for shutdown more \
+         often",
         format_truncated_list(tasks),
         format_unsaved_rows(rows)
     )]
@@ -49,16 +52,20 @@ pub enum LeaveError {
         rows: Unsaved,
     },
     /// The node did not answer and was stopped; what it wrote last may be lost.
-    #[error("stopped after {after:?} without an answer; check the last rows that it wrote, they may be lost")]
+    #[error(
+        "the node did not respond within {after:?} and was stopped; check its most recent writes, which may be lost"
+    )]
     NoAnswer {
         /// How long the call waited.
         after: Duration,
     },
     /// The node had already left or stopped.
-    #[error("this node does not run any more, or is leaving: {0}; no action is needed")]
+    #[error("this node has stopped or is shutting down: {0}; no action is needed")]
     Gone(Ended),
     /// The data directory lacks the last changes. They are lost unless another member holds them.
-    #[error("left, and the data directory lacks the last changes: {why}; check that disk")]
+    #[error(
+        "the node left the cluster, but its last changes were not written to the data directory: {why}; check the disk"
+    )]
     #[non_exhaustive]
     Storage {
         /// What the operating system said.

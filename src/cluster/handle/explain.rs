@@ -14,13 +14,13 @@ use crate::roles::{self, Explanation, Move, WhatIf, WhatIfError};
 #[non_exhaustive]
 pub enum ExplainError {
     /// No role has that name, as far as this node knows.
-    #[error("no role {role:?} is asked for, as far as this node knows; see `Cluster::roles` for those that are")]
+    #[error("no role {role:?} is declared, as far as this node knows; `Cluster::roles` lists the declared roles")]
     NoSuchRole {
         /// The name.
         role: String,
     },
     /// The node does not run any more.
-    #[error("this node does not run any more, or is leaving: {0}; use another node")]
+    #[error("this node has stopped or is shutting down: {0}; use another node")]
     Gone(Ended),
 }
 

@@ -30,11 +30,12 @@ pub enum KeyringError {
     #[error(transparent)]
     Key(#[from] KeyError),
     /// This node holds no key with this id.
-    #[error("this node holds no key {0}; `Keyring::ids` lists those that it holds")]
+    #[error("this node has no cluster key with id {0}; `Keyring::ids` lists its keys")]
     Unknown(KeyId),
     /// These live members are not known to hold any of the keys that would be left.
     #[error(
-        "{} would share no key with this node, which would hold {}; add a key there first, or use `Keyring::forced`",
+        "after this change, {} would share no cluster key with this node, which would hold {}; add a shared key on \
+         those members first, or use `Keyring::forced`",
         format_truncated_list(members),
         KeyId::format_list(keys)
     )]
@@ -45,7 +46,7 @@ pub enum KeyringError {
         keys: Vec<KeyId>,
     },
     /// The node does not run any more.
-    #[error("this node does not run any more: {0}; give the keys to the next one at its start")]
+    #[error("this node has stopped: {0}; pass the keys to the next node when you start it")]
     Gone(Ended),
 }
 

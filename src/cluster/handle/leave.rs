@@ -170,7 +170,7 @@ impl Cluster {
     /// Waits until the data directory of a node that has stopped is closed. Returns why it lacks rows, if it does.
     async fn await_last_commit(&self, timeout: Duration) -> Option<String> {
         let closed = tokio::time::timeout(timeout, self.node.disk.get()?.closed()).await;
-        closed.unwrap_or_else(|_| Some("the disk has not confirmed the writes in time".to_owned()))
+        closed.unwrap_or_else(|_| Some("the disk did not confirm the writes in time".to_owned()))
     }
 
     /// Asks the engine to leave, and returns its reply when it has left.

@@ -19,7 +19,8 @@ pub enum AddRoleError {
     Spec(#[from] RoleSpecError),
     /// A spec with a higher revision is in force, or the role was removed with a higher revision.
     #[error(
-        "the role {role:?} was last set or removed with revision {standing}; give at least that, and not {revision}"
+        "the role {role:?} was last set or removed with revision {standing}, which is newer than {revision}; use a \
+         revision of at least {standing}"
     )]
     Older {
         /// The role.
@@ -33,7 +34,7 @@ pub enum AddRoleError {
     #[error("this node is not ready yet; wait for `Cluster::wait_ready` first")]
     NotReady,
     /// The node leaves or left the cluster, or was dropped.
-    #[error("this node does not run any more, or is leaving: {0}; use another node")]
+    #[error("this node has stopped or is shutting down: {0}; use another node")]
     Gone(Ended),
 }
 
@@ -45,7 +46,7 @@ pub enum RemoveRoleError {
     #[error("this node is not ready yet; wait for `Cluster::wait_ready` first")]
     NotReady,
     /// The node leaves or left the cluster, or was dropped.
-    #[error("this node does not run any more, or is leaving: {0}; use another node")]
+    #[error("this node has stopped or is shutting down: {0}; use another node")]
     Gone(Ended),
 }
 

@@ -17,10 +17,10 @@ pub(crate) const PROBE_REPLY_TIMEOUT: Duration = Duration::from_secs(5);
 #[non_exhaustive]
 pub enum RoundTripError {
     /// No member has this name.
-    #[error("no node {} belongs to the cluster; take a name from the list of members", Escaped(.0))]
+    #[error("no node {} belongs to the cluster; use a name from the member list", Escaped(.0))]
     Unknown(NodeId),
     /// This member is Down.
-    #[error("node {} is Down; start it, or run the doctor to see why it does not answer", Escaped(.0))]
+    #[error("node {} is Down; start it, or run the doctor to see why it is not responding", Escaped(.0))]
     Down(NodeId),
     /// Datagrams are lost between the two nodes, or between this node and `from`.
     #[error(
@@ -34,7 +34,7 @@ pub enum RoundTripError {
         to: NodeId,
     },
     /// The node does not run any more.
-    #[error("this node does not run any more: {0}; use another node")]
+    #[error("this node has stopped: {0}; use another node")]
     Gone(Ended),
 }
 

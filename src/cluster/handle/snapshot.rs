@@ -264,8 +264,11 @@ impl fmt::Display for ClusterSnapshot {
              resurrected, {outbox_dropped} left to repair"
         )?;
         if let Some(StorageStatus { data_dir, file_bytes, backlog, lag, error, .. }) = &self.storage {
-            let failure = error.as_ref().map_or_else(String::new, |why| format!("; commits fail: {why}"));
-            writeln!(f, "storage: {data_dir:?}, {file_bytes} bytes; {backlog} changes wait, lag {lag:.0?}{failure}")?;
+            let failure = error.as_ref().map_or_else(String::new, |why| format!("; commits are failing: {why}"));
+            writeln!(
+                f,
+                "storage: {data_dir:?}, {file_bytes} bytes; {backlog} changes pending, lag {lag:.0?}{failure}"
+            )?;
         }
         Ok(())
     }
@@ -285,7 +288,9 @@ fn format_role_hosts(role: &RoleStatus) -> String {
     match (role.unplaced, role.missing()) {
         (Some(why), _) => hosts.push(format!("nowhere: {why}{meant}")),
         (None, 0) => {}
-        (None, missing) => hosts.push(format!("no place for {missing} more: {} could host it", role.candidates)),
+        (None, missing) => {
+            hosts.push(format!("no eligible node for {missing} more: {} could host the role", role.candidates))
+        }
     }
     hosts.join(", ")
 }

@@ -32,6 +32,9 @@ impl Cluster {
     }
 
     /// The state of this node's data directory; `None` if it has none.
+    ///
+    /// # Panics
+    /// If called in an `update` closure or an index function, on a node that has a data directory.
     pub fn storage(&self) -> Option<StorageStatus> {
         let store = &self.node.context.store;
         Some(self.node.disk.get()?.status(store.disk_backlog() + store.unsent().disk_backlog()))

@@ -10,7 +10,7 @@ use crate::engine::Features;
 use crate::typed::message::{DecodeCause, DecodeError, MessageEncoding, MessageParts, decode_message};
 use crate::typed::{EncodedBytes, ValueUsage};
 
-const VALUE_TAKEN: &str = "the value is in an inbox";
+const VALUE_TAKEN: &str = "the value was already moved to an inbox";
 
 pub(super) enum MessageBody {
     Value(Box<dyn Any + Send>),
@@ -52,7 +52,7 @@ impl MessageBody {
     /// The value that a sender has put in.
     pub(super) fn value<T: 'static>(&self) -> Result<&T, String> {
         let value = if let Self::Value(value) = self { value.downcast_ref() } else { None };
-        value.ok_or_else(|| "a value changed its type".to_owned())
+        value.ok_or_else(|| "the message value has an unexpected type".to_owned())
     }
 }
 

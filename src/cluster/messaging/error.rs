@@ -33,7 +33,7 @@ pub enum MessageError {
     },
     /// No living member has this name. Not begun.
     #[error(
-        "no node \"{node}\" takes part in the cluster now; `Cluster::members` has the names",
+        "no active member is named \"{node}\"; `Cluster::members` lists the members",
         node = Escaped(.node)
     )]
     NoSuchNode {
@@ -53,7 +53,8 @@ pub enum MessageError {
     },
     /// The node cannot be reached, neither directly nor over another member. Not begun.
     #[error(
-        "{node} cannot be reached, nor does another member reach it; try again, or check that its TCP port is open",
+        "{node} cannot be reached, either directly or through another member; try again, or check that its TCP port is \
+         open",
         node = Escaped(.node)
     )]
     NotReachable {
@@ -63,13 +64,15 @@ pub enum MessageError {
     /// Too many messages wait already: in the mailbox of the role or handler, or on the way to its node. Not begun.
     ///
     /// An [overloaded](crate::error#overload) mailbox also refuses the calls that it would answer too late.
-    #[error("too many messages wait for {to} already; send fewer at once, or try again later", to = Escaped(.to))]
+    #[error("too many messages are queued for {to}; send fewer at once, or try again later", to = Escaped(.to))]
     Full {
         /// The receiver.
         to: String,
     },
     /// The message is larger than a frame holds. Not begun.
-    #[error("the message has {bytes} bytes, and no more than {limit} fit; send it in parts, or put it into a table")]
+    #[error(
+        "the message has {bytes} bytes, which exceeds the limit of {limit}; send it in parts, or store it in a table"
+    )]
     TooLarge {
         /// Its size in bytes.
         bytes: usize,
@@ -79,8 +82,8 @@ pub enum MessageError {
     /// The message has another type than the receiver expects, or it exceeds the
     /// [limits of the encoding](super::RoleProtocol#limits). Not begun.
     #[error(
-        "not understood: {why}; use the same types on both ends, or give them names, \
-         within the limits that `RoleProtocol` states",
+        "failed to serialize or deserialize the message: {why}; use the same types on both ends, or the \
+         self-describing encoding (`.named()`), within the limits documented on `RoleProtocol`",
         why = Escaped(.why)
     )]
     NotUnderstood {
@@ -96,7 +99,7 @@ pub enum MessageError {
     /// The connection, the node or the relaying member failed after the message was sent. The message may have been
     /// processed.
     #[error(
-        "the connection to {node} broke before the answer came, and the call may have been carried out",
+        "the connection to {node} was lost before the reply arrived; the call may have been executed",
         node = Escaped(.node)
     )]
     Interrupted {
@@ -105,18 +108,19 @@ pub enum MessageError {
     },
     /// No answer came in time. A call that was not begun by then will not be begun, if the receiver learns in time that
     /// the caller no longer waits.
-    #[error("no answer within {after:?}, and the call may be carried out all the same; wait longer")]
+    #[error("the call timed out after {after:?} and may still execute; raise the timeout")]
     Timeout {
         /// The timeout.
         after: Duration,
     },
     /// This node does not run any more. Messages that were under way may have been processed.
-    #[error("this node does not run any more, or is leaving: {0}; use another node")]
+    #[error("this node has stopped or is shutting down: {0}; use another node")]
     Gone(Ended),
     /// The stored state of a [saved entity](crate::entity) does not decode as its type. The state is left as it is. Not
     /// begun.
     #[error(
-        "the saved state is not understood: {why}; give new fields `#[serde(default)]`, or use `unisono set`",
+        "failed to deserialize the entity's saved state: {why}; add `#[serde(default)]` to new fields, or fix the \
+         state with `unisono set`",
         why = Escaped(.why)
     )]
     StateNotUnderstood {
@@ -124,7 +128,10 @@ pub enum MessageError {
         why: String,
     },
     /// The call would have made the state of a [saved entity](crate::entity) too large. The former state stays.
-    #[error("the state would have {bytes} bytes, and no more than {limit} fit; spread it over several entities")]
+    #[error(
+        "the entity's state would have {bytes} bytes, which exceeds the limit of {limit}; split it across several \
+         entities"
+    )]
     StateTooLarge {
         /// Its size in bytes.
         bytes: usize,
@@ -133,7 +140,8 @@ pub enum MessageError {
     },
     /// No answer came in time, because the cluster [waits for disks](crate::guide#one-history) after a stop of all.
     #[error(
-        "no answer within {after:?}, because the cluster waits for the disks of {}; {AWAITED_DISKS_REMEDY}",
+        "the call timed out after {after:?}, because after a full-cluster restart the cluster is waiting for the disks \
+         of {}; {AWAITED_DISKS_REMEDY}",
         Escaped(format_node_name_list(.nodes))
     )]
     #[non_exhaustive]
@@ -147,7 +155,7 @@ pub enum MessageError {
     },
     /// The saved entity or queue needs a majority, and too many voters are missing. Not begun.
     #[error(
-        "not begun within {after:?}, because there is no majority without {}; {AWAITED_DISKS_REMEDY}",
+        "the call was not started within {after:?}, because there is no majority without {}; {AWAITED_DISKS_REMEDY}",
         Escaped(format_node_name_list(.nodes))
     )]
     #[non_exhaustive]
@@ -199,22 +207,25 @@ impl MessageError {
 #[non_exhaustive]
 pub enum HandlerError {
     /// The name is empty or too long.
-    #[error("the name {handler:?} has {} bytes; give it 1 to {MAX_HANDLER_NAME}", handler.len())]
+    #[error("the handler name {handler:?} has {} bytes; use 1 to {MAX_HANDLER_NAME} bytes", handler.len())]
     Name {
         /// The name.
         handler: String,
     },
     /// The node has a handler with this name already.
-    #[error("{handler:?} is registered twice; give each handler a name of its own, or remove the other one before")]
+    #[error(
+        "the handler {handler:?} is registered twice; give each handler a unique name, or remove the existing handler \
+         first"
+    )]
     Twice {
         /// The name.
         handler: String,
     },
     /// There is no tokio runtime.
-    #[error("no tokio runtime is running here; register it from within the one that the node runs on")]
+    #[error("no tokio runtime is running on this thread; register the handler from within the node's runtime")]
     NoRuntime,
     /// The node does not run any more.
-    #[error("this node does not run any more, or is leaving: {0}; use another node")]
+    #[error("this node has stopped or is shutting down: {0}; use another node")]
     Gone(Ended),
 }
 
@@ -244,28 +255,31 @@ pub(super) fn undelivered_message_error(
 }
 
 /// The error of a call whose answer has another type.
-const HOW_TO_KEEP_JOBS: &str = "start a worker, or register the queue here with `job_queue_without_handler`";
+const HOW_TO_KEEP_JOBS: &str = "start a worker, or register the queue on this node with `job_queue_without_handler`";
 
 fn describe_missing_role(role: &str) -> String {
     match queue_of_shard(role) {
         Some(queue) => format!("no node has registered the queue {queue:?}; {HOW_TO_KEEP_JOBS}"),
-        None => format!("the cluster has no role {role:?}; `Cluster::roles` has the names"),
+        None => format!("the cluster has no role {role:?}; `Cluster::roles` lists the roles"),
     }
 }
 
 fn describe_missing_instance(role: &str, after: Duration) -> String {
     let text = format!(
-        "no instance of the role {role:?} took this within {after:?}; `Cluster::roles` tells what it waits for, and \
-         the doctor names the nodes that a majority lacks"
+        "no instance of the role {role:?} accepted the message within {after:?}; `Cluster::roles` shows what the role \
+         is waiting for, and the doctor lists the nodes that are missing for a majority"
     );
     match queue_of_shard(role) {
         Some(queue) => {
-            format!("no node keeps the queue {queue:?} now; if none has registered it, {HOW_TO_KEEP_JOBS} ({text})")
+            format!(
+                "no shard owner is available for the queue {queue:?}; if no node has registered the queue, \
+                 {HOW_TO_KEEP_JOBS} ({text})"
+            )
         }
         None => text,
     }
 }
 
 pub(super) fn answer_not_understood(why: &str) -> MessageError {
-    MessageError::Refused { why: format!("the answer is not understood: {why}") }
+    MessageError::Refused { why: format!("failed to deserialize the reply: {why}") }
 }

@@ -207,7 +207,7 @@ impl CallReplyGuard {
 
 impl Drop for CallReplyGuard {
     fn drop(&mut self) {
-        self.send_refusal("the call was dropped without an answer");
+        self.send_refusal("the call was dropped without a reply");
     }
 }
 
@@ -317,9 +317,12 @@ impl Inbox {
             item.read_trace_context();
             return match key {
                 Some(key) => dispatcher.dispatch(&key, item),
-                None => {
-                    Err((UndeliveredReason::NotUnderstood("a shard takes only messages with a key".to_owned()), item))
-                }
+                None => Err((
+                    UndeliveredReason::NotUnderstood(
+                        "an entity shard only accepts messages that have a key".to_owned(),
+                    ),
+                    item,
+                )),
             };
         }
         let bytes = item.body.encoded_len();
@@ -424,7 +427,7 @@ impl Inbox {
         for item in items {
             // This may run on the event loop, and drops the value if no caller waits for it.
             if let Err(why) = catch_panic(|| item.reject_as_undelivered(why.clone())) {
-                log!(error, why, "a message panicked while it was dropped");
+                log!(error, why, "a message's `Drop` implementation panicked");
             }
         }
         casts

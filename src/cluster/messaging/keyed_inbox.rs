@@ -263,7 +263,7 @@ impl KeyedInbox {
         drop(state);
         for call in calls {
             match end {
-                ReceiverEnd::Returned => self.refuse(call, "the entity ended before it took a call"),
+                ReceiverEnd::Returned => self.refuse(call, "the entity exited before it received a call"),
                 ReceiverEnd::Failed(why) => self.refuse(call, &format!("the entity failed to start: {why}")),
                 ReceiverEnd::KeyNotUnderstood(why) => self.reject(call, UndeliveredReason::NotUnderstood(why.clone())),
                 ReceiverEnd::Misrouted => self.reject(call, UndeliveredReason::Ended),

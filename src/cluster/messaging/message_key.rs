@@ -46,9 +46,9 @@ impl MessageKey {
 
     /// The value. Other bytes than those that the value encodes to are refused: they would give it a second entity.
     pub(crate) fn decode<K: Serialize + DeserializeOwned>(&self) -> Result<K, String> {
-        let key = Positions.decode_unmarked(&self.bytes).map_err(|why| format!("the key has {why}"))?;
+        let key = Positions.decode_unmarked(&self.bytes).map_err(|why| format!("invalid entity key: {why}"))?;
         if encode_by_position(&key)? != self.bytes {
-            return Err(format!("the key is not encoded as a {} is", std::any::type_name::<K>()));
+            return Err(format!("the entity key is not the canonical encoding of a {}", std::any::type_name::<K>()));
         }
         Ok(key)
     }

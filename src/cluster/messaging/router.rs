@@ -116,7 +116,11 @@ impl RemoteReplySender for MessageRouter {
     fn reply(&self, to: ReplicaId, call: u64, body: &[u8]) {
         match check_body_size(body) {
             Ok(()) => self.send_response(to, &AppMessageHeader::Reply { call }, body),
-            Err(_) => self.refuse(to, call, &format!("the answer has {} bytes, and {MAX_BODY_BYTES} fit", body.len())),
+            Err(_) => self.refuse(
+                to,
+                call,
+                &format!("the reply has {} bytes, which exceeds the limit of {MAX_BODY_BYTES}", body.len()),
+            ),
         }
     }
 
@@ -278,7 +282,10 @@ impl MessageRouter {
         if self.undecoded.add(DecodeFailure { subject: subject.clone(), writer: writer.clone(), error, count: 1 }) {
             // The text may quote the value, which must not get into the span of a trace.
             let node = self.local_node.node.as_str();
-            log!(warn, parent: None, node, subject, writer, why, "a message cannot be decoded; see the doctor");
+            log!(warn,
+                parent: None, node, subject, writer, why,
+                "failed to deserialize a message; run the doctor for details"
+            );
         }
         why
     }

@@ -35,7 +35,7 @@ pub struct RoleContext {
 
 /// While this is held, the role is starting; see [`RoleContext::starting`].
 #[derive(Debug)]
-#[must_use = "the role is up as soon as this is dropped"]
+#[must_use = "the role is reported as running as soon as this guard is dropped"]
 pub struct ReadinessGuard {
     _not_ready: RoleNotReadyGuard,
 }
@@ -43,7 +43,7 @@ pub struct ReadinessGuard {
 /// The arguments of a role have another type than its task expects.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the arguments of the role {role:?} are not understood: {why}; correct them where the role is declared",
+    "failed to deserialize the arguments of the role {role:?}: {why}; correct them where the role is declared",
     why = Escaped(.why)
 )]
 #[non_exhaustive]
@@ -57,7 +57,7 @@ pub struct ArgumentsError {
 /// The state to hand over is too long.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{bytes} bytes are too many to hand over; at most {} fit, put the rest into a table",
+    "the handover state has {bytes} bytes, which exceeds the limit of {}; store the rest in a table",
     RoleContext::MAX_HANDED_OVER
 )]
 #[non_exhaustive]

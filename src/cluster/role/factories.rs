@@ -105,7 +105,8 @@ impl RoleRunner for FactoryRoleRunner {
         // The role counts as starting until its task was polled once, so that the task can take a guard of its own.
         let not_ready = line.defer_readiness();
         Box::pin(async move {
-            let factory = factory.ok_or_else(|| format!("no factory for the kind {:?} here", spec.kind))?;
+            let factory =
+                factory.ok_or_else(|| format!("this node has no factory for the role kind {:?}", spec.kind))?;
             let Some(Some(cluster)) = cluster.wait_for(Option::is_some).await else {
                 return Err("the node did not start".to_owned());
             };

@@ -30,7 +30,7 @@ pub(super) async fn watch_role_start(
         if let Some(deadline) = deadline
             && (deadline == first || is_starting_after(deadline.saturating_sub(first)).await)
         {
-            return format!("it did not finish its start within {deadline:?}");
+            return format!("the role did not finish starting within {deadline:?}");
         }
     }
     pending().await

@@ -57,7 +57,7 @@ impl fmt::Display for Scope {
 /// # }
 /// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[must_use = "a configuration does nothing by itself"]
+#[must_use = "a configuration has no effect until it is used"]
 pub struct TableConfig {
     pub(crate) name: String,
     pub(crate) scope: Option<Scope>,

@@ -69,7 +69,7 @@ fn decode_element_change<K: DeserializeOwned, E: DeserializeOwned>(
     raw: &UndecodedTableChange,
 ) -> Result<Change<K, E>, RowError> {
     let UndecodedTableChange::Elements(RowChange { key, old, new, origin }) = raw else {
-        return Err(RowError::Decode { what: "value", why: "it is no element".to_owned() });
+        return Err(RowError::Decode { what: "value", why: "the change is not an element change".to_owned() });
     };
     let decode = |element: &Option<WatchedElements>| element.as_ref().and_then(WatchedElements::decode_one).transpose();
     Ok(Change { key: decode_key(key)?, old: decode(old)?, new: decode(new)?, origin: *origin })
@@ -139,6 +139,9 @@ where
     /// Everything else is as in [`Table::watch`]. After [`Lagged`](super::Lagged), start again with
     /// `watch_elements_with_rows`.
     ///
+    /// # Panics
+    /// If called in an `update` closure or an index function.
+    ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -164,12 +167,18 @@ where
 
     /// The present values of all keys, and the elements that are added and removed from now on, as in `watch_elements`.
     /// Each write is in exactly one of the two.
+    ///
+    /// # Panics
+    /// If called in an `update` closure or an index function.
     pub fn watch_elements_with_rows(&self) -> (Rows<K, BTreeSet<T>>, Watch<K, T>) {
         self.watch_all_elements()
     }
 
     /// The present elements of a key, and those that are added and removed from now on, as in `watch_elements`. Each
     /// write is in exactly one of the two.
+    ///
+    /// # Panics
+    /// If called in an `update` closure or an index function.
     pub fn watch_elements_of<Q>(&self, key: &Q) -> (BTreeSet<T>, Watch<K, T>)
     where
         K: BorrowKey<Q>,
@@ -242,18 +251,27 @@ where
     /// cost does not depend on the number of other rows. An insertion of a present row is not reported.
     /// Everything else is as in [`Table::watch`]. After [`Lagged`](super::Lagged), start again with
     /// `watch_elements_with_rows`.
+    ///
+    /// # Panics
+    /// If called in an `update` closure or an index function.
     pub fn watch_elements(&self) -> Watch<K, V> {
         self.watch_all_elements().1
     }
 
     /// The present values of all keys, and the rows that are added and removed from now on, as in `watch_elements`.
     /// Each write is in exactly one of the two.
+    ///
+    /// # Panics
+    /// If called in an `update` closure or an index function.
     pub fn watch_elements_with_rows(&self) -> (Rows<K, Vec<V>>, Watch<K, V>) {
         self.watch_all_elements()
     }
 
     /// The present rows of a key, and those that are added and removed from now on, as in `watch_elements`. Each
     /// write is in exactly one of the two.
+    ///
+    /// # Panics
+    /// If called in an `update` closure or an index function.
     pub fn watch_elements_of<Q>(&self, key: &Q) -> (Vec<V>, Watch<K, V>)
     where
         K: BorrowKey<Q>,

@@ -19,45 +19,51 @@ pub(super) const MAX_TABLES: usize = 1_024;
 #[non_exhaustive]
 pub enum TableError {
     /// The name is empty or too long.
-    #[error("the table name {name:?} has {} bytes; give it 1 to {}", name.len(), TableConfig::MAX_NAME)]
+    #[error("the table name {name:?} has {} bytes; use 1 to {} bytes", name.len(), TableConfig::MAX_NAME)]
     Name {
         /// The name.
         name: String,
     },
     /// The name is reserved for the cluster itself.
     #[error(
-        "the table name {name:?} is reserved; names that begin with '_' or '@' and names with '|' in them belong to \
-         the cluster itself"
+        "the table name {name:?} is reserved for internal use; choose a name that does not start with '_' or '@' and \
+         does not contain '|'"
     )]
     Reserved {
         /// The name.
         name: String,
     },
     /// This node already uses 1,024 tables, the maximum. [Unused](TableConfig) tables do not count.
-    #[error("a node uses at most {MAX_TABLES} tables; put what belongs together into one, with longer keys")]
+    #[error("a node can use at most {MAX_TABLES} tables; combine related tables into one with composite keys")]
     TooMany,
     /// The table has a ttl, but only rows of [`Lww`](crate::Lww) expire.
-    #[error("the table {name:?} cannot have a ttl, only a table of `Lww` can; a counter expires with `add_for`")]
+    #[error(
+        "the table {name:?} cannot have a TTL, because only `Lww` tables support one; for an expiring counter, use \
+         `add_for`"
+    )]
     Ttl {
         /// The name.
         name: String,
     },
     /// The ttl of the table is 0.
-    #[error("the table {name:?} has a ttl of 0, which is none; give its rows a time above 0, or leave out the ttl")]
+    #[error("the TTL of the table {name:?} must be greater than zero; set a positive `ttl`, or omit it")]
     ZeroTtl {
         /// The name.
         name: String,
     },
     /// The table was opened by code that runs within a write to a table, such as a closure of `update`.
-    #[error("the table {name:?} was opened during a write, for example in a closure of `update`; open it first")]
+    #[error(
+        "the table {name:?} was opened during a write, for example in an `update` closure; open the table before the \
+         write"
+    )]
     Nested {
         /// The name.
         name: String,
     },
     /// The table is already in use on this node with another schema or setting.
     #[error(
-        "the table {name:?} is in use here with another {what}: {first}, not {second}; use one setting everywhere, or \
-         another name",
+        "the table {name:?} is already open on this node with a different {what}: {first}, not {second}; use the same \
+         setting everywhere, or another table name",
         first = Escaped(.first), second = Escaped(.second)
     )]
     Differs {
@@ -81,16 +87,16 @@ pub enum WriteError {
     NotReady,
     /// The node left the cluster, was dropped, or had to give its name to another process; see
     /// [`Event::NameTaken`](crate::Event::NameTaken).
-    #[error("this node does not run any more: {0}; start a new one to write")]
+    #[error("this node has stopped: {0}; start a new node to write")]
     Gone(Ended),
     /// The key or value does not fit into a row, or the existing row is not of this table's type.
     #[error(transparent)]
     Row(#[from] RowError),
     /// The ttl of the row is 0.
-    #[error("a ttl of 0 is none; give the row a time above 0, or remove it")]
+    #[error("the TTL must be greater than zero; use a positive TTL, or remove the row")]
     ZeroTtl,
     /// This node's share of a counter would leave the range of `i64`.
-    #[error("this node's share of the counter would leave the range of 64 bits; remove the counter and begin anew")]
+    #[error("this node's share of the counter would overflow a 64-bit integer; remove the counter to reset it")]
     Overflow,
     /// The store refused the write for another reason.
     #[error(transparent)]
@@ -102,7 +108,7 @@ pub enum WriteError {
 #[non_exhaustive]
 pub enum WaitError {
     /// The condition did not become true in time. Call again to wait longer.
-    #[error("timed out after {after:?}: {blocker}; fix that, or wait longer")]
+    #[error("timed out after {after:?}: {blocker}; fix the cause, or raise the timeout")]
     Timeout {
         /// The timeout.
         after: Duration,
@@ -119,7 +125,8 @@ pub enum WaitError {
     /// A node that was not admitted asks again once a second, and is admitted when the other node is gone. So wait
     /// before you call again. A node that had to give way has ended; start a new one.
     #[error(
-        "a live node at {address} is called {node} too, and keeps that name; stop that one, or give this node another name",
+        "a live node at {address} is called {node} too, and keeps that name; stop that node, or give this node another \
+         name",
         node = Escaped(.node)
     )]
     NameTaken {
@@ -130,7 +137,7 @@ pub enum WaitError {
     },
     /// These members went Down or left before they confirmed the writes. All other members hold them.
     #[error(
-        "{} went Down or left before they confirmed the writes; all other members hold them",
+        "{} went Down or left before they confirmed the writes; all other members hold the writes",
         join_node_names(nodes)
     )]
     Down {
@@ -138,20 +145,22 @@ pub enum WaitError {
         nodes: Vec<NodeId>,
     },
     /// The server that was waited for has stopped or given up, so its state does not change any more.
-    #[error("the server has stopped or given up; `LocalServer::state` has the reason; serve a new one")]
+    #[error(
+        "the server has stopped or has failed permanently (see `LocalServer::state`); start a new server with `serve`"
+    )]
     ServerEnded,
     /// The node has ended.
-    #[error("this node does not run any more: {why}; start a new one", why = Escaped(.why))]
+    #[error("this node has stopped: {why}; start a new node", why = Escaped(.why))]
     Stopped {
         /// The reason.
         why: Ended,
     },
     /// This node has no data directory, so nothing that it writes reaches a disk here.
-    #[error("this node has no data directory; give it one with `Builder::data_dir`")]
+    #[error("this node has no data directory; configure one with `Builder::data_dir`")]
     NoDataDir,
     /// This node cannot write to its data directory; see [`Event::StorageFailed`](crate::Event::StorageFailed).
     #[error(
-        "this node cannot write to its data directory: {why}; free space on that disk, or replace it",
+        "this node cannot write to its data directory: {why}; free up space on the disk, or replace the disk",
         why = Escaped(.why)
     )]
     #[non_exhaustive]

@@ -6,7 +6,7 @@
 /// incomplete: read the state again. For a table, [`Table::watch_with_rows`](crate::Table::watch_with_rows) returns the
 /// rows and a watch that continues from them without a gap.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("{missed} items were dropped because the reader was too slow; read the state afresh and go on")]
+#[error("{missed} items were dropped because the reader was too slow; re-read the current state and continue")]
 #[non_exhaustive]
 pub struct Lagged {
     /// How many items were dropped.

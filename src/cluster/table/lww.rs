@@ -179,6 +179,9 @@ where
 
     /// Removes a row and returns its value.
     ///
+    /// Only the writes that this node has seen are removed. A concurrent insert on another node survives if it is newer
+    /// than the removed row, even if it happened before the removal.
+    ///
     /// If there is no row, the call returns `None` and writes nothing. A row of another type is removed as well: the
     /// call returns `None` and counts it, see [`Table::skipped`].
     ///
@@ -200,7 +203,8 @@ where
 
     /// Removes many rows in one step, and returns how many of them existed.
     ///
-    /// Other nodes may receive the removals in several parts, and see some before the others.
+    /// Like [`remove`](Self::remove), this method removes only the writes that this node has seen. Other nodes may
+    /// receive the removals in several parts, and see some before the others.
     ///
     /// # Errors
     /// [`WriteError`]; nothing was changed.
@@ -330,7 +334,7 @@ where
     /// The time until a row expires if it is not written again; `None` if it does not expire or does not exist.
     ///
     /// # Panics
-    /// In a closure of `update` or of an index. Use [`expires_at`](Self::expires_at) there.
+    /// If called in an `update` closure or an index function. Use [`expires_at`](Self::expires_at) there.
     pub fn expires_in<Q>(&self, key: &Q) -> Option<Duration>
     where
         K: BorrowKey<Q>,

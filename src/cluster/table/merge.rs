@@ -163,6 +163,9 @@ fn warn_of_dropped_operation(table: &str, result_type: &str) {
     }
     let table = table.to_owned();
     log_once(format!("{table} {path}"), move || {
-        log!(warn, parent: None, table, "an update returned an operation and changed nothing; use `Table::apply`");
+        log!(warn,
+            parent: None, table,
+            "an `update` closure returned a CRDT operation without applying it, so nothing changed; use `Table::apply`"
+        );
     });
 }

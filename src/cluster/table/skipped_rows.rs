@@ -35,7 +35,8 @@ impl SkippedRowCounters {
                     self.spawner.spawn(async move {
                         log!(warn,
                             table = &*table, error = %Escaped(&error),
-                            "a row was skipped; further rows are only counted"
+                            "a row that failed to deserialize was skipped; further skipped rows are counted but not \
+                             logged"
                         );
                     });
                 }
@@ -60,7 +61,8 @@ impl SkippedRowCounters {
                     error,
                     table = &*table,
                     why,
-                    "application code panicked at a row, which is left out; further ones are only counted"
+                    "application code panicked on a row, so the row was skipped; further panics are counted but not \
+                     logged"
                 );
             });
         }

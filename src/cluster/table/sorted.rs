@@ -29,6 +29,9 @@ where
     ///
     /// A key whose `Ord` panics is in the table, but not in this order. The first such panic is logged.
     ///
+    /// # Panics
+    /// If called in an `update` closure or an index function.
+    ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -59,6 +62,12 @@ where
     ///
     /// Every write updates the index, as with [`Table::ordered`]. `of` runs while the store is locked: it must be quick
     /// and must not use any table. If it panics, the row is left out and counted; see [`Index::left_out`].
+    ///
+    /// `of` must be a pure function of the key and the value. The index calls `of` again to find the entry of a row
+    /// that is changed or removed, so if the result differs, the index keeps the removed row or the old value.
+    ///
+    /// # Panics
+    /// If called in an `update` closure or an index function.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]

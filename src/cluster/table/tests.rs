@@ -250,7 +250,7 @@ fn the_longest_name_fits_with_every_form() {
         let open = |bytes| Table::<String, T>::new(table_context(), "t".repeat(bytes).as_str().into());
         assert!(open(120).is_ok());
         let error = open(121).unwrap_err().to_string();
-        assert!(error.ends_with("has 121 bytes; give it 1 to 120"), "{error}");
+        assert!(error.ends_with("has 121 bytes; use 1 to 120 bytes"), "{error}");
     }
     check_name_limit::<Counter>();
     check_name_limit::<Lww<u32>>();

@@ -28,7 +28,8 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     /// Each batch reports a changed key once. A batch is one call that writes, however many rows it writes, or the rows
     /// that arrived together from another node. A write that leaves the value unchanged is reported as well.
     ///
-    /// No watch can start within a write: all `watch` methods panic in a closure of `update` or of an index.
+    /// # Panics
+    /// If called in an `update` closure or an index function.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -53,6 +54,9 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     ///
     /// Each change says whether the key had a value, and whether it has one now. No value is decoded. Use this for
     /// tables with large values, or with values of a type that this program does not know.
+    ///
+    /// # Panics
+    /// If called in an `update` closure or an index function.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -81,12 +85,18 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     }
 
     /// The present rows, and all changes from now on. Each write is in exactly one of the two.
+    ///
+    /// # Panics
+    /// If called in an `update` closure or an index function.
     pub fn watch_with_rows(&self) -> (Rows<K, T::Value>, Watch<K, T::Value>) {
         let (snapshot, watch) = self.watch_filtered(None, decode_table_change::<K, T>);
         (snapshot.into_rows(), watch)
     }
 
     /// The present value of a key, and its changes from now on.
+    ///
+    /// # Panics
+    /// If called in an `update` closure or an index function.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -155,6 +165,9 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     ///
     /// Each write to the table decodes its key once for each such watch. For thousands of watches, prefer
     /// [`watch_key`](Self::watch_key).
+    ///
+    /// # Panics
+    /// If called in an `update` closure or an index function.
     pub fn watch_range(
         &self,
         range: impl RangeBounds<K> + Clone + Send + Sync + 'static,

@@ -80,7 +80,7 @@ fn authorize_request(shared: &InspectorStateExtractor, request: &Request) -> Res
     match &shared.options.token {
         Some(token) if has_token(request, Some(token)) => {}
         Some(_) if has_token(request, shared.options.metrics_token.as_deref()) => {
-            let why = "this token opens only the metrics; use the other token of the inspector";
+            let why = "this token only grants access to the metrics; use the inspector's main token";
             return Err(InspectorApiError(StatusCode::UNAUTHORIZED, why.to_owned()));
         }
         Some(_) => {
@@ -89,13 +89,13 @@ fn authorize_request(shared: &InspectorStateExtractor, request: &Request) -> Res
         }
         None if request.headers().get("sec-fetch-site").is_some_and(|site| site != "same-origin" && site != "none") => {
             return Err(InspectorApiError::forbidden(
-                "requests of other sites are not answered; open the page of the inspector",
+                "cross-site requests are rejected; open the inspector's own page",
             ));
         }
         None if header(header::HOST).or_else(|| request.uri().host()).is_some_and(is_loopback_host) => {}
         None => {
             return Err(InspectorApiError::forbidden(
-                "only localhost is answered; give the inspector a token for other names",
+                "only requests to localhost are accepted; configure an inspector token to allow other host names",
             ));
         }
     }
@@ -110,7 +110,9 @@ fn authorize_request(shared: &InspectorStateExtractor, request: &Request) -> Res
         let needed = if takes_backup { BACKUP_CONTENT_TYPE } else { "application/json" };
         let media_type = header(header::CONTENT_TYPE).and_then(|value| value.split(';').next());
         if !media_type.is_some_and(|given| given.trim().eq_ignore_ascii_case(needed)) {
-            return Err(InspectorApiError::forbidden(&format!("a change needs the header `Content-Type: {needed}`")));
+            return Err(InspectorApiError::forbidden(&format!(
+                "a request that changes data requires the header `Content-Type: {needed}`"
+            )));
         }
     }
     Ok(())

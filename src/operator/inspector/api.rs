@@ -158,7 +158,8 @@ async fn get_placement_what_if(shared: InspectorStateExtractor, parameters: UrlQ
             ("count", Some((role, count))) => change.count(role, count),
             _ => {
                 return Err(InspectorApiError::bad_request(format!(
-                    "{name} {value}: give without=NODE, with=NODE, count=ROLE=NUMBER or count=ROLE=all"
+                    "invalid change `{name}` with value `{value}`; use without=NODE, with=NODE, count=ROLE=NUMBER or \
+                     count=ROLE=all"
                 )));
             }
         };
@@ -188,17 +189,17 @@ async fn post_drain_node(shared: InspectorStateExtractor) -> JsonResult {
     tokio::spawn(async move { drop(guard) });
     let node = shared.cluster.node();
     let text = match left {
-        Ok(lost) if lost.is_empty() => format!("{node} has left, and no row is lost"),
-        Ok(lost) => format!("{node} has left as the last node, so {} rows are lost", lost.rows),
-        Err(LeaveError::Gone(Ended::Left)) => format!("{node} has already ended, or is leaving"),
+        Ok(lost) if lost.is_empty() => format!("{node} has left, and no rows were lost"),
+        Ok(lost) => format!("{node} has left as the last node, so {} rows were lost", lost.rows),
+        Err(LeaveError::Gone(Ended::Left)) => format!("{node} has already stopped or is shutting down"),
         Err(LeaveError::Gone(why)) => {
-            return Err(InspectorApiError::unavailable(format!("{node} has ended without a drain: {why}")));
+            return Err(InspectorApiError::unavailable(format!("{node} stopped without being drained: {why}")));
         }
         Err(why) if shared.options.shows_rows => return Err(InspectorApiError::unavailable(why)),
         Err(why) => {
             let (tasks, rows) = (why.aborted().len(), why.unsaved().map_or(0, |lost| lost.rows));
-            let how = format!("{tasks} tasks were aborted, and {rows} rows are known to be lost; read its log");
-            return Err(InspectorApiError::unavailable(format!("{node} has not left in order: {how}")));
+            let how = format!("{tasks} tasks were aborted, and {rows} rows are known to be lost; check the node's log");
+            return Err(InspectorApiError::unavailable(format!("{node} did not shut down gracefully: {how}")));
         }
     };
     Ok(Json(json!({ "text": text })))
@@ -215,7 +216,7 @@ async fn post_reset_role(shared: InspectorStateExtractor, parameters: UrlQueryPa
     if !shared.cluster.reset_role(role).await.map_err(InspectorApiError::bad_request)? {
         return Err(InspectorApiError(StatusCode::NOT_FOUND, format!("the cluster has no role {role:?} to reset")));
     }
-    Ok(Json(json!({ "text": format!("the role {role:?} follows the configurations of the members") })))
+    Ok(Json(json!({ "text": format!("the role {role:?} was reset and now follows the members' configurations") })))
 }
 
 async fn post_remove_entity_type(shared: InspectorStateExtractor, parameters: UrlQueryPairs) -> JsonResult {
@@ -223,5 +224,5 @@ async fn post_remove_entity_type(shared: InspectorStateExtractor, parameters: Ur
     if !shared.cluster.remove_entity_type(entity).await.map_err(InspectorApiError::bad_request)? {
         return Err(InspectorApiError(StatusCode::NOT_FOUND, format!("the cluster has no entity type {entity:?}")));
     }
-    Ok(Json(json!({ "text": format!("the entity type {entity:?} is removed") })))
+    Ok(Json(json!({ "text": format!("the entity type {entity:?} was removed") })))
 }

@@ -47,12 +47,13 @@ pub(super) async fn get_export(
 ) -> Result<impl IntoResponse, InspectorApiError> {
     shared.check_shows_rows()?;
     if let Some((name, _)) = parameters.iter().find(|(name, _)| name != "table") {
-        return Err(InspectorApiError::bad_request(format!("there is no parameter `{name}`; give `table=NAME`")));
+        return Err(InspectorApiError::bad_request(format!("unknown parameter `{name}`; use `table=NAME`")));
     }
     let tables: Vec<_> = parameters.iter().map(|(_, table)| table.as_str()).collect();
     // An export holds a thread and a snapshot for as long as its client takes.
     let slot = shared.stream_slots.clone().try_acquire_owned();
-    let slot = slot.map_err(|_| InspectorApiError::unavailable("too many streams are open; close some"))?;
+    let slot =
+        slot.map_err(|_| InspectorApiError::unavailable("too many exports and live views are open; close some"))?;
     let export = shared.cluster.begin_export(&tables).await.map_err(|why| match why {
         ExportError::UnknownTable(_) => InspectorApiError::bad_request(why),
         _ => InspectorApiError::unavailable(why),
@@ -91,7 +92,7 @@ pub(super) async fn post_restore(
             ("dry_run", "true") => is_dry_run = true,
             ("dry_run", "false") => {}
             _ => {
-                let text = format!("`{name}={value}` is not understood; give `table=NAME` or `dry_run=true`");
+                let text = format!("invalid parameter `{name}={value}`; use `table=NAME` or `dry_run=true`");
                 return Err(InspectorApiError::bad_request(text));
             }
         }
@@ -103,7 +104,8 @@ pub(super) async fn post_restore(
     };
     let report = run_to_end(restore).await?;
     let total = report.total();
-    let text = if is_dry_run { format!("a restore would give: {total}") } else { format!("restored; {total}") };
+    let text =
+        if is_dry_run { format!("dry run, a restore would result in: {total}") } else { format!("restored; {total}") };
     if !is_dry_run {
         wait_for_disk(&shared, &text).await?;
     }
@@ -129,13 +131,18 @@ async fn run_to_end<T: Send + 'static>(
 async fn wait_for_disk(shared: &InspectorStateExtractor, counts: &str) -> Result<(), InspectorApiError> {
     match shared.cluster.wait_durable(IMPORT_FLUSH_TIMEOUT).await {
         Ok(()) | Err(WaitError::NoDataDir) => Ok(()),
-        Err(why) => Err(InspectorApiError::unavailable(format!("{counts}; but they are not on the disk: {why}"))),
+        Err(why) => {
+            Err(InspectorApiError::unavailable(format!("{counts}; but the changes are not on disk yet: {why}")))
+        }
     }
 }
 
 fn spool_error(why: io::Error) -> InspectorApiError {
     let directory = std::env::temp_dir();
-    let text = format!("the node cannot receive the backup in {}: {why}; check TMPDIR there", directory.display());
+    let text = format!(
+        "the node cannot store the uploaded backup in {}: {why}; check TMPDIR on that node",
+        directory.display()
+    );
     InspectorApiError(StatusCode::INSUFFICIENT_STORAGE, text)
 }
 

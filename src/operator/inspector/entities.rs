@@ -56,7 +56,7 @@ fn hosts(cluster: &Cluster, entity: &str) -> EntityResult<Vec<NodeId>> {
     if hosts.is_empty() {
         let first = shard_role_name(entity, 0);
         return Err(InspectorApiError::unavailable(format!(
-            "no shard of this type runs; `unisono explain {first}` says why"
+            "no shard of this entity type is running; run `unisono explain {first}` to see why"
         )));
     }
     Ok(hosts)
@@ -64,8 +64,10 @@ fn hosts(cluster: &Cluster, entity: &str) -> EntityResult<Vec<NodeId>> {
 
 fn describe_silence(error: &MessageError) -> String {
     match error {
-        MessageError::Timeout { after } => format!("no answer within {after:?}; `unisono doctor` may say why"),
-        MessageError::NoSuchHandler { .. } => "it runs an earlier release".to_owned(),
+        MessageError::Timeout { after } => {
+            format!("timed out after {after:?}; run `unisono doctor` to look for the cause")
+        }
+        MessageError::NoSuchHandler { .. } => "the node runs an earlier release".to_owned(),
         other => other.to_string(),
     }
 }
@@ -76,7 +78,7 @@ async fn ask_host(
     query: &EntityQuery,
 ) -> Result<Result<EntityReport, String>, String> {
     let answer = cluster.on_node(host).named().call_within(INSPECT_ENTITY_HANDLER, query, HOST_TIMEOUT).await;
-    answer.map_err(|error| format!("{host} does not tell: {}", describe_silence(&error)))
+    answer.map_err(|error| format!("cannot query {host}: {}", describe_silence(&error)))
 }
 
 /// Asks any host for the shard of the key, and then the host of that shard.
@@ -109,7 +111,7 @@ async fn locate(
     query.ends = ends;
     let own_report = match &node {
         Some(host) => ask_host(cluster, host, &query).await.and_then(|report| report),
-        None => Err(format!("its shard runs nowhere now; `unisono explain {shard}` says why")),
+        None => Err(format!("the entity's shard is not running on any node; run `unisono explain {shard}` to see why")),
     };
     Ok(match own_report {
         Ok(report) => LocatedEntity { report, shard, node, problem: None },
@@ -134,9 +136,9 @@ pub(super) async fn post_end_entity(shared: InspectorStateExtractor, query: Enti
     }
     let key = &report.key;
     let text = match report.activity {
-        None => return Err(InspectorApiError(StatusCode::NOT_FOUND, format!("the entity {key} does not run"))),
-        Some(_) if report.is_aborted_by_end() => format!("the entity {key} was busy, and is aborted"),
-        Some(_) => format!("the entity {key} is asked to end"),
+        None => return Err(InspectorApiError(StatusCode::NOT_FOUND, format!("the entity {key} is not running"))),
+        Some(_) if report.is_aborted_by_end() => format!("the entity {key} was busy and has been aborted"),
+        Some(_) => format!("the entity {key} was asked to stop"),
     };
     Ok(Json(json!({ "text": text })))
 }

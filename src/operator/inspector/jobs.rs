@@ -40,7 +40,11 @@ impl JobParameters {
         let text = self.id.as_deref().ok_or_else(|| InspectorApiError::missing_parameter("id"))?;
         let Ok(unquoted) = serde_json::from_str::<String>(&with_json_escapes(text)) else { return Ok(text.to_owned()) };
         if queue.contains(text) && queue.contains(&unquoted) {
-            let why = format!("two jobs may be meant; give {} for the one with quotes, or leave them out", json!(text));
+            let why = format!(
+                "the job id is ambiguous; pass {} for the id that contains quotes, or omit the quotes for the other \
+                 job",
+                json!(text)
+            );
             return Err(InspectorApiError::bad_request(why));
         }
         Ok(if queue.contains(text) { text.to_owned() } else { unquoted })
@@ -66,7 +70,7 @@ pub(super) async fn post_retry_job(shared: InspectorStateExtractor, query: JobQu
     if !queue.retry(&id).await.map_err(InspectorApiError::unavailable)? {
         return Err(InspectorApiError(StatusCode::NOT_FOUND, format!("the queue has no failed job {id:?}")));
     }
-    Ok(Json(json!({ "text": format!("the job {id:?} is due again") })))
+    Ok(Json(json!({ "text": format!("the job {id:?} is scheduled for retry") })))
 }
 
 pub(super) async fn post_discard_job(shared: InspectorStateExtractor, query: JobQuery) -> JobResult {
@@ -74,8 +78,8 @@ pub(super) async fn post_discard_job(shared: InspectorStateExtractor, query: Job
     let queue = parameters.queue(&shared)?;
     let id = parameters.id(&queue)?;
     let text = match queue.cancel(&id).await.map_err(InspectorApiError::unavailable)? {
-        CancelOutcome::Removed => format!("the job {id:?} is discarded"),
-        CancelOutcome::Aborted => format!("the job {id:?} was running, and is aborted and discarded"),
+        CancelOutcome::Removed => format!("the job {id:?} was discarded"),
+        CancelOutcome::Aborted => format!("the job {id:?} was running and has been aborted and discarded"),
         CancelOutcome::NotFound => {
             return Err(InspectorApiError(StatusCode::NOT_FOUND, format!("the queue has no job {id:?}")));
         }
@@ -98,19 +102,19 @@ pub(super) async fn get_job(shared: InspectorStateExtractor, query: JobQuery) ->
 pub(super) async fn post_retry_failed_jobs(shared: InspectorStateExtractor, query: JobQuery) -> JobResult {
     let Query(parameters) = query.map_err(InspectorApiError::bad_request)?;
     let jobs = parameters.queue(&shared)?.retry_failed().await.map_err(InspectorApiError::unavailable)?;
-    Ok(Json(json!({ "text": format!("failed jobs that are due again: {jobs}"), "jobs": jobs })))
+    Ok(Json(json!({ "text": format!("failed jobs scheduled for retry: {jobs}"), "jobs": jobs })))
 }
 
 pub(super) async fn post_discard_failed_jobs(shared: InspectorStateExtractor, query: JobQuery) -> JobResult {
     let Query(parameters) = query.map_err(InspectorApiError::bad_request)?;
     let jobs = parameters.queue(&shared)?.discard_failed().await.map_err(InspectorApiError::unavailable)?;
-    Ok(Json(json!({ "text": format!("failed jobs that are discarded: {jobs}"), "jobs": jobs })))
+    Ok(Json(json!({ "text": format!("failed jobs discarded: {jobs}"), "jobs": jobs })))
 }
 
 pub(super) async fn post_pause_queue(shared: InspectorStateExtractor, query: JobQuery) -> JobResult {
     let Query(parameters) = query.map_err(InspectorApiError::bad_request)?;
     parameters.queue(&shared)?.pause().map_err(InspectorApiError::unavailable)?;
-    Ok(Json(json!({ "text": "the queue is paused; jobs that run go on" })))
+    Ok(Json(json!({ "text": "the queue is paused; running jobs continue" })))
 }
 
 pub(super) async fn post_resume_queue(shared: InspectorStateExtractor, query: JobQuery) -> JobResult {

@@ -18,7 +18,7 @@ const MOVE_CAUSED_BY_LEAVE_WINDOW_MS: u64 = 10_000;
 /// Moves of the shards of one entity type within this many milliseconds are one entry, if they are alike.
 const SHARD_MOVES_WINDOW_MS: u64 = 10_000;
 
-const PLANNED_ROLE_MOVE_REASON_TEXT: &str = "planned, for balance or because the role or its node changed";
+const PLANNED_ROLE_MOVE_REASON_TEXT: &str = "planned move, to rebalance or because the role or its node changed";
 
 /// An instance that began to run.
 #[derive(Clone, Debug, Serialize)]
@@ -82,10 +82,12 @@ impl RoleMoveTracker {
             let from = vacated.iter().rposition(replaces).map(|at| vacated.remove(at));
             let claim = from.as_ref().and_then(|from| role.hosts.iter().find(|it| it.replica == from.replica));
             let why = match (&from, claim.map(|claim| &claim.state)) {
-                (None, _) if role.running().count() > role.wanted as usize => "it also ran across a split".to_owned(),
+                (None, _) if role.running().count() > role.wanted as usize => {
+                    "it was also running on the other side of a network partition".to_owned()
+                }
                 (None, _) => "a new instance".to_owned(),
                 (Some(from), _) if from.started == host.started => continue,
-                (Some(from), _) if from.replica == host.replica => "it was started again".to_owned(),
+                (Some(from), _) if from.replica == host.replica => "it was restarted".to_owned(),
                 (Some(from), Some(ClaimState::Failed { why, .. })) => format!("it failed on {}: {why}", from.node),
                 (Some(from), _) => fate(from.replica).unwrap_or_else(|| PLANNED_ROLE_MOVE_REASON_TEXT.to_owned()),
             };

@@ -154,7 +154,7 @@ pub(super) async fn post_set(
 ) -> RowResult {
     let value = body.map_err(|why| InspectorApiError(why.status(), why.body_text()))?;
     if value.is_empty() {
-        return Err(InspectorApiError::bad_request("the value is missing; an empty string is `\"\"`"));
+        return Err(InspectorApiError::bad_request("the value is missing; write an empty string as `\"\"`"));
     }
     answer(&shared, query, move |shared, parameters, table| {
         let (text, key) = parameters.key(&table)?;

@@ -84,7 +84,7 @@ const HTTP_REQUEST_READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// `search` finds the keys that contain a text, in any case; a key that equals it comes first. Each page is sorted, but
 /// the pages have no order. Pass `next` as `from` until it is null: a page can be short or empty before that. The pages
 /// are no snapshot, so while the table is written, a row can appear twice or, rarely, not at all.
-#[must_use = "it does nothing before `serve` or `router`"]
+#[must_use = "an inspector does nothing until `serve` or `router` is called"]
 pub struct Inspector {
     cluster: Cluster,
     options: InspectorOptions,
@@ -95,16 +95,18 @@ pub struct Inspector {
 #[non_exhaustive]
 pub enum InspectorError {
     /// Other hosts could reach the address, and there is no token.
-    #[error("other hosts can reach {0}; give the inspector a token, or let it listen on 127.0.0.1")]
+    #[error("other hosts can reach {0}; give the inspector a token, or bind it to 127.0.0.1")]
     NeedsToken(SocketAddr),
     /// [`Inspector::router`] was called, and there is no token.
     #[error("other hosts may reach this router; give the inspector a token, or use `Inspector::router_without_token`")]
     RouterNeedsToken,
     /// The token could be guessed, or does not fit a header.
-    #[error("a token needs {MIN_TOKEN_BYTES} or more visible ASCII characters; make one with `openssl rand -hex 16`")]
+    #[error(
+        "a token needs at least {MIN_TOKEN_BYTES} visible ASCII characters; generate one with `openssl rand -hex 16`"
+    )]
     Token,
     /// The socket or the thread could not be made.
-    #[error("the inspector cannot listen at {at}: {why}; choose another address")]
+    #[error("the inspector cannot listen on {at}: {why}; choose another address")]
     Listen {
         /// The address or the path.
         at: String,
@@ -112,10 +114,10 @@ pub enum InspectorError {
         why: io::Error,
     },
     /// There is no tokio runtime.
-    #[error("no tokio runtime is running here; make the router from within one")]
+    #[error("no tokio runtime is running on this thread; create the router from within a runtime")]
     NoRuntime,
     /// The [metrics token](Inspector::metrics_token) would open more than the metrics.
-    #[error("a metrics token needs another token beside it; give the inspector two that differ")]
+    #[error("a metrics token requires a separate main token; give the inspector two different tokens")]
     MetricsToken,
 }
 
@@ -193,7 +195,12 @@ impl Inspector {
         if is_http_or_relative(&url) {
             self.options.links.push((name, url));
         } else {
-            log!(warn, ?name, ?url, "a link is left out of the page; begin it with http:// or https://, or a path");
+            log!(
+                warn,
+                ?name,
+                ?url,
+                "ignoring an invalid inspector link; use a URL that starts with http:// or https://, or a path"
+            );
         }
         self
     }

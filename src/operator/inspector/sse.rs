@@ -41,8 +41,9 @@ where
     F: Future<Output = ()> + Send + 'static,
 {
     let place = Arc::clone(&shared.stream_slots).try_acquire_owned();
-    let place = place
-        .map_err(|_| InspectorApiError::unavailable(format!("{MAX_SSE_STREAMS} live views are open; close one")))?;
+    let place = place.map_err(|_| {
+        InspectorApiError::unavailable(format!("the limit of {MAX_SSE_STREAMS} open live views is reached; close one"))
+    })?;
     let (sender, events) = mpsc::channel(1);
     let feed = feed(SseSender(sender.clone()));
     tokio::spawn(async move {

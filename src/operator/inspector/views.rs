@@ -41,7 +41,7 @@ impl InspectorState {
             "node": status.node,
             "version": env!("CARGO_PKG_VERSION"),
             "phase": status.phase,
-            "ended": ended.or_else(|| vitals.is_none().then(|| "its event loop does not answer".to_owned())),
+            "ended": ended.or_else(|| vitals.is_none().then(|| "its event loop is not responding".to_owned())),
             "agreed": status.agreed && vitals.is_some(),
             "blocker": vitals.and_then(|vitals| vitals.blocker.as_ref()).map(ToString::to_string),
             "health": vitals.map(|vitals| vitals.probes.health),
@@ -128,7 +128,7 @@ impl InspectorState {
     pub(super) fn check_shows_rows(&self) -> Result<(), InspectorApiError> {
         if !self.options.shows_rows {
             return Err(InspectorApiError::forbidden(
-                "rows are not shown; start the inspector with `Inspector::show_rows`",
+                "access to rows is disabled; start the inspector with `Inspector::show_rows`",
             ));
         }
         Ok(())
@@ -144,7 +144,9 @@ impl InspectorState {
             Some(JsonTable::new(context, store, table, self.cluster.status()))
         });
         found.ok_or_else(|| {
-            InspectorApiError::bad_request(format!("this node has no table {name:?}; `unisono tables` lists them"))
+            InspectorApiError::bad_request(format!(
+                "this node has no table {name:?}; `unisono tables` lists the tables"
+            ))
         })
     }
 }

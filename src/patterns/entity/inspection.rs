@@ -64,8 +64,11 @@ pub(crate) struct TypeReport {
 pub(crate) async fn inspect_entity(query: EntityQuery, context: HandlerContext) -> Result<EntityReport, String> {
     let cluster = context.cluster();
     let hosted = HostedEntityTypes::of(&cluster.node).get(&query.entity);
-    let (hosted, shards) = hosted.zip(cluster.status().shard_count(&query.entity)).ok_or("the type has just moved")?;
-    let key = (hosted.keys.encode)(&query.key).map_err(|why| format!("the key does not fit the type: {why}"))?;
+    let (hosted, shards) = hosted
+        .zip(cluster.status().shard_count(&query.entity))
+        .ok_or("the entity type has just moved to another node")?;
+    let key = (hosted.keys.encode)(&query.key)
+        .map_err(|why| format!("the key does not match the entity's key type: {why}"))?;
     let key = MessageKey::from_encoded(key.into());
     let shard = key.shard(shards);
     let activity = match hosted.shard(shard) {
@@ -80,7 +83,7 @@ pub(crate) async fn inspect_entity(query: EntityQuery, context: HandlerContext) 
 
 /// The story does not name the key, which may be personal data.
 fn log_end(cluster: &Cluster, entity: &str) {
-    let what = format!("this node was asked to end an entity of the type {entity:?}");
+    let what = format!("this node was asked to stop an entity of the type {entity:?}");
     cluster.node.event_log.push_entry(&what, Some("a request to an inspector"));
 }
 

@@ -169,7 +169,7 @@ impl EntitySpec {
     /// The same for saved entities, whose name is also that of a table.
     pub(crate) fn saved_shard_specs(&self) -> Result<Vec<RoleSpec>, ConfigError> {
         if self.name.contains(['|', '/']) {
-            return Err(self.error("the name of a saved type cannot contain `|` or `/`".to_owned()));
+            return Err(self.error("the name of a saved entity type cannot contain `|` or `/`".to_owned()));
         }
         self.shard_specs()
     }
@@ -181,13 +181,13 @@ impl EntitySpec {
     fn shard_specs(&self) -> Result<Vec<RoleSpec>, ConfigError> {
         let invalid = |why| Err(self.error(why));
         if !(1..=MAX_ENTITY_NAME_BYTES).contains(&self.name.len()) {
-            return invalid(format!("give it a name of 1 to {MAX_ENTITY_NAME_BYTES} bytes"));
+            return invalid(format!("the name must have 1 to {MAX_ENTITY_NAME_BYTES} bytes"));
         }
         if self.idle.is_zero() {
-            return invalid("idle is zero; give it a longer time".to_owned());
+            return invalid("idle is zero; set a positive duration".to_owned());
         }
         if self.start_deadline == Some(Duration::ZERO) {
-            return invalid("start_deadline is zero; give it a longer time".to_owned());
+            return invalid("start_deadline is zero; set a positive duration".to_owned());
         }
         let numbers = [
             ("shards", self.shards as usize, MAX_SHARDS as usize),
@@ -197,7 +197,7 @@ impl EntitySpec {
         ];
         if let Some((setting, value, most)) = numbers.into_iter().find(|(_, value, most)| !(1..=*most).contains(value))
         {
-            return invalid(format!("{setting} is {value}; give it 1 to {most}"));
+            return invalid(format!("{setting} is {value}; use a value from 1 to {most}"));
         }
         let common = self.role.clone().arguments(self.shards.to_string());
         Ok((0..self.shards).map(|it| RoleSpec { name: shard_role_name(&self.name, it), ..common.clone() }).collect())

@@ -66,7 +66,7 @@ impl Watchdog<'_> {
             self.emit(Event::EntityStartSlow { entity: self.spec.name.clone(), lasted: SLOW_START });
         }
         if is_slow && timeout(deadline.saturating_sub(SLOW_START), &mut started).await.is_err() {
-            return Err(format!("it did not finish its start within {deadline:?}"));
+            return Err(format!("the entity did not finish starting within {deadline:?}"));
         }
         Ok(())
     }

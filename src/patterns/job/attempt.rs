@@ -233,7 +233,7 @@ impl<'a> Attempt<'a> {
                 self.worker.cluster.node.router.failures.note("queue", &queue.spec.name, &panic);
                 self.ordinary_failure(&panic, attempt)
             }
-            Err(_) => self.ordinary_failure(&format!("it did not finish within {:?}", queue.spec.timeout), attempt),
+            Err(_) => self.ordinary_failure(&format!("the job timed out after {:?}", queue.spec.timeout), attempt),
         }
     }
 

@@ -21,7 +21,7 @@ pub struct JobContext {
 pub(super) enum HandlerRequest {
     #[error("{0}")]
     GiveUp(String),
-    #[error("the job is to run again after {0:?}")]
+    #[error("the job was snoozed for {0:?}")]
     Snooze(Duration),
 }
 

@@ -10,13 +10,15 @@ use crate::typed::RowError;
 #[non_exhaustive]
 pub enum JobError {
     /// No queue can have this name.
-    #[error("{queue:?} is no name of a queue; give it 1 to {MAX_QUEUE_NAME_BYTES} bytes, without `|` and `/`")]
+    #[error("{queue:?} is not a valid queue name; use 1 to {MAX_QUEUE_NAME_BYTES} bytes, without `|` or `/`")]
     Name {
         /// The name.
         queue: String,
     },
     /// The queue holds as many jobs as it may. The job was not enqueued.
-    #[error("the queue {queue:?} holds {capacity} jobs; try again later, discard failed jobs, or raise its `capacity`")]
+    #[error(
+        "the queue {queue:?} is full ({capacity} jobs); try again later, discard failed jobs, or raise its `capacity`"
+    )]
     Full {
         /// The queue.
         queue: String,
@@ -24,7 +26,7 @@ pub enum JobError {
         capacity: usize,
     },
     /// The job is too large. It was not enqueued.
-    #[error("the job has {bytes} bytes, and no more than {limit} fit; keep its data elsewhere")]
+    #[error("the job has {bytes} bytes, which exceeds the limit of {limit}; store its data elsewhere")]
     TooLarge {
         /// Its size with field names, in bytes.
         bytes: usize,
@@ -46,7 +48,10 @@ pub enum JobError {
     #[error(transparent)]
     Write(#[from] WriteError),
     /// A node of an earlier release has registered the queue, and would go on with its jobs. The queue was not paused.
-    #[error("a node of an earlier release has the queue {queue:?}, and cannot pause it; finish the upgrade first")]
+    #[error(
+        "a node that runs an earlier release has registered the queue {queue:?} and cannot pause it; finish the \
+         rolling upgrade first"
+    )]
     CannotPause {
         /// The queue.
         queue: String,

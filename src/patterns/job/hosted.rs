@@ -184,7 +184,7 @@ pub(super) fn host_queue(cluster: &Cluster, spec: &QueueSpec, is_durable: bool) 
     let entity = entity_type_of(&spec.name);
     let saved = SavedTypes::of(&cluster.node).get(&entity)?;
     let paused = PausedQueues::open(cluster, is_durable)
-        .inspect_err(|why| log!(error, "the queue {} cannot run here: {}", Escaped(&spec.name), Escaped(why)));
+        .inspect_err(|why| log!(error, "the queue {} cannot run on this node: {}", Escaped(&spec.name), Escaped(why)));
     let queue = Arc::new(HostedQueue {
         spec: spec.clone(),
         saved: Arc::clone(&saved),

@@ -85,7 +85,7 @@ impl SavedEntity for JobRecord {
         Ok(match call {
             JobCall::Enqueue(new) => self.enqueue(new, &queue, context),
             JobCall::Post(new) => match self.enqueue(new, &queue, context) {
-                JobReply::Full { capacity } => return Err(format!("the queue holds {capacity} jobs").into()),
+                JobReply::Full { capacity } => return Err(format!("the queue is full ({capacity} jobs)").into()),
                 reply => reply,
             },
             JobCall::Discard if context.alarm().is_some() => JobReply::Unchanged,
@@ -369,9 +369,15 @@ impl JobRecord {
         self.deaths += 1;
         self.failed_on.clear();
         if self.attempts >= queue.spec.max_attempts {
-            return self.give_up("its host ended during its last attempt".to_owned(), context);
+            return self.give_up(
+                "the worker's node stopped or became unreachable during the job's last attempt".to_owned(),
+                context,
+            );
         } else if self.deaths >= queue.spec.deaths_until_failure() {
-            return self.give_up(format!("its host ended during {} attempts in a row", self.deaths), context);
+            return self.give_up(
+                format!("the worker's node stopped or became unreachable during {} attempts in a row", self.deaths),
+                context,
+            );
         } else if let Some(wait) = queue.spec.wait_after_deaths(self.deaths) {
             self.wait_between(wait, queue, context);
         } else if !self.try_direct_start(queue, context) {

@@ -152,13 +152,13 @@ impl QueueSpec {
     /// The entity type of the jobs, if the settings of the queue are valid.
     pub(crate) fn entity_spec(&self) -> Result<EntitySpec, ConfigError> {
         let why = if !is_valid_queue_name(&self.name) {
-            format!("give the queue a name of 1 to {MAX_QUEUE_NAME_BYTES} bytes, without `|` and `/`")
+            format!("the queue name must have 1 to {MAX_QUEUE_NAME_BYTES} bytes, without `|` or `/`")
         } else if !(1..=MAX_CONCURRENCY).contains(&self.concurrency) {
-            format!("concurrency is {}; give it 1 to {MAX_CONCURRENCY}", self.concurrency)
+            format!("concurrency is {}; use a value from 1 to {MAX_CONCURRENCY}", self.concurrency)
         } else if self.max_attempts == 0 || self.capacity == 0 || self.timeout.is_zero() {
-            "max_attempts, capacity and timeout must be above zero".to_owned()
+            "max_attempts, capacity and timeout must be greater than zero".to_owned()
         } else if self.first_backoff > self.max_backoff {
-            "the first backoff is longer than its limit".to_owned()
+            "the initial backoff is longer than the maximum backoff".to_owned()
         } else {
             let mut entities = self.entities.clone();
             entities.is_queue = true;

@@ -11,7 +11,7 @@ const DEFAULT_PRESENCE_QUOTA_BYTES: u64 = 64 << 20;
 /// If you need only the defaults, pass the name alone. The first call that opens a presence on a node decides its
 /// settings there. Later calls can omit them.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[must_use = "a configuration does nothing by itself"]
+#[must_use = "a configuration has no effect until it is used"]
 #[non_exhaustive]
 pub struct PresenceConfig {
     pub(super) name: String,

@@ -12,8 +12,8 @@ pub(super) const MAX_PRESENCES: usize = 64;
 pub enum PresenceError {
     /// The name is empty, too long or reserved.
     #[error(
-        "{name:?} cannot name a presence; use 1 to {MAX_PRESENCE_NAME_BYTES} bytes without '|', and do not begin with \
-         '_' or '@'"
+        "{name:?} is not a valid presence name; use 1 to {MAX_PRESENCE_NAME_BYTES} bytes without '|', and do not start \
+         with '_' or '@'"
     )]
     #[non_exhaustive]
     Name {
@@ -21,10 +21,13 @@ pub enum PresenceError {
         name: String,
     },
     /// This node has opened 64 presences, the maximum.
-    #[error("a node opens at most {MAX_PRESENCES} presences; use one presence with more groups")]
+    #[error("a node can open at most {MAX_PRESENCES} presences; use one presence with more groups")]
     TooMany,
     /// The presence was opened by code that runs within a write to a table, such as a closure of `update`.
-    #[error("the presence {name:?} was opened during a write, for example in a closure of `update`; open it first")]
+    #[error(
+        "the presence {name:?} was opened during a write, for example in an `update` closure; open the presence before \
+         the write"
+    )]
     #[non_exhaustive]
     Nested {
         /// The name.
@@ -32,8 +35,8 @@ pub enum PresenceError {
     },
     /// The presence is open on this node with other types or settings.
     #[error(
-        "the presence {name:?} is in use here with another {what}: {first}, not {second}; use one setting everywhere, \
-         or another name",
+        "the presence {name:?} is already open on this node with a different {what}: {first}, not {second}; use the \
+         same setting everywhere, or another presence name",
         first = Escaped(.first), second = Escaped(.second)
     )]
     #[non_exhaustive]

@@ -216,9 +216,7 @@ fn cast_error_for_server_state(state: &ServerState) -> CastError {
     match state {
         ServerState::Restarting { why } => CastError::Restarting { why: why.clone() },
         // This happens only to a message that was sent between two starts.
-        ServerState::Starting | ServerState::Running => {
-            CastError::Restarting { why: "it was started again".to_owned() }
-        }
+        ServerState::Starting | ServerState::Running => CastError::Restarting { why: "it was restarted".to_owned() },
         ServerState::Stopping | ServerState::Stopped => CastError::Stopped,
         ServerState::GaveUp { failures, why } => CastError::GaveUp { failures: *failures, why: why.clone() },
     }

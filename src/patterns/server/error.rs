@@ -12,7 +12,8 @@ use crate::util::text::Escaped;
 pub enum CallError {
     /// The server did not answer in time. If it had not begun the call, it never will; otherwise it finishes it.
     #[error(
-        "no answer within {after:?}, and the call may be carried out all the same; wait longer, or ask again if that does no harm"
+        "the call timed out after {after:?} and may still execute; raise the timeout, or retry if the call is \
+         idempotent"
     )]
     Timeout {
         /// The timeout.
@@ -20,32 +21,35 @@ pub enum CallError {
     },
     /// The server failed while it processed this call, or was dropped with its node or after its stop grace. The call
     /// may have been carried out in part.
-    #[error("the server failed at this call: {why}; look at what it wrote before you ask again", why = Escaped(.why))]
+    #[error(
+        "the server failed while handling this call: {why}; check what it wrote before you retry",
+        why = Escaped(.why)
+    )]
     Failed {
         /// The failure.
         why: String,
     },
     /// The server failed before it began this call, and is started again.
-    #[error("the server failed before it came to this ({why}); ask again in a moment", why = Escaped(.why))]
+    #[error("the server failed before it started this call ({why}); retry in a moment", why = Escaped(.why))]
     Restarting {
         /// The failure.
         why: String,
     },
     /// The mailbox is full, or has more calls than the server can answer in time. The call was not begun.
     #[error(
-        "the server is overloaded: it would answer too late, or its mailbox of {capacity} messages is full; \
-         retry later, or make fewer calls at once"
+        "the server is overloaded: it would reply too late, or its mailbox of {capacity} messages is full; retry \
+         later, or make fewer calls at once"
     )]
     Full {
         /// The capacity of the mailbox.
         capacity: usize,
     },
     /// The server has ended, or is about to, and did not begin this call.
-    #[error("the server has ended here; if it is a role, `Cluster::lookup` tells where it runs")]
+    #[error("the server has stopped on this node; if it is a role, `Cluster::lookup` shows where it runs")]
     Stopped,
     /// The server failed so often that it is not started any more.
     #[error(
-        "the server gave up after {failures} failures, the last being: {why}; fix that and call `serve` again",
+        "the server gave up after {failures} failures, most recently: {why}; fix the cause and call `serve` again",
         why = Escaped(.why)
     )]
     GaveUp {
@@ -88,23 +92,25 @@ impl Refusal {
 #[non_exhaustive]
 pub enum CastError {
     /// The server failed and is started again.
-    #[error("the server failed ({why}) and is being restarted; tell it again in a moment", why = Escaped(.why))]
+    #[error("the server failed ({why}) and is being restarted; resend the message in a moment", why = Escaped(.why))]
     Restarting {
         /// The failure.
         why: String,
     },
     /// The mailbox is full.
-    #[error("{capacity} messages wait for the server already; tell it later, or give it a larger mailbox")]
+    #[error(
+        "the server's mailbox is full ({capacity} messages); resend the message later, or configure a larger mailbox"
+    )]
     Full {
         /// The capacity of the mailbox.
         capacity: usize,
     },
     /// The server has ended, or is about to.
-    #[error("the server has ended here; if it is a role, `Cluster::lookup` tells where it runs")]
+    #[error("the server has stopped on this node; if it is a role, `Cluster::lookup` shows where it runs")]
     Stopped,
     /// The server failed so often that it is not started any more.
     #[error(
-        "the server gave up after {failures} failures, the last being: {why}; fix that and call `serve` again",
+        "the server gave up after {failures} failures, most recently: {why}; fix the cause and call `serve` again",
         why = Escaped(.why)
     )]
     GaveUp {
@@ -134,18 +140,16 @@ pub enum ServeError {
     #[error(transparent)]
     Table(#[from] TableError),
     /// The capacity of the mailbox is 0, or more than memory can hold.
-    #[error(
-        "a mailbox cannot hold {messages} messages; give it room for at least one, and for no more than memory holds"
-    )]
+    #[error("invalid mailbox capacity of {messages} messages; use a capacity that is at least 1 and fits in memory")]
     Mailbox {
         /// The requested capacity.
         messages: usize,
     },
     /// There is no tokio runtime.
-    #[error("no tokio runtime is running here; serve from within the one that the node runs on")]
+    #[error("no tokio runtime is running on this thread; call `serve` from within the node's runtime")]
     NoRuntime,
     /// The node left the cluster, is leaving, or was dropped.
-    #[error("this node does not run any more, or is leaving: {0}; use another node")]
+    #[error("this node has stopped or is shutting down: {0}; use another node")]
     Gone(Ended),
 }
 
@@ -160,7 +164,10 @@ pub enum StopError {
         role: String,
     },
     /// The server did not end in time and was dropped: its `terminate` was cut off, or never ran.
-    #[error("the server did not end within its stop grace of {after:?} and was dropped; let its methods return sooner")]
+    #[error(
+        "the server did not stop within its shutdown grace period of {after:?} and was dropped; make its methods \
+         return sooner"
+    )]
     #[doc(alias = "GracePeriodExceeded")]
     Overran {
         /// The stop grace.
@@ -168,7 +175,7 @@ pub enum StopError {
     },
     /// The server had already given up.
     #[error(
-        "the server had given up before, after {failures} failures, the last of which was: {why}",
+        "the server had already given up after {failures} failures, most recently: {why}",
         why = Escaped(.why)
     )]
     GaveUp {
@@ -184,14 +191,15 @@ pub enum StopError {
 #[non_exhaustive]
 pub enum ServerLookupError {
     /// The role does not run on this node now, or is no server.
-    #[error("no server runs as the role {role:?} on this node; `Cluster::lookup` tells where it runs")]
+    #[error("no server runs as the role {role:?} on this node; `Cluster::lookup` shows where the role runs")]
     NotHere {
         /// The role.
         role: String,
     },
     /// The role's server is of another type.
     #[error(
-        "the role {role:?} on this node is a server of another type than {asked}; ask for the type that its kind builds"
+        "the server that runs as the role {role:?} on this node is not of type {asked}; request the server type that \
+         the role kind creates"
     )]
     OtherServer {
         /// The role.

@@ -148,7 +148,7 @@ impl<S: DistrServer> DistrServerMailbox<S> {
 impl<S: DistrServer> Drop for DistrServerMailbox<S> {
     fn drop(&mut self) {
         if self.open {
-            self.close(ServerState::Stopped, "it was dropped before it answered");
+            self.close(ServerState::Stopped, "the server was dropped before it replied");
         }
     }
 }

@@ -43,7 +43,7 @@ pub(super) async fn run_distr_server_without_restart<S: DistrServer>(
         Ok(()) => receiver.close(ServerState::Stopped, ""),
         Err(why) if context.stop.is_requested() => {
             if !is_role {
-                log!(warn, table, why, "a server failed while it stopped");
+                log!(warn, table, why, "a server failed while it was stopping");
             }
             receiver.close(ServerState::Stopped, why);
         }

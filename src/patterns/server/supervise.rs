@@ -129,12 +129,12 @@ async fn supervise_distr_server<S: DistrServer>(
         let table = context.table().name();
         let judge = |why: &str| match restarts.record_and_get_restart_delay(node.context.now().instant) {
             Ok(span) => {
-                log!(warn, table, why, "a server failed and will be started again");
+                log!(warn, table, why, "a server failed and will be restarted");
                 pause = Some(span);
                 ServerState::Restarting { why: why.to_owned() }
             }
             Err(failures) => {
-                log!(error, table, failures, why, "a server failed too often and stays down");
+                log!(error, table, failures, why, "a server failed too often and will not be restarted");
                 node.router.failures.note_unclean_stop("server", table, &format!("it has given up: {why}"));
                 ServerState::GaveUp { failures, why: why.to_owned() }
             }
@@ -164,7 +164,7 @@ async fn wait_for_stop_grace_expiry<S: DistrServer>(context: &ServerContext<S>) 
     let aborted = tokio::time::timeout(node.timeouts.stop_grace, abort.wait_for(|abort| *abort)).await;
     let grace = aborted.map_or(node.timeouts.stop_grace, |_| asked.elapsed());
     let table = context.table().name();
-    log!(warn, table, ?grace, "a server was dropped, because it did not end within its stop grace");
+    log!(warn, table, ?grace, "a server was dropped because it did not stop within its shutdown grace period");
     node.router.failures.note_abort("server", table);
     context.shared.record_stop_grace_exceeded(grace);
     if node.is_leaving.get() {

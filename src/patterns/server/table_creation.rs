@@ -115,7 +115,7 @@ pub(super) async fn acquire_table_creation_lock(
                 Err(WaitError::Stopped { .. }) => return Err(NODE_STOPPED_ERROR_TEXT.to_owned()),
                 Err(error) => log!(info,
                     table, error = %Escaped(error),
-                    "a table is created before all members have converged"
+                    "creating a server's table before all members have converged"
                 ),
                 Ok(()) => {}
             },
@@ -141,7 +141,7 @@ pub(super) async fn lock_local_table_creation(node: &Arc<Node>, table: &str) -> 
     is_new.then_some(TableCreationLock { claim, _local_lock: turn })
 }
 
-const NODE_STOPPED_ERROR_TEXT: &str = "the node is gone";
+const NODE_STOPPED_ERROR_TEXT: &str = "the node has stopped";
 
 fn replicas_in_view(status: &Status) -> BTreeSet<ReplicaId> {
     status.members.iter().filter(|member| member.in_view).map(|member| member.replica).collect()

@@ -12,14 +12,14 @@ pub(super) const MAX_TIMERS: usize = 20_000;
 #[non_exhaustive]
 pub enum TimerError {
     /// The name is empty or too long.
-    #[error("the name of a timer has {bytes} bytes; give it 1 to {}", RoleSpec::MAX_NAME)]
+    #[error("the timer name has {bytes} bytes; use 1 to {} bytes", RoleSpec::MAX_NAME)]
     #[non_exhaustive]
     Name {
         /// Its length.
         bytes: usize,
     },
     /// The role has opened this timer on this node already.
-    #[error("the timer {name:?} of the role {role:?} is open already; drop its `Ticks` first, or use another name")]
+    #[error("the timer {name:?} of the role {role:?} is already open; drop its `Ticks` first, or use another name")]
     #[non_exhaustive]
     InUse {
         /// The role.
@@ -28,7 +28,7 @@ pub enum TimerError {
         name: String,
     },
     /// The cluster has 20,000 timers of existing roles and nodes.
-    #[error("a cluster has at most {MAX_TIMERS} timers; remove those that are not needed with `Ticks::remove`")]
+    #[error("a cluster can have at most {MAX_TIMERS} timers; remove unused timers with `Ticks::remove`")]
     TooMany,
     /// The schedule returned a slot that is not later than the time that it was given.
     #[error(

@@ -11,7 +11,7 @@ use crate::util::text::Escaped;
 #[non_exhaustive]
 pub enum TopicError {
     /// The name is empty, or too long.
-    #[error("the name of a topic has 1 to {limit} bytes, and this one has {bytes}")]
+    #[error("the topic name has {bytes} bytes; use 1 to {limit} bytes")]
     #[non_exhaustive]
     Name {
         /// Its length in bytes.
@@ -20,7 +20,9 @@ pub enum TopicError {
         limit: usize,
     },
     /// The encoded message is too large.
-    #[error("the message has {bytes} bytes, and no more than {limit} fit; put it into a table, and publish its key")]
+    #[error(
+        "the message has {bytes} bytes, which exceeds the limit of {limit}; store it in a table, and publish its key"
+    )]
     #[non_exhaustive]
     TooLarge {
         /// Its size in bytes.
@@ -37,8 +39,8 @@ pub enum TopicError {
     },
     /// [`Topic::publish_within`](crate::topic::Topic::publish_within) found no room in time.
     #[error(
-        "no room for the message within {after:?}: a subscriber on {} does not read, or that node is not reached; \
-         wait longer, or use `publish`",
+        "publishing timed out after {after:?} under backpressure: a subscriber on {} is not reading, or its node is \
+         unreachable; raise the timeout, or use `publish`",
         nodes.join(", ")
     )]
     #[non_exhaustive]
@@ -52,10 +54,10 @@ pub enum TopicError {
     #[error("cannot subscribe: {0}")]
     Interest(WriteError),
     /// The first topic of a node was asked for within a write to a table, such as a closure of `update`.
-    #[error("a topic cannot be opened within a write to a table; call `Cluster::topic` before the write")]
+    #[error("a topic cannot be opened during a write to a table; call `Cluster::topic` before the write")]
     Nested,
     /// The node has ended.
-    #[error("this node does not run any more: {0}; start a new one")]
+    #[error("this node has stopped: {0}; start a new node")]
     Gone(Ended),
 }
 
@@ -67,7 +69,7 @@ pub enum TopicError {
 #[doc(alias = "Lagged")]
 pub enum Missed {
     /// Exactly this number of messages was dropped: the subscriber was too slow, or a publisher refused them.
-    #[error("{0} messages were dropped; read the state afresh and go on")]
+    #[error("{0} messages were dropped; re-read the current state and continue")]
     Count(u64),
     /// Any number of messages may be lost, or none: a member went Down, or was cut off from this node.
     ///
@@ -76,9 +78,9 @@ pub enum Missed {
     /// the only one, and later subscribers get none.
     ///
     /// A member that leaves cleanly causes this report only on nodes that had no subscriber when it began to leave.
-    #[error("messages may be lost, because a member was not reached; read the state afresh and go on")]
+    #[error("messages may have been lost because a member was unreachable; re-read the current state and continue")]
     Unknown,
     /// One message arrived that cannot be decoded as the type of this subscriber.
-    #[error("a message cannot be decoded; `doctor` names its publisher and the remedy")]
+    #[error("failed to deserialize a message; run the doctor to see its publisher and the remedy")]
     Undecodable,
 }

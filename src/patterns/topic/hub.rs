@@ -223,7 +223,7 @@ impl Extension for TopicHub {
 impl TopicTransport for TopicHub {
     fn on_packet(&self, from: ReplicaId, packet: &[u8]) {
         let Ok((header, records)) = wire::decode_prefix::<TopicPacket<'_>>(packet) else {
-            return log!(trace, %from, "an invalid packet of topics was dropped");
+            return log!(trace, %from, "an invalid topic packet was dropped");
         };
         self.with_state(|state| state.on_packet(from, header, records, &self.statuses));
     }

@@ -29,7 +29,7 @@ const DEFAULT_SUBSCRIPTION_CAPACITY: usize = 1_024;
 /// The messages of a topic, from [`Topic::subscribe`](crate::topic::Topic::subscribe). Dropping it unsubscribes.
 ///
 /// It is a [`Stream`] of `Result<T, Missed>`, and ends after the node has ended. It does not keep its node alive.
-#[must_use = "it unsubscribes when it is dropped"]
+#[must_use = "the subscription is cancelled when it is dropped"]
 pub struct Subscription<T> {
     topic: Arc<str>,
     template: Option<&'static str>,

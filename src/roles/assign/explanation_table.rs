@@ -11,14 +11,14 @@ use crate::util::text::Escaped;
 impl fmt::Display for PlacementReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Incumbent => write!(f, "has it and keeps it"),
-            Self::Reserved => write!(f, "the role is being handed over to it"),
-            Self::Placed => write!(f, "the best place for a missing instance"),
-            Self::Evened { from } => write!(f, "relieves {from}, which has two more or above"),
-            Self::Outranks { from } => write!(f, "instead of {from}, which has a lower hash"),
-            Self::Shed { from } => write!(f, "relieves {from}, which has too much"),
-            Self::Spread { from } => write!(f, "instead of {from}, whose zone has more of them"),
-            Self::MadeWay { from, role } => write!(f, "instead of {from}, where it makes way for {role}"),
+            Self::Incumbent => write!(f, "already hosts the role and keeps it"),
+            Self::Reserved => write!(f, "the role is being handed over to this node"),
+            Self::Placed => write!(f, "the best candidate for a missing instance"),
+            Self::Evened { from } => write!(f, "rebalanced from {from}, which runs at least two more instances"),
+            Self::Outranks { from } => write!(f, "takes over from {from}, which has a lower rendezvous hash"),
+            Self::Shed { from } => write!(f, "rebalanced from {from}, which runs more than its fair share"),
+            Self::Spread { from } => write!(f, "takes over from {from}, whose zone has more instances of the role"),
+            Self::MadeWay { from, role } => write!(f, "takes over from {from}, to make room there for {role}"),
         }
     }
 }
@@ -26,13 +26,15 @@ impl fmt::Display for PlacementReason {
 impl fmt::Display for RemovalReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::TooMany => write!(f, "gives it up: there are more than wanted"),
-            Self::Beside { role } => write!(f, "gives it up: must not be beside {role}, which is older"),
-            Self::Evened { to } => write!(f, "gives it to {to}, which has two fewer or less"),
-            Self::Outranked { to } => write!(f, "gives it to {to}, which has a higher hash"),
-            Self::Shed { to } => write!(f, "gives it to {to}: has too much"),
-            Self::Spread { to } => write!(f, "gives it to {to}: its zone has more of them"),
-            Self::MakesWay { to, role } => write!(f, "gives it to {to}: makes way for {role}"),
+            Self::TooMany => write!(f, "releases the role: more instances are running than wanted"),
+            Self::Beside { role } => write!(f, "releases the role: anti-affinity with the older role {role}"),
+            Self::Evened { to } => write!(f, "hands the role over to {to}, which runs at least two fewer instances"),
+            Self::Outranked { to } => write!(f, "hands the role over to {to}, which has a higher rendezvous hash"),
+            Self::Shed { to } => write!(f, "hands the role over to {to}: runs more than its fair share"),
+            Self::Spread { to } => {
+                write!(f, "hands the role over to {to}: its own zone has more instances of the role")
+            }
+            Self::MakesWay { to, role } => write!(f, "hands the role over to {to}, to make room for {role}"),
         }
     }
 }
@@ -40,16 +42,20 @@ impl fmt::Display for RemovalReason {
 impl fmt::Display for Obstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Kind => write!(f, "cannot build the kind"),
-            Self::Leaves => write!(f, "leaves the cluster"),
-            Self::Unready => write!(f, "came back too often and waits"),
-            Self::Label { label, wanted, has: Some(has) } => write!(f, "has {label} = {has}, not {wanted}"),
-            Self::Label { label, wanted, has: None } => write!(f, "has no label {label} = {wanted}"),
-            Self::Failed { why, until } => write!(f, "failed ({why}), is not asked until {until}"),
-            Self::Beside { role } => write!(f, "must not be beside {role}"),
-            Self::Disk => write!(f, "has a disk that fails or hangs"),
+            Self::Kind => write!(f, "has not registered the role kind"),
+            Self::Leaves => write!(f, "is leaving the cluster"),
+            Self::Unready => write!(f, "is flapping (went Down too often) and must wait"),
+            Self::Label { label, wanted, has: Some(has) } => {
+                write!(f, "has the label {label} = {has}, but the role requires {wanted}")
+            }
+            Self::Label { label, wanted, has: None } => write!(f, "lacks the required label {label} = {wanted}"),
+            Self::Failed { why, until } => {
+                write!(f, "the role failed here ({why}), so the node is excluded until {until}")
+            }
+            Self::Beside { role } => write!(f, "excluded by anti-affinity with {role}"),
+            Self::Disk => write!(f, "has a disk that is failing or hanging"),
             Self::NonVoting => write!(f, "is a non-voting member"),
-            Self::SameNode => write!(f, "another run of the node has it"),
+            Self::SameNode => write!(f, "another process with the same node name hosts the role"),
         }
     }
 }
@@ -59,8 +65,10 @@ impl fmt::Display for PolicyBlock {
         let Self { policy, nodes, roster } = self;
         match policy {
             PartitionPolicy::Overlap => write!(f, "{nodes} nodes are in view"),
-            PartitionPolicy::Majority => write!(f, "{nodes} nodes of {roster} are in view, and no majority"),
-            PartitionPolicy::Quorum(least) => write!(f, "{nodes} nodes are in view, fewer than its quorum of {least}"),
+            PartitionPolicy::Majority => write!(f, "{nodes} of {roster} nodes are in view, which is not a majority"),
+            PartitionPolicy::Quorum(least) => {
+                write!(f, "{nodes} nodes are in view, fewer than the role's quorum of {least}")
+            }
         }
     }
 }
@@ -72,13 +80,19 @@ impl RankedCandidate {
             return chosen.to_string();
         }
         if self.waits {
-            return "has it next, once a role that must not be beside it has gone".to_owned();
+            return "gets the role once a role that it has anti-affinity with has stopped".to_owned();
         }
         if let Some(given_up) = &self.removal {
             return given_up.to_string();
         }
         self.obstacle.as_ref().map_or_else(
-            || if full { "as many run as are wanted".to_owned() } else { "could take it".to_owned() },
+            || {
+                if full {
+                    "not needed: all wanted instances are assigned".to_owned()
+                } else {
+                    "is eligible for the role".to_owned()
+                }
+            },
             Obstacle::to_string,
         )
     }
@@ -108,8 +122,10 @@ impl fmt::Display for Explanation {
         let of = if (1..view.len()).contains(roster) { format!(", {roster} voting") } else { format!(" of {roster}") };
         writeln!(f, "view {fingerprint}, {state}, {} nodes{of}: {}", view.len(), Escaped(names.join(" ")))?;
         let state = match (balance, uneven) {
-            (Balance::Even | Balance::Rendezvous, true) => ", roles move once no node has come or gone for a while",
-            (Balance::Rendezvous, false) => ", the highest hashes of role and node decide",
+            (Balance::Even | Balance::Rendezvous, true) => {
+                ", roles are rebalanced once membership has been stable for a while"
+            }
+            (Balance::Rendezvous, false) => ", the nodes with the highest rendezvous hash for the role are chosen",
             _ => "",
         };
         writeln!(f, "balance {balance}{state}")?;

@@ -55,7 +55,7 @@ impl RoleSupervisor {
         if is_broken(Rule::TokenNotAbove) {
             return FencingToken { stamp: seen.unwrap_or(stamp), replica: self.own };
         }
-        assert!(seen.is_none_or(|seen| stamp > seen), "fencing tokens of {role} ran out");
+        assert!(seen.is_none_or(|seen| stamp > seen), "the fencing tokens of {role} are exhausted");
         self.highest_stamps.entry(role.to_owned()).or_default().token = stamp;
         FencingToken { stamp, replica: self.own }
     }

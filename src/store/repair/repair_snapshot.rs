@@ -28,7 +28,7 @@ const ROW_OVERHEAD_BYTES: u64 = 16;
 
 /// Prevents the collection of tombstones while it exists.
 #[derive(Debug)]
-#[must_use = "tombstones are kept only as long as it lives"]
+#[must_use = "tombstones are retained only while this guard is alive"]
 pub struct TombstoneGcGuard(Arc<AtomicUsize>);
 
 impl TombstoneGcGuard {

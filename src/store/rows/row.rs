@@ -48,10 +48,10 @@ pub struct TableName(Arc<str>);
 #[non_exhaustive]
 pub enum TableNameError {
     /// The text is empty.
-    #[error("a table name is empty; give it 1 to {} bytes", TableName::MAX_BYTES)]
+    #[error("the table name is empty; use 1 to {} bytes", TableName::MAX_BYTES)]
     Empty,
     /// The text is longer than [`TableName::MAX_BYTES`].
-    #[error("a table name has {bytes} bytes; shorten it to {}", TableName::MAX_BYTES)]
+    #[error("the table name has {bytes} bytes; shorten it to at most {} bytes", TableName::MAX_BYTES)]
     TooLong {
         /// Its length.
         bytes: usize,

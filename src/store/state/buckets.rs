@@ -81,7 +81,7 @@ impl<'de> Deserialize<'de> for BucketHashes {
         }
         let UncheckedBucketHashes { rows, owners } = UncheckedBucketHashes::deserialize(deserializer)?;
         if (rows.len(), owners.len()) != (ROW_DIGEST_BUCKETS, OWNER_ROW_DIGEST_BUCKETS) {
-            return Err(serde::de::Error::custom("bucket hashes of the wrong number of buckets"));
+            return Err(serde::de::Error::custom("the list of bucket hashes has the wrong length"));
         }
         Ok(Self { rows, owners })
     }

@@ -23,7 +23,8 @@ impl Store {
     pub(in crate::store) fn lock(&self) -> StoreLockGuard<'_> {
         assert!(
             !thread_holds_store_lock(),
-            "a table was used by code that runs while it is locked: by a closure of `update`, an index or the order of a key"
+            "this method cannot be called while a table is locked: in an `update` closure, an index function or a \
+             key's `Ord` implementation; call it before the write"
         );
         let core = self.core.lock().ignore_poison();
         StoreLockGuard(core, StoreLockHeldMarker::begin())

@@ -8,35 +8,36 @@ use crate::util::text::Escaped;
 #[non_exhaustive]
 pub enum StoreWriteError {
     /// The node is not ready: it has not finished its first pull.
-    #[error("this node is not ready to write; wait until it is")]
+    #[error("this node is not ready to write; wait until the node is ready")]
     NotReady,
     /// The node has left or is about to leave, so no other node would keep the write.
-    #[error("this node has left; start a new one to write")]
+    #[error("this node has left the cluster; start a new node to write")]
     Closed,
     /// The write came from code that runs within another write to a table.
     #[error(
-        "a table was written to from a closure of `update` or the like, which runs within another write; write when that is over"
+        "a table was written to during another write, for example in an `update` closure; write after the outer write \
+         has finished"
     )]
     Nested,
     /// The key is empty.
-    #[error("the key is empty; give it 1 to {MAX_KEY} bytes")]
+    #[error("the key is empty; use 1 to {MAX_KEY} bytes")]
     KeyEmpty,
     /// The key is longer than [`MAX_KEY`].
-    #[error("the key has {bytes} bytes; shorten it to {MAX_KEY}")]
+    #[error("the key has {bytes} bytes; shorten it to at most {MAX_KEY} bytes")]
     KeyTooLong {
         /// Its encoded length.
         bytes: usize,
     },
     /// The value is longer than [`MAX_VALUE`].
-    #[error("the value has {bytes} bytes; shorten it to {MAX_VALUE} or split it over several keys")]
+    #[error("the value has {bytes} bytes; shorten it to at most {MAX_VALUE} bytes, or split it across several keys")]
     ValueTooLong {
         /// Its encoded length.
         bytes: usize,
     },
     /// The table is full.
     #[error(
-        "the table {table} has no room for {needed} more bytes: it holds {bytes} and may hold {quota}; remove rows, or \
-         open it with a larger quota",
+        "the table {table} has no room for {needed} more bytes: it holds {bytes} bytes and its quota is {quota}; \
+         remove rows, or open it with a larger quota",
         table = Escaped(.table)
     )]
     Quota {

@@ -97,7 +97,7 @@ fn a_refusal_has_the_path_and_the_remedy() {
     }
     let payment = session(vec![Event::Login { from: IP }, Event::Payment { amount: 1, from: IP }]);
     let cases = [
-        (encode::<_, MessagePack>(&payment, ValueUsage::Message), "at `events[]`: ", "write it as a string"),
+        (encode::<_, MessagePack>(&payment, ValueUsage::Message), "at `events[]`: ", "serialize it as a string"),
         (encode::<_, Postcard>(&payment, ValueUsage::Message), "at `host`: ", "use names"),
         (
             encode::<_, MessagePack>(&Ok::<_, ()>([NameFirst::Ip(IP)]), ValueUsage::Stored),

@@ -98,7 +98,7 @@ view of 1, fingerprint f1
   larry   0000000000000001  127.0.0.1:4871  alive     yes
   moe     0000000000000002  127.0.0.1:4872  down      no
   role    kind   wanted  assigned  running  hosts
-  door    door   2       1         1        larry running, no place for 1 more: 1 could host it
+  door    door   2       1         1        larry running, no eligible node for 1 more: 1 could host the role
   gate-1  gate   1       1         0        larry draining
   lamp    lamp   1       0         0        larry failed (no power), nowhere: it failed wherever it was tried
   siren   siren  1       0         0        nowhere: no member registered this kind; did you mean lamp?

@@ -78,7 +78,7 @@ pub(super) mod measuring {
                 if let Err(why) = gauge.set(percent) {
                     log!(debug,
                         why = %crate::util::text::Escaped(&why),
-                        "a measurement of this host is invalid and was ignored"
+                        "an invalid CPU or memory measurement of this host was ignored"
                     );
                     return;
                 }

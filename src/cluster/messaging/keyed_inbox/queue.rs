@@ -133,6 +133,6 @@ impl Drop for AbandonedCalls {
 /// Runs a function that may drop a value of the application.
 pub(super) fn run_catching_drop_panic(function: impl FnOnce()) {
     if let Err(why) = catch_panic(function) {
-        log!(error, why, "a message panicked while it was dropped");
+        log!(error, why, "a message's `Drop` implementation panicked");
     }
 }

@@ -52,12 +52,13 @@ impl JsonTable {
         if self.is_inexact_copy(key, text)? {
             return Ok(());
         }
-        let wrong = |why| JsonEditError::Types(format!("the value does not fit the table: {why}"));
+        let wrong = |why| JsonEditError::Types(format!("the value does not match the table's type: {why}"));
         let mut parts = guarded(|| encode(text)).map_err(wrong)?;
         if let Some(present) = self.bytes_shown_as(key, text) {
             parts = vec![present.into()];
         } else if let Some(present) = self.job_record(key) {
-            let inexact = || wrong("JSON cannot hold a part of the job that it changes; enqueue a new job".to_owned());
+            let inexact =
+                || wrong("the edit changes a part of the job that JSON cannot represent; enqueue a new job".to_owned());
             parts = vec![keep_unchanged_job_parts(&present, &parts.concat()).ok_or_else(inexact)?];
         }
         match self.form() {
@@ -100,16 +101,18 @@ impl JsonTable {
         let given = || serde_json::from_str::<Json>(&with_json_escapes(text)).unwrap_or_default();
         let is_long_list = || given().as_array().is_some_and(|members| 2 * members.len() > MAX_MEMBERS_OF_ONE_KEY);
         let why = if present.left_out > 0 && is_long_list() {
-            "`get` shows only some members of the present value, and `set` would remove the others"
+            "`get` shows only some elements of the current value, so `set` would remove the others"
         } else if self.is_changed_by_json(&present.value) && self.job_record(key).is_none() {
-            "JSON cannot hold all of the present value, and `set` would change parts that look unchanged"
+            "JSON cannot represent all of the current value, so `set` would change parts that look unchanged"
         } else {
             return Ok(false);
         };
         if given() == self.decode(&present).value {
             return Ok(true);
         }
-        Err(JsonEditError::Types(format!("{why}; change it in the program, or remove it and then set a new one")))
+        Err(JsonEditError::Types(format!(
+            "{why}; change the value in the application, or remove it and then set a new value"
+        )))
     }
 
     /// Removes a key, also if its value does not decode. Returns whether it had a value.

@@ -47,7 +47,9 @@ impl FromStr for PageCursor {
             _ => None,
         };
         let key = || Base64UrlUnpadded::decode_vec(text.strip_prefix('k')?).ok().map(Self::Key);
-        slot().or_else(key).ok_or_else(|| format!("{text:?} is no cursor; give the `next` of the page before"))
+        slot()
+            .or_else(key)
+            .ok_or_else(|| format!("{text:?} is not a valid cursor; pass the `next` value of the previous page"))
     }
 }
 
@@ -93,13 +95,13 @@ impl JsonTable {
 
     /// The error for a request that needs the types.
     pub(super) fn types_are_unknown(&self) -> String {
-        format!("this node lacks the types of the table {:?}; {}", self.name(), self.remedy())
+        format!("this node does not know the key and value types of the table {:?}; {}", self.name(), self.remedy())
     }
 
     fn remedy(&self) -> &'static str {
         match self.open {
-            Some(_) => "call `readable()` on the table in the program of this node",
-            None => "ask a node whose program opens the table and calls `readable()` on it",
+            Some(_) => "call `readable()` on the table in this node's application",
+            None => "query a node whose application opens the table and calls `readable()` on it",
         }
     }
 
@@ -115,7 +117,7 @@ impl JsonTable {
     /// Encodes a key that is given as JSON, or as a string without quotes.
     pub(crate) fn encode_key(&self, text: &str) -> Result<Vec<u8>, String> {
         let keys = self.keys.ok_or_else(|| self.types_are_unknown())?;
-        guarded(|| (keys.encode)(text)).map_err(|why| format!("the key does not fit the table: {why}"))
+        guarded(|| (keys.encode)(text)).map_err(|why| format!("the key does not match the table's key type: {why}"))
     }
 
     /// The row of an encoded key.
@@ -123,8 +125,9 @@ impl JsonTable {
         let entry = self.entry(key, MAX_MEMBERS_OF_ONE_KEY)?;
         let mut row = self.decode(&entry);
         if self.is_changed_by_json(&entry.value) {
-            row.problem
-                .get_or_insert_with(|| "JSON cannot hold all of this value, so `set` cannot restore it".to_owned());
+            row.problem.get_or_insert_with(|| {
+                "JSON cannot represent all of this value, so `set` cannot restore it".to_owned()
+            });
         }
         Some(row)
     }

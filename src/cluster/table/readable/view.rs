@@ -183,5 +183,5 @@ impl JsonTable {
 
 /// Runs a codec. A panic of the application's code becomes an error.
 pub(super) fn guarded<T>(convert: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
-    catch_panic(convert).map_err(|why| format!("the code of its type {why}"))?
+    catch_panic(convert).map_err(|why| format!("the type's serde code {why}"))?
 }

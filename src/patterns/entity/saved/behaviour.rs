@@ -51,7 +51,7 @@ pub trait SavedEntity: Default + Serialize + DeserializeOwned + Send + 'static {
     /// After a call has cleared the alarm, this runs only on a paused host that had just begun it.
     fn alarm(&mut self, context: &mut SavedContext<Self>) -> impl Future<Output = RoleResult> + Send {
         let _ = context;
-        async { Err("this type does not implement `alarm`".into()) }
+        async { Err("this entity type does not implement `alarm`".into()) }
     }
 
     /// Makes one state of several [versions](crate::entity#conflicts), as after a netsplit. The version with the
@@ -97,7 +97,10 @@ pub(crate) type AppState = Arc<dyn Any + Send + Sync>;
 
 /// [`SavedContext::app_state`] was asked for a type that this node has not registered with the entity.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("this type of entities has no {type_name}; give a value of just this type to `Builder::saved_entity_with`")]
+#[error(
+    "this entity type has no application state of type {type_name}; pass a value of exactly that type to \
+     `Builder::saved_entity_with`"
+)]
 #[non_exhaustive]
 pub struct AppStateError {
     /// The type that was asked for.
@@ -165,6 +168,9 @@ impl<E: SavedEntity> SavedContext<E> {
 
     /// Lets [`SavedEntity::alarm`] run after this time, in place of any earlier alarm. A stop of all nodes counts as
     /// time, and a correction of the clocks does not.
+    ///
+    /// # Panics
+    /// If called in a table's `update` closure or an index function.
     #[doc(alias("reminder", "timer"))]
     pub fn set_alarm(&mut self, delay: Duration) {
         let node = &self.cluster.node;

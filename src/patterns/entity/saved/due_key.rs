@@ -57,7 +57,7 @@ impl SavedShard {
                     Ok(Answer::Reply(reply)) => return Some(reply),
                     Ok(Answer::Repeat) | Err(OwnCallError::NotBegun) => None,
                     Ok(answer) => answer.describe_failure(),
-                    Err(OwnCallError::Refused) => Some("its key is not of this type".to_owned()),
+                    Err(OwnCallError::Refused) => Some("the entity's key does not match the key type".to_owned()),
                 };
                 if let Some(why) = failure {
                     self.report_retry(why);

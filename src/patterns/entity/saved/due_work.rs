@@ -63,7 +63,7 @@ async fn deliver(mut due: DueKey, outbox: Vec<OutboxEntry>) {
             Ok(()) => report.arrived.push(entry.id),
             Err(why) => {
                 report.is_uncertain |= matches!(why, MessageError::Timeout { .. } | MessageError::Interrupted { .. });
-                report.error = Some(format!("{} has not taken a job: {why}", entry.entity));
+                report.error = Some(format!("{} did not accept a job: {why}", entry.entity));
                 failed_types.insert(entry.entity);
             }
         }

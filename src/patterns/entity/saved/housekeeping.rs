@@ -39,7 +39,12 @@ pub(crate) fn host_type<E: SavedEntity>(cluster: &Cluster, spec: &EntitySpec, is
     let saved = match SavedType::open::<E>(cluster, spec, is_durable) {
         Ok(saved) => Arc::new(saved),
         Err(why) => {
-            return log!(error, "the saved entities of type {} cannot run here: {}", Escaped(name), Escaped(&why));
+            return log!(
+                error,
+                "the saved entities of type {} cannot run on this node: {}",
+                Escaped(name),
+                Escaped(&why)
+            );
         }
     };
     if is_durable && !spec.waits_for_disk {

@@ -81,9 +81,9 @@ impl Answer {
         Some(match self {
             Self::Reply(_) => return None,
             Self::Failed(why) | Self::CallNotUnderstood(why) => why.clone(),
-            Self::StateNotUnderstood(why) => format!("the saved state is not understood: {why}"),
-            Self::StateTooLarge(bytes) => format!("the state would have {bytes} bytes"),
-            Self::Repeat | Self::Forgotten => "it was interrupted".to_owned(),
+            Self::StateNotUnderstood(why) => format!("failed to deserialize the entity's saved state: {why}"),
+            Self::StateTooLarge(bytes) => format!("the entity's state would have {bytes} bytes, which is too large"),
+            Self::Repeat | Self::Forgotten => "the call was interrupted".to_owned(),
         })
     }
 }

@@ -112,7 +112,7 @@ impl SavedType {
         let mut error = version.agenda.failed_work().map(|work| work.error.clone());
         let state = version.state.filter(|_| with_state).map(|state| (self.state_as_json)(&state)).transpose();
         if let Err(why) = &state {
-            error = Some(format!("the state cannot be shown: {why}"));
+            error = Some(format!("the entity's state cannot be displayed: {why}"));
         }
         let named_key = (self.key_with_names)(key).unwrap_or_default();
         SavedReport {

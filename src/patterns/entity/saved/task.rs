@@ -33,7 +33,7 @@ pub(crate) async fn run_saved_shard<E: SavedEntity>(
     context: RoleContext,
 ) -> RoleResult {
     let saved =
-        SavedTypes::of(&context.cluster().node).get(&spec.name).ok_or("the tables of this type are not open")?;
+        SavedTypes::of(&context.cluster().node).get(&spec.name).ok_or("the tables of this entity type are not open")?;
     saved.configure_agenda(context.cluster());
     let running = RunningShard::attach::<E::Key>(Arc::clone(&spec), context);
     let shard = Arc::new(SavedShard::new(&spec, saved, Arc::clone(&running)));
@@ -160,7 +160,7 @@ impl<E: SavedEntity> EntityTask<'_, E> {
         }
         let answer = self.turns.take(self.saver, generation, Turn::Alarm, None).await?;
         if let Some(error) = answer.describe_failure() {
-            shard.report_retry(format!("its alarm has failed: {error}"));
+            shard.report_retry(format!("the entity's alarm failed: {error}"));
             let now = self.saver.now();
             self.saver.with_content(generation, |content| content.postpone_alarm(now, &error))?;
         }

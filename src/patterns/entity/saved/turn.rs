@@ -139,7 +139,7 @@ async fn unless_aborted<R>(
     tokio::select! {
         biased;
         outcome = turn => outcome,
-        () = poll_fn(|_| receiver.poll_aborted()) => Err("an operator has ended the entity".into()),
+        () = poll_fn(|_| receiver.poll_aborted()) => Err("an operator stopped the entity".into()),
     }
 }
 
@@ -178,7 +178,7 @@ fn record(
 fn encode_reply<R: Serialize + DeserializeOwned>(reply: &R) -> Result<Bytes, String> {
     let bytes = Names.encode_unmarked(reply, ValueUsage::DecodedMessage)?;
     if bytes.len() > MAX_REPLY_BYTES {
-        return Err(format!("the answer has {} bytes, and {MAX_REPLY_BYTES} fit", bytes.len()));
+        return Err(format!("the reply has {} bytes, which exceeds the limit of {MAX_REPLY_BYTES}", bytes.len()));
     }
     Ok(bytes.into_vec().into())
 }

@@ -62,7 +62,7 @@ fn an_explanation_prints_as_a_table() {
     assert_eq!(lines[0], "role gate (k): 2 asked for, 2 can run, 2 assigned");
     assert!(lines[1].ends_with("not converged, 3 nodes of 3: node-01 node-02 node-03"), "{text}");
     assert_eq!((lines[2], lines.len()), ("balance sticky", 7), "{text}");
-    assert!(text.contains("instead of node-0") && text.contains("gives it to node-03"), "{text}");
+    assert!(text.contains("takes over from node-0") && text.contains("hands the role over to node-03"), "{text}");
     let starts: BTreeSet<_> = lines[3..].iter().map(|line| line.find("node")).collect();
     assert_eq!(starts.len(), 1, "columns stand below each other: {text}");
 }
