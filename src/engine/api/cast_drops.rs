@@ -36,10 +36,10 @@ impl fmt::Display for CastDropReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Full => "a queue was full",
-            Self::Ended => "the receiver had ended",
-            Self::NotReachable => "the node of the receiver was not reached",
-            Self::Interrupted => "the connection broke, and some of them may have arrived",
-            Self::NotUnderstood => "the receiver takes no casts of this type",
+            Self::Ended => "the receiver had stopped",
+            Self::NotReachable => "the receiver's node was unreachable",
+            Self::Interrupted => "the connection broke, although some of them may have arrived",
+            Self::NotUnderstood => "the receiver does not accept casts of this type",
         })
     }
 }

@@ -31,10 +31,10 @@ const MAX_NAMED_ROLES: usize = 5;
 
 /// The way out of a wait for disks or voters.
 pub(crate) const AWAITED_DISKS_REMEDY: &str =
-    "start these nodes, or run `unisono forget NAME` for each that is gone for good";
+    "start these nodes, or run `unisono forget NAME` for each one that is permanently gone";
 
-const ROLE_COUNT_REMEDY: &str = "see what it waits for with `unisono explain`";
-const ROLE_SPEC_REMEDY: &str = "make the configurations equal, and give a changed spec a higher `revision`";
+const ROLE_COUNT_REMEDY: &str = "run `unisono explain ROLE` to see what the role is waiting for";
+const ROLE_SPEC_REMEDY: &str = "use the same spec on all nodes, and give a changed spec a higher `revision`";
 
 /// The log level and the texts of an event. The texts are not escaped yet.
 struct EventText {
@@ -95,50 +95,58 @@ impl Event {
         match self {
             // Members
             Self::Joined { node, .. } => EventText::new(INFO, format!("{node} joined")),
-            Self::Suspected { node, .. } => EventText::new(DEBUG, format!("{node} does not answer")),
+            Self::Suspected { node, .. } => EventText::new(DEBUG, format!("{node} is not responding")),
             Self::Down { node, cause, .. } => {
                 let remedy = "restart the node or check its host and the network, and run `unisono forget NAME` only \
                               if it is permanently gone";
                 EventText::new(WARN, format!("{node} went down: {cause}")).with_remedy(remedy)
             }
             Self::Left { node, .. } => EventText::new(INFO, format!("{node} left")),
-            Self::Rejoined { node, .. } => EventText::new(INFO, format!("{node} came back")),
+            Self::Rejoined { node, .. } => EventText::new(INFO, format!("{node} rejoined")),
             Self::Stalled { node, .. } => {
-                let remedy = "look for code that blocks where it should await";
+                let remedy = "look for code that blocks the async runtime";
                 EventText::new(WARN, format!("the application on {node} is stalled")).with_remedy(remedy)
             }
-            Self::Resumed { node, .. } => EventText::new(INFO, format!("the application on {node} responds again")),
+            Self::Resumed { node, .. } => {
+                EventText::new(INFO, format!("the application on {node} is responding again"))
+            }
             Self::Ready => EventText::new(INFO, "this node is ready"),
             Self::Unready { wait } => {
-                let problem =
-                    format!("this node takes no roles for {wait:?}, because other members repeatedly found it Down");
-                let remedy = "check the load of this host, and its link";
+                let problem = format!(
+                    "this node is flapping and accepts no roles for {wait:?}, because other members repeatedly marked \
+                     it Down"
+                );
+                let remedy = "check this host's load and network link";
                 EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::Converged { view } => {
-                EventText::new(DEBUG, format!("all members agree: {}", format_node_name_list(view)))
+                EventText::new(DEBUG, format!("all members have converged: {}", format_node_name_list(view)))
             }
             Self::BucketsRepaired { replica, rows } => {
-                EventText::new(INFO, format!("buckets were repaired with {rows} rows of replica {replica}"))
+                EventText::new(INFO, format!("anti-entropy repair fetched {rows} missing rows from replica {replica}"))
             }
             Self::IslandsMerged { resurrected } => {
-                let problem = format!("two parts of the cluster merged, and {resurrected} removed rows came back");
+                let problem = format!(
+                    "two parts of the cluster merged after running separately, and {resurrected} removed rows \
+                     reappeared"
+                );
                 EventText::new(INFO, problem)
             }
             Self::TableCreatedTwice { table } => {
-                let problem = format!("nodes that were apart have both created the table {table:?}");
-                let remedy =
-                    "check its rows, and set `founding.min_nodes` or `founding.join_only` so that no node begins alone";
+                let problem = format!("two nodes both initialized table {table:?} while disconnected from each other");
+                let remedy = "check the table's rows, and set `founding.min_nodes` or `founding.join_only` so that no \
+                              node bootstraps a cluster alone";
                 EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::TablesDiffer { node, lasted } => {
                 let problem =
                     format!("some rows have differed between this node and {node} for {} s", lasted.as_secs());
-                let remedy = "check that TCP passes in both directions, and that the link carries all writes";
+                let remedy = "check that TCP is allowed in both directions, and that the link has enough bandwidth for \
+                              the write rate";
                 EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::Evicted { replica, why: why @ EvictionReason::Quota } => {
-                let remedy = "restart that node before it returns";
+                let remedy = "restart that node before it reconnects";
                 EventText::new(WARN, format!("replica {replica} was evicted early: {why}")).with_remedy(remedy)
             }
             Self::Evicted { replica, why } => {
@@ -150,38 +158,50 @@ impl Event {
             // The start and the end of this node
             Self::Unconfirmed { strategy, error } => {
                 let why = match (strategy, error) {
-                    (Some(strategy), Some(why)) => format!("the strategy {strategy} fails: {why}"),
-                    (Some(strategy), None) => format!("the strategy {strategy} has not answered yet"),
-                    (None, _) => "it is still asking the nodes that it has found".to_owned(),
+                    (Some(strategy), Some(why)) => format!("discovery strategy {strategy} is failing: {why}"),
+                    (Some(strategy), None) => format!("discovery strategy {strategy} has not answered yet"),
+                    (None, _) => "it is still contacting the discovered nodes".to_owned(),
                 };
                 let problem = format!(
                     "this node may have missed a running cluster, so it fails its readiness probe and starts no role \
                      that needs a majority: {why}"
                 );
-                let remedy = "fix discovery, and stop no other node until this one is confirmed";
+                let remedy = "fix discovery, and do not stop any other node until this node passes its readiness probe";
                 EventText::new(WARN, problem).with_remedy(remedy)
             }
-            Self::Confirmed => EventText::new(INFO, "this node is confirmed, and passes its readiness probe"),
+            Self::Confirmed => EventText::new(
+                INFO,
+                "this node has confirmed its cluster membership, and now passes its readiness probe",
+            ),
             Self::FoundedWithoutCarrier { interface } => {
-                let problem = format!("this node bootstrapped a cluster while {interface} had no carrier");
-                let remedy = "if other hosts run, set `founding.min_nodes` to a majority of the voters";
+                let problem =
+                    format!("this node bootstrapped a cluster while network interface {interface} had no carrier");
+                let remedy = "if the cluster has other hosts, set `founding.min_nodes` to a majority of the voters";
                 EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::FoundedAfterEmptyLookup { strategy } => {
-                let problem = format!("this node founded a cluster, because the strategy {strategy} names no node");
-                let remedy = "if other nodes run, correct that strategy";
+                let problem = format!(
+                    "this node bootstrapped a new cluster, because discovery strategy {strategy} found no nodes"
+                );
+                let remedy = "if other nodes are running, fix that strategy's settings";
                 EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::MachineTaken { why, left: Some(left) } => {
-                let problem = format!("the provider takes this machine away in {left:.0?}, so this node leaves: {why}");
+                let problem = format!(
+                    "the cloud provider will reclaim this machine in {left:.0?}, so this node is leaving the cluster: \
+                     {why}"
+                );
                 EventText::new(INFO, problem)
             }
             Self::MachineTaken { why, .. } => {
-                let problem = format!("the provider takes this machine away, so this node leaves: {why}");
+                let problem =
+                    format!("the cloud provider will reclaim this machine, so this node is leaving the cluster: {why}");
                 EventText::new(INFO, problem)
             }
             Self::RowsLost { rows } => {
-                let problem = format!("this node has left with {rows} rows that no other node is known to hold");
+                let problem = format!(
+                    "this node has left with {rows} rows that are not known to be replicated to any other node"
+                );
                 let remedy = "write these rows again, and in future keep one node running or make the table durable";
                 EventText::new(WARN, problem).with_remedy(remedy)
             }
@@ -191,30 +211,37 @@ impl Event {
                 let remedy = "free space on that disk, or replace it";
                 EventText::new(WARN, format!("this node cannot write to its data directory: {why}")).with_remedy(remedy)
             }
-            Self::StorageResumed => EventText::new(INFO, "the data directory has all rows again"),
+            Self::StorageResumed => EventText::new(INFO, "the data directory is writable and up to date again"),
             Self::StoredTypesDiffer { table, stored, ours } => {
                 let problem = format!(
-                    "the rows of table {table:?} were stored as {stored:?}, and this node reads them as {ours:?}"
+                    "the rows of table {table:?} were stored as {stored:?}, but this node reads them as {ours:?}"
                 );
-                let remedy = "use the former types and copy the rows to a new table, or, if the bytes mean the same, \
-                              pass the former text to `TableConfig::accept_stored_types`";
+                let remedy = "read the rows with the old types and copy them to a new table, or, if the stored bytes \
+                              keep their meaning, pass the stored type string to `TableConfig::accept_stored_types`";
                 EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::DataSetAside { path, reason } => {
-                let problem = format!("the data file is not used, because {reason}; it is kept as {path:?}");
+                let problem = format!("the data file was quarantined as {path:?}, because {reason}");
                 let remedy = "check the disk, and delete that file if no rows are missing";
                 EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::DirectoryCopied { node } => {
-                let problem =
-                    format!("this node ends, because it and the live member {node} have copies of one data directory");
-                let remedy = "set `storage.detach` to run a copy by itself, or join with an empty directory";
+                let problem = format!(
+                    "this node is shutting down, because it and live member {node} use copies of the same data \
+                     directory"
+                );
+                let remedy = "set `storage.detach` to run the copy on its own, or join with an empty directory";
                 EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::DisksAwaited { nodes, within } => {
                 let (level, wait) = match within {
-                    Some(within) => (INFO, format!("saved entities and jobs wait up to {within:?}")),
-                    None => (WARN, "roles, entities and jobs that need a majority wait".to_owned()),
+                    Some(within) => {
+                        (INFO, format!("after a full-cluster restart, saved entities and jobs wait up to {within:?}"))
+                    }
+                    None => (
+                        WARN,
+                        "after a full-cluster restart, roles, entities and jobs that need a majority wait".to_owned(),
+                    ),
                 };
                 let problem = format!("{wait} for the disks of {}", format_node_name_list(nodes));
                 EventText::new(level, problem).with_remedy(AWAITED_DISKS_REMEDY)
@@ -222,69 +249,75 @@ impl Event {
             Self::DisksGivenUp { nodes, waited } => {
                 let nodes = format_node_name_list(nodes);
                 let problem = format!(
-                    "saved entities and jobs go on without the disks of {nodes}, which did not come within {waited:?}"
+                    "saved entities and jobs resume without the disks of {nodes}, which did not rejoin within \
+                     {waited:?}"
                 );
-                let remedy = "expect kept versions and repeated jobs if they return, and raise \
+                let remedy = "expect conflicting versions and repeated jobs if these nodes return, and raise \
                               `founding.wait_for_disks` to wait longer";
                 EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::RolesUndeclared { roles, ends } => {
                 let (level, otherwise) = if *ends {
-                    (INFO, "wait up to five minutes for its end")
+                    (INFO, "wait up to five minutes for the automatic reset")
                 } else {
                     (WARN, "set `declarative_roles` on all nodes")
                 };
                 let (named, others) = roles.split_at(roles.len().min(MAX_NAMED_ROLES));
                 let more = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
-                let problem = format!("no member declares the spec in force of {}{more}", named.join(", "));
+                let problem =
+                    format!("no member declares the role spec that is still in effect for {}{more}", named.join(", "));
                 EventText::new(level, problem).with_remedy(format!("run `unisono reset-role NAME`, or {otherwise}"))
             }
             Self::MajorityLost { nodes } => {
                 let nodes = format_node_name_list(nodes);
-                let problem = format!("this side has no majority without {nodes}");
+                let problem =
+                    format!("quorum is lost: this node's side of the cluster has no majority without {nodes}");
                 EventText::new(WARN, problem).with_remedy(AWAITED_DISKS_REMEDY)
             }
             Self::DiskReplaced { node } => {
-                let problem =
-                    format!("{node} is back without the disk that was awaited, so the last saves may be missing");
-                let remedy = "if its volume is not mounted, restart it with that volume, and look for kept versions";
+                let problem = format!("{node} rejoined without its previous disk, so the latest saves may be missing");
+                let remedy = "if its volume is not mounted, restart the node with that volume, and check for \
+                              conflicting versions";
                 EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::VotersWithoutDisk { nodes, entity } => {
                 let nodes = format_node_name_list(nodes);
-                let problem =
-                    format!("members without a disk vote, so {entity} can get a second history after a stop of all");
+                let problem = format!(
+                    "members without a disk are voting, so the saved state of {entity} can diverge after a \
+                     full-cluster restart"
+                );
                 let remedy = format!("set `founding.non_voting` or `storage.data_dir` on {nodes}");
                 EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::NonVotersVote { released } => {
-                let problem = "non-voting members vote as long as a node has a release before 0.1.4";
+                let problem = "non-voting members still count as voters while any node runs a release older than 0.1.4";
                 EventText::new(WARN, problem).with_remedy(format!("upgrade {}", format_node_name_list(released)))
             }
             Self::DiskListLags { waited } => {
-                let problem = format!("the disk of this node has not stored a new member within {waited:?}");
-                EventText::new(WARN, problem).with_remedy("check its load")
+                let problem = format!("this node's disk is slow, and has not recorded a new member within {waited:?}");
+                EventText::new(WARN, problem).with_remedy("check the disk's I/O load")
             }
             Self::HostDiskFails { node, entity } => {
                 let problem = format!(
-                    "the disk of {node} fails or hangs, so it leaves the shards of {entity} to members whose disks \
-                     work"
+                    "the disk of {node} is failing or hanging, so its shards of {entity} move to members with healthy \
+                     disks"
                 );
-                EventText::new(WARN, problem).with_remedy("free room on that disk, or repair it")
+                EventText::new(WARN, problem).with_remedy("free space on that disk, or repair it")
             }
 
             // Time
             Self::ClockAhead { replica, ahead } => {
                 let problem = format!("the clock of replica {replica} is {ahead:.1?} ahead");
-                EventText::new(WARN, problem).with_remedy("set the clock of its host")
+                EventText::new(WARN, problem).with_remedy("synchronize its host's clock with NTP")
             }
             Self::TimeCorrected { from, to } => {
-                let problem = format!("the time of the cluster has stepped from {from} to {to}");
+                let problem = format!("cluster time jumped from {from} to {to}");
                 EventText::new(WARN, problem).with_remedy("check the clocks of all hosts")
             }
             Self::TimerRewound { role, name, until } => {
                 let problem = format!(
-                    "the timer {name} of role {role} may repeat its slots up to {until}, because the time went back"
+                    "timer {name} of role {role} may repeat its ticks up to {until}, because cluster time jumped \
+                     backwards"
                 );
                 EventText::new(WARN, problem).with_remedy("check the clocks of all hosts")
             }
@@ -292,14 +325,15 @@ impl Event {
             // Roles
             Self::RoleStarted { role, .. } => EventText::new(INFO, format!("role {role} started on this node")),
             Self::RoleTokenRaised { role, token } => {
-                EventText::new(DEBUG, format!("role {role} has a higher fencing token: {token}"))
+                EventText::new(DEBUG, format!("role {role} received a higher fencing token: {token}"))
             }
             Self::RoleMoves { role, to } => {
-                EventText::new(INFO, format!("role {role} moves from this node to {}", format_node_name_list(to)))
+                EventText::new(INFO, format!("role {role} is moving from this node to {}", format_node_name_list(to)))
             }
-            Self::RoleStays { role } => {
-                EventText::new(INFO, format!("role {role} stays on this node, because a long call or a job runs"))
-            }
+            Self::RoleStays { role } => EventText::new(
+                INFO,
+                format!("role {role} stays on this node, because a long call or a job is still running"),
+            ),
             Self::RoleStopped { role, why } => {
                 let problem = format!("role {role} stopped on this node: {why}");
                 if matches!(why, StopReason::Failed { .. }) {
@@ -314,12 +348,13 @@ impl Event {
             }
             Self::HandoverTimedOut { role, after } => {
                 let problem = format!("role {role} is stopping although its successor is not up after {after:.1?}");
-                let remedy = "set `leave_timeout`, and any deadline of the leave, to more than twice its start time";
+                let remedy =
+                    "set `leave_timeout`, and any shutdown deadline, to more than twice the role's startup time";
                 EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::RoleAborted { role, after } => {
                 let problem =
-                    format!("role {role} was aborted on this node, because it did not end within {after:.1?}");
+                    format!("role {role} was aborted on this node, because it did not stop within {after:.1?}");
                 let remedy = "check `stopped()` more often, or raise `stop_grace` and any shutdown deadline";
                 EventText::new(WARN, problem).with_remedy(remedy)
             }
@@ -328,50 +363,53 @@ impl Event {
                 let level = if matches!(origin, RoleOrigin::Configuration) { WARN } else { INFO };
                 let revision = declared.revision;
                 let problem = format!(
-                    "role {role} runs by another spec than this node declares, and both have revision {revision}"
+                    "role {role} runs with a different spec than this node declares, although both have revision \
+                     {revision}"
                 );
                 EventText::new(level, problem).with_remedy(ROLE_SPEC_REMEDY)
             }
             Self::RoleSpecDiffers { role, standing, declared, .. } => {
                 let problem = format!(
-                    "role {role} runs by revision {} of its spec, and this node declares revision {}",
+                    "role {role} runs with revision {} of its spec, but this node declares revision {}",
                     standing.revision, declared.revision
                 );
                 EventText::new(INFO, problem).with_remedy(ROLE_SPEC_REMEDY)
             }
             Self::RoleRemoved { role, revision, .. } => {
-                let problem =
-                    format!("role {role} does not run although this node declares it: revision {revision} removed it");
-                let remedy = "take it out of the configuration, or raise its `revision` there";
+                let problem = format!(
+                    "role {role} is not running although this node declares it: revision {revision} removed it"
+                );
+                let remedy = "remove the role from the configuration, or raise its `revision` there";
                 EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::BalanceDiffers { standing, declared } => {
-                let problem =
-                    format!("the cluster uses the balance `{standing}`, and this node is configured with `{declared}`");
-                EventText::new(WARN, problem).with_remedy("give all nodes the same `balance`")
+                let problem = format!(
+                    "the cluster uses the balancing mode `{standing}`, but this node is configured with `{declared}`"
+                );
+                EventText::new(WARN, problem).with_remedy("set the same `balance` on all nodes")
             }
             Self::RoleUnplaced { role, kind, why } => {
                 // While a cluster starts, it is smaller than the partition policy of some roles asks for.
                 let level = if matches!(why, Unplaced::Partition) { INFO } else { WARN };
-                let problem = format!("role {role} of kind {kind} has no place: {why}");
+                let problem = format!("role {role} of kind {kind} cannot be placed on any node: {why}");
                 EventText::new(level, problem).with_remedy(why.remedy())
             }
-            Self::RolePlaced { role } => EventText::new(INFO, format!("role {role} has a place again")),
+            Self::RolePlaced { role } => EventText::new(INFO, format!("role {role} is assigned to a node again")),
             Self::RoleStartSlow { role, lasted } => {
                 let problem = format!("role {role} has been starting on this node for {lasted:.0?}");
-                EventText::new(WARN, problem).with_remedy("look at what its task waits for")
+                EventText::new(WARN, problem).with_remedy("check what its task is waiting for")
             }
             Self::RoleGaveUp { role, node, why, .. } => {
-                let problem = format!("{node} gave up role {role}, because it failed too often: {why}");
+                let problem = format!("{node} gave up role {role} after too many failures: {why}");
                 EventText::new(WARN, problem).with_remedy("fix the cause of these failures")
             }
             Self::RoleExclusionOver { role, node, .. } => {
-                EventText::new(DEBUG, format!("{node} may run role {role} again"))
+                EventText::new(DEBUG, format!("{node} is eligible to run role {role} again"))
             }
             Self::RoleOverlap { role, instances, lasted, over } => {
                 let runs = if *over { "ran" } else { "has run" };
                 let problem = format!(
-                    "role {role} {runs} {instances} times at once for {lasted:.1?}, more than its spec asks for"
+                    "role {role} {runs} {instances} instances at once for {lasted:.1?}, more than its spec allows"
                 );
                 if *over {
                     EventText::new(INFO, problem)
@@ -380,7 +418,7 @@ impl Event {
                 }
             }
             Self::RoleGap { role, missing, lasted, over } => {
-                let (level, lacks) = if *over { (INFO, "lacked") } else { (WARN, "has lacked") };
+                let (level, lacks) = if *over { (INFO, "was missing") } else { (WARN, "has been missing") };
                 let level = if *lasted < MIN_ROLE_GAP_FOR_INFO_LOG { DEBUG } else { level };
                 let instances = if *missing == 1 { "instance" } else { "instances" };
                 let text = EventText::new(level, format!("role {role} {lacks} {missing} {instances} for {lasted:.1?}"));
@@ -388,14 +426,17 @@ impl Event {
             }
             Self::EvictedStillCount { nodes } => {
                 let nodes = format_node_name_list(nodes);
-                let problem = format!("this side has no majority, because evicted nodes still count: {nodes}");
-                let remedy = "forget those that will not come back";
+                let problem = format!(
+                    "this node's side of the cluster has no majority, because evicted nodes still count as voters: \
+                     {nodes}"
+                );
+                let remedy = "run `unisono forget NAME` for each one that is permanently gone";
                 EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::HandoverIncomplete { role, replica, waited } => {
                 let problem = format!(
-                    "role {role} starts after {waited:.1?}, although writes of its previous host {replica} may be \
-                     missing"
+                    "role {role} is starting after a wait of {waited:.1?}, although writes from its previous host \
+                     {replica} may be missing"
                 );
                 EventText::new(WARN, problem).with_remedy("check TCP connectivity between the members")
             }
@@ -403,7 +444,7 @@ impl Event {
             // Entities and jobs
             Self::EntityConflicts { entity, resolved, kept } => {
                 let problem = format!(
-                    "saved entities of type {entity} had several versions: {resolved} resolved, {kept} kept in the \
+                    "saved entities of type {entity} had conflicting versions: {resolved} resolved, {kept} kept in the \
                      table entity:{entity}/kept"
                 );
                 let remedy = "reapply any lost updates from that table, then remove its rows";
@@ -415,47 +456,49 @@ impl Event {
             }
             Self::EntityStartSlow { entity, lasted } => {
                 let problem = format!("an entity of type {entity} has been starting for {lasted:.0?}");
-                EventText::new(WARN, problem).with_remedy("the doctor names it")
+                EventText::new(WARN, problem).with_remedy("run `unisono doctor` to see its key")
             }
             Self::EntityAborted { entity, after } => {
                 let problem =
-                    format!("an entity of type {entity} was aborted, because it did not end within {after:.1?}");
+                    format!("an entity of type {entity} was aborted, because it did not stop within {after:.1?}");
                 EventText::new(WARN, problem).with_remedy("return as soon as the mailbox closes, or raise `stop_grace`")
             }
             Self::EntityRetries { entity, why } => {
-                let problem = format!("an entity of type {entity} has to try again: {why}");
+                let problem =
+                    format!("an alarm or job operation of entity type {entity} failed and will be retried: {why}");
                 EventText::new(WARN, problem).with_remedy("fix the cause of this error")
             }
             Self::JobFailed { queue, why } => {
-                let problem = format!("a job of the queue {queue} has failed for good: {why}");
+                let problem = format!("a job in queue {queue} failed permanently and was dead-lettered: {why}");
                 let remedy = "find it with `unisono jobs QUEUE`, then `retry` or `discard` it";
                 EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::JobsMayRepeat { queue } => {
-                let problem = format!("an evicted member is back, so finished jobs of the queue {queue} may run again");
+                let problem = format!("an evicted member rejoined, so finished jobs in queue {queue} may run again");
                 EventText::new(WARN, problem).with_remedy("check the effects of jobs that are not idempotent")
             }
 
             // Addresses and links
             Self::LinkBroken { from, to, over, .. } => {
                 let problem = match over {
-                    Some(over) => format!("{from} and {to} do not reach each other; messages go over {over}"),
-                    None => format!("{from} and {to} do not reach each other, and no member relays their messages"),
+                    Some(over) => format!("{from} and {to} cannot reach each other, so {over} relays their messages"),
+                    None => format!("{from} and {to} cannot reach each other, and no member relays their messages"),
                 };
                 EventText::new(WARN, problem).with_remedy("check the firewalls and routes between the two nodes")
             }
             Self::LinkRestored { from, to, lasted, .. } => {
-                EventText::new(INFO, format!("{from} and {to} reach each other again, after {lasted:.1?}"))
+                EventText::new(INFO, format!("{from} and {to} can reach each other again after {lasted:.1?}"))
             }
             Self::CastsDropped { to, why, count } => {
-                let problem = format!("{count} casts were dropped, the last for {to:?}: {why}");
+                let problem =
+                    format!("{count} casts (one-way messages) were dropped, the last one addressed to {to:?}: {why}");
                 EventText::new(WARN, problem).with_remedy(why.remedy())
             }
             Self::LookedUp { strategy, error: Some(why), .. } => {
-                EventText::new(DEBUG, format!("the strategy {strategy} failed: {why}"))
+                EventText::new(DEBUG, format!("discovery strategy {strategy} failed: {why}"))
             }
             Self::LookedUp { strategy, found, took, .. } => {
-                EventText::new(DEBUG, format!("the strategy {strategy} found {found} addresses in {took:.1?}"))
+                EventText::new(DEBUG, format!("discovery strategy {strategy} found {found} addresses in {took:.1?}"))
             }
             Self::OtherCluster { address, name: Some(name) } => {
                 EventText::new(INFO, format!("the node at {address} belongs to the cluster {name} and is ignored"))
@@ -464,11 +507,11 @@ impl Event {
                 EventText::new(INFO, format!("the node at {address} belongs to another cluster and is ignored"))
             }
             Self::Unanswered { address, answers: false } => {
-                let problem = format!("the node at {address} sends beacons but does not answer");
-                EventText::new(WARN, problem).with_remedy("let UDP and TCP through to its port")
+                let problem = format!("the node at {address} sends discovery beacons but does not answer");
+                EventText::new(WARN, problem).with_remedy("open its port for UDP and TCP in the firewall")
             }
             Self::Unanswered { address, .. } => {
-                let remedy = "let UDP datagrams of 1,200 bytes through";
+                let remedy = "make sure that the network path allows UDP datagrams of 1,200 bytes";
                 EventText::new(WARN, format!("the node at {address} answers small datagrams only")).with_remedy(remedy)
             }
             Self::CannotJoin { address, why } => {
@@ -481,43 +524,47 @@ impl Event {
                     .with_remedy(remedy)
             }
             Self::AddressLost { address } => {
-                let problem = format!("this host lost {address}, where this node listens");
-                EventText::new(WARN, problem).with_remedy("give the host an address in the subnets")
+                let problem = format!("this host lost the address {address}, on which this node listens");
+                EventText::new(WARN, problem).with_remedy("give the host an address in one of the subnets in `net`")
             }
             Self::AddressChanged { old, new } => {
-                EventText::new(INFO, format!("this node listens at {new} now, instead of {old}"))
+                EventText::new(INFO, format!("this node now listens on {new} instead of {old}"))
             }
 
             // Nodes that contradict each other
             Self::NameTaken { node, address, keeps: true, .. } => {
                 let problem =
-                    format!("{node} at {address} uses the name or the address of this node and is not admitted");
+                    format!("{node} at {address} has the same name or address as this node, and is not admitted");
                 EventText::new(WARN, problem).with_remedy("give that node a unique name and address")
             }
             Self::NameTaken { node, address, .. } => {
-                let problem = format!("{node} at {address} has the name or the address of this node");
-                EventText::new(WARN, problem).with_remedy("give this node its own")
+                let problem = format!("{node} at {address} has the same name or address as this node");
+                EventText::new(WARN, problem).with_remedy("give this node a unique name and address")
             }
             Self::ReplicaChanged { old, new } => {
-                let problem = format!("another process used the replica id {old}, so this node goes on as {new}");
-                EventText::new(WARN, problem).with_remedy("was this machine cloned or restored?")
+                let problem = format!("another process used the replica id {old}, so this node continues as {new}");
+                EventText::new(WARN, problem)
+                    .with_remedy("do not clone or restore a machine while a node is running on it")
             }
             Self::EntityShardsDiffer { entity, standing, declared } => {
-                let problem =
-                    format!("entity type {entity} keeps its {standing} shards, although this node has {declared}");
-                let remedy = "correct this node, or stop all nodes to change the number";
+                let problem = format!(
+                    "entity type {entity} keeps its {standing} shards, although this node is configured with \
+                     {declared}"
+                );
+                let remedy = "fix this node's shard count, or change the count with a full-cluster restart";
                 EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::SchemaDiffers { table, node, ours, theirs, .. } => {
                 let problem = format!(
-                    "{node} uses the types {theirs} for table {table}, not {ours}; neither reads the other's rows"
+                    "{node} uses the types {theirs} for table {table}, not {ours}, so neither node reads the other's \
+                     rows"
                 );
-                let remedy = "finish or undo the upgrade, or give the new types a table of their own";
+                let remedy = "finish or roll back the upgrade, or use a new table for the new types";
                 EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::NoCommonProtocol { address, theirs, ours } => {
-                let problem = format!("the node at {address} speaks protocol {theirs} and this node speaks {ours}");
-                EventText::new(WARN, problem).with_remedy("update the older one")
+                let problem = format!("the node at {address} speaks protocol {theirs}, but this node speaks {ours}");
+                EventText::new(WARN, problem).with_remedy("upgrade the older node")
             }
 
             // Keys
@@ -530,24 +577,24 @@ impl Event {
                 EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::KeysChanged { keys, mode } => {
-                let plain = if *mode == Mode::Require && !keys.is_empty() { "refuses" } else { "accepts" };
+                let plain = if *mode == Mode::Require && !keys.is_empty() { "rejects" } else { "accepts" };
                 let keys = KeyId::format_list(keys);
-                EventText::new(INFO, format!("this node holds {keys} now, and {plain} plain traffic"))
+                EventText::new(INFO, format!("this node now holds {keys}, and {plain} unencrypted traffic"))
             }
             Self::KeyFileIgnored { why } => {
-                let problem = format!("this node keeps its keys: {why}");
-                EventText::new(WARN, problem).with_remedy("correct the key file, or the next start fails")
+                let problem = format!("this node cannot reload its key file, and keeps its current keys: {why}");
+                EventText::new(WARN, problem).with_remedy("fix the key file, or the next start will fail")
             }
             Self::Rekeyed { why } => {
                 let cause = match why {
-                    RekeyReason::CounterExhausted => "a counter of datagrams was used up",
-                    RekeyReason::TooManySenders => "it had to remember too many former senders",
+                    RekeyReason::CounterExhausted => "a datagram counter was exhausted",
+                    RekeyReason::TooManySenders => "replay protection was tracking too many former senders",
                     RekeyReason::KeyRemoved => "a datagram looked like a replay after a key was removed",
-                    RekeyReason::Restored => "it has repeated counters",
+                    RekeyReason::Restored => "it reused nonces after a restore from a memory snapshot",
                 };
-                let problem = format!("this node has derived new secrets, because {cause}");
+                let problem = format!("this node derived new session keys, because {cause}");
                 if matches!(why, RekeyReason::Restored) {
-                    let remedy = "do not restore a machine with a running node";
+                    let remedy = "do not restore a machine from a snapshot that contains a running node";
                     EventText::new(WARN, problem).with_remedy(remedy)
                 } else {
                     EventText::new(INFO, problem)
@@ -560,10 +607,14 @@ impl Event {
 /// The problem and its remedy.
 fn describe_not_authentic(address: SocketAddr, why: NotAuthentic) -> (String, String) {
     let (what, remedy) = match why {
-        NotAuthentic::UnknownKey(key) => (format!("uses key {key}, which this node lacks"), "give both a common key"),
-        NotAuthentic::BadTag => ("sends what does not open".to_owned(), "give both the same cluster name"),
-        NotAuthentic::PlainHere => ("uses no key".to_owned(), "give it a key of this node"),
-        NotAuthentic::NoKeyHere => ("uses a key, and this node has none".to_owned(), "give this node that key"),
+        NotAuthentic::UnknownKey(key) => {
+            (format!("uses key {key}, which this node lacks"), "give both nodes a common key")
+        }
+        NotAuthentic::BadTag => {
+            ("sends datagrams that fail authentication".to_owned(), "give both nodes the same cluster name")
+        }
+        NotAuthentic::PlainHere => ("uses no cluster key".to_owned(), "give it one of this node's keys"),
+        NotAuthentic::NoKeyHere => ("uses a cluster key, but this node has none".to_owned(), "give this node that key"),
     };
     (format!("the process at {address} {what}"), format!("if it belongs to this cluster, {remedy}"))
 }
@@ -571,10 +622,13 @@ fn describe_not_authentic(address: SocketAddr, why: NotAuthentic) -> (String, St
 /// The problem and its remedy.
 pub(super) fn describe_key_refusal(address: SocketAddr, keys: &[KeyId]) -> (String, &'static str) {
     if keys.is_empty() {
-        let problem = format!("the node at {address} requires a key, and this node has none");
-        (problem, "give it a key of the cluster")
+        let problem = format!("the node at {address} requires a cluster key, but this node has none");
+        (problem, "give this node the cluster key")
     } else {
-        (format!("no node at {address} answers with {}", KeyId::format_list(keys)), "give both nodes a common key")
+        (
+            format!("the node at {address} does not accept this node's {}", KeyId::format_list(keys)),
+            "give both nodes a common key",
+        )
     }
 }
 
@@ -610,10 +664,10 @@ mod tests {
         assert!(down.remedy().unwrap().contains("`unisono forget NAME`"));
         assert_eq!(down.down_cause(), Some("told_by"));
         let view = vec![gary.clone(), node("mary")];
-        assert_logged(&Event::Converged { view }, Level::DEBUG, "all members agree: gary, mary");
+        assert_logged(&Event::Converged { view }, Level::DEBUG, "all members have converged: gary, mary");
         let broken = Event::LinkBroken { from: node("larry"), to: gary.clone(), replica, over: Some(node("mary")) };
-        let text = "larry and gary do not reach each other; messages go over mary; check the firewalls and routes \
-                    between the two nodes";
+        let text = "larry and gary cannot reach each other, so mary relays their messages; check the firewalls and \
+                    routes between the two nodes";
         assert_logged(&broken, Level::WARN, text);
         assert_eq!(broken.member(), Some((&gary, replica)));
     }
@@ -645,8 +699,8 @@ mod tests {
     fn only_a_gap_that_lasts_is_a_warning() {
         let gap = |lasted, over| Event::RoleGap { role: "gate".to_owned(), missing: 1, lasted, over };
         let short = gap(Duration::from_millis(1_230), true);
-        assert_logged(&short, Level::DEBUG, "role gate lacked 1 instance for 1.2s");
-        let text = format!("role gate has lacked 1 instance for 10.0s; {ROLE_COUNT_REMEDY}");
+        assert_logged(&short, Level::DEBUG, "role gate was missing 1 instance for 1.2s");
+        let text = format!("role gate has been missing 1 instance for 10.0s; {ROLE_COUNT_REMEDY}");
         assert_logged(&gap(MIN_ROLE_GAP_FOR_INFO_LOG, false), Level::WARN, &text);
         assert_eq!((short.role(), short.member()), (Some("gate"), None));
     }
@@ -660,7 +714,7 @@ mod tests {
             declared: Box::new(RoleSpec { revision: 2, ..RoleSpec::new("gate") }),
         };
         let newer = differs(3, RoleOrigin::Configuration);
-        let problem = "role gate runs by revision 3 of its spec, and this node declares revision 2";
+        let problem = "role gate runs with revision 3 of its spec, but this node declares revision 2";
         assert_logged(&newer, Level::INFO, &format!("{problem}; {ROLE_SPEC_REMEDY}"));
         assert_eq!(differs(2, RoleOrigin::RunTime).log_level(), Level::INFO);
         assert_eq!(differs(2, RoleOrigin::Configuration).log_level(), Level::WARN);
@@ -669,8 +723,8 @@ mod tests {
     #[test]
     fn a_new_replica_id_is_a_warning_that_names_both() {
         let changed = Event::ReplicaChanged { old: REPLICA, new: ReplicaId(0xcafe) };
-        let text = "another process used the replica id 0000000000000bee, so this node goes on as 000000000000cafe; \
-                    was this machine cloned or restored?";
+        let text = "another process used the replica id 0000000000000bee, so this node continues as 000000000000cafe; \
+                    do not clone or restore a machine while a node is running on it";
         assert_logged(&changed, Level::WARN, text);
     }
 
@@ -678,10 +732,12 @@ mod tests {
     fn warnings_say_what_to_do() {
         let address = ([10, 0, 0, 5], 4_871).into();
         let taken = Event::NameTaken { node: node("gary"), other: REPLICA, address, keeps: false };
-        let text = "gary at 10.0.0.5:4871 has the name or the address of this node; give this node its own";
+        let text =
+            "gary at 10.0.0.5:4871 has the same name or address as this node; give this node a unique name and address";
         assert_logged(&taken, Level::WARN, text);
         let silent = Event::Unanswered { address, answers: false };
-        let text = "the node at 10.0.0.5:4871 sends beacons but does not answer; let UDP and TCP through to its port";
+        let text = "the node at 10.0.0.5:4871 sends discovery beacons but does not answer; open its port for UDP and \
+                    TCP in the firewall";
         assert_logged(&silent, Level::WARN, text);
     }
 }

@@ -240,20 +240,21 @@ pub enum Denial {
     #[error(transparent)]
     Timing(#[from] TimingError),
     /// This node belongs to no cluster yet.
-    #[error("this node is not ready yet; wait for `Cluster::wait_ready` first")]
+    #[error("this node is not ready yet; await `Cluster::wait_ready` first")]
     NotReady,
     /// No node of that name belongs to the cluster.
-    #[error("no node {} belongs to the cluster; `Cluster::members` has the names", Escaped(.0))]
+    #[error("no node named {} belongs to the cluster; `Cluster::members` lists the names", Escaped(.0))]
     Unknown(NodeId),
     /// The node is not Down.
-    #[error("node {} is not Down; let it leave, or stop its process first", Escaped(.0))]
+    #[error("node {} is not Down; shut it down gracefully, or stop its process first", Escaped(.0))]
     Lives(NodeId),
     /// The spec of the role is invalid, or there are too many roles.
     #[error(transparent)]
     Role(RoleSpecError),
     /// A spec or a removal of the role with a higher revision is in force.
     #[error(
-        "the role {role:?} was last set or removed with revision {standing}; give at least that, and not {revision}"
+        "the role {role:?} was last set or removed with revision {standing}; use at least that revision instead of \
+         {revision}"
     )]
     OlderRole {
         /// The role.
@@ -264,9 +265,9 @@ pub enum Denial {
         standing: u64,
     },
     /// This node is leaving the cluster.
-    #[error("this node leaves the cluster; ask another")]
+    #[error("this node is leaving the cluster; send the request to another node")]
     Leaving,
     /// This member has registered the entity type.
-    #[error("node {} has registered this entity type; remove it from all programs first", Escaped(.0))]
+    #[error("node {} still has this entity type registered; remove the type from all programs first", Escaped(.0))]
     StillHosted(NodeId),
 }

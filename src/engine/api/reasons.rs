@@ -26,7 +26,7 @@ pub enum StopReason {
 impl fmt::Display for StopReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Asked => f.write_str("it was asked to"),
+            Self::Asked => f.write_str("it was asked to stop"),
             Self::Failed { message } => Escaped(message).fmt(f),
         }
     }
@@ -57,13 +57,13 @@ pub enum EvictionReason {
 impl fmt::Display for EvictionReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Leaves => "it leaves",
-            Self::Left => "it left",
-            Self::Replaced => "another process runs at its address",
-            Self::Forgotten => "an operator had it forgotten",
+            Self::Leaves => "it is leaving the cluster",
+            Self::Left => "it left the cluster",
+            Self::Replaced => "another process is now listening on its address",
+            Self::Forgotten => "an operator removed it with `forget`",
             Self::DownTooLong => "it was Down for too long",
-            Self::Quota => "removed rows kept for it exceeded the quota",
-            Self::DirectoryMoved => "its data directory is back under another name",
+            Self::Quota => "the tombstones retained for it exceeded the quota",
+            Self::DirectoryMoved => "its data directory is now used by a node with a different name",
         })
     }
 }
@@ -103,29 +103,33 @@ impl JoinObstacle {
     /// A clause about the other node.
     pub(super) fn problem(self) -> String {
         match self {
-            Self::PeerUnreachable { advertised } => format!("it advertises {advertised}, and nothing answers there"),
-            Self::SelfUnreachable { advertised, seen_as } => {
-                format!("it sees this node as {seen_as}, and does not reach it at the advertised {advertised}")
+            Self::PeerUnreachable { advertised } => {
+                format!("it advertises {advertised}, but nothing answers at that address")
             }
-            Self::SameAddress { advertised } => format!("it advertises {advertised}, as this node does"),
-            Self::StreamsUnanswered { .. } => "its datagrams arrive, but connections to it get no answer".to_owned(),
-            Self::Unknown => "it does not answer the announcements of this node".to_owned(),
+            Self::SelfUnreachable { advertised, seen_as } => {
+                format!("it sees this node as {seen_as}, and cannot reach this node's advertised address {advertised}")
+            }
+            Self::SameAddress { advertised } => format!("it advertises the same address as this node, {advertised}"),
+            Self::StreamsUnanswered { .. } => {
+                "its UDP datagrams arrive, but TCP connections to it get no answer".to_owned()
+            }
+            Self::Unknown => "it does not answer this node's join announcements".to_owned(),
         }
     }
 
     pub(super) fn remedy(self) -> String {
         match self {
             Self::PeerUnreachable { .. } => {
-                "set `advertise` on that node to an address that leads to it, or open that port".to_owned()
+                "set `advertise` on that node to a reachable address, or open that port".to_owned()
             }
             Self::SelfUnreachable { seen_as, .. } => {
-                format!("set `advertise` to an address that leads to this node, probably {}", seen_as.ip())
+                format!("set `advertise` to an address at which this node is reachable, probably {}", seen_as.ip())
             }
             Self::SameAddress { .. } => "give each node its own address in `advertise`".to_owned(),
             Self::StreamsUnanswered { port } => {
-                format!("open TCP port {port} to it, or check whether its process is out of file descriptors")
+                format!("open TCP port {port} to that node, or check whether its process is out of file descriptors")
             }
-            Self::Unknown => "run the doctor on both".to_owned(),
+            Self::Unknown => "run `unisono doctor` on both nodes".to_owned(),
         }
     }
 }
@@ -151,7 +155,7 @@ mod tests {
         let evicted = Event::Evicted { replica: ReplicaId(7), why: EvictionReason::DownTooLong };
         for (event, why) in [
             (asked, r#""why":"asked""#),
-            (failed, r#""why":{"failed":{"message":"it was asked to"}}"#),
+            (failed, r#""why":{"failed":{"message":"it was asked to stop"}}"#),
             (evicted, r#""why":"down_too_long""#),
         ] {
             let json = serde_json::to_string(&event).unwrap();

@@ -41,7 +41,8 @@ impl EventLines {
             }
             return Some(event.to_string());
         };
-        let (one, all) = (format!("role {}", Escaped(role)), format!("part of entity type {}", Escaped(shard.entity)));
+        let (one, all) =
+            (format!("role {}", Escaped(role)), format!("at least one shard of entity type {}", Escaped(shard.entity)));
         let line = event.to_string().replacen(&one, &all, 1);
         let text = match event {
             Event::RoleTokenRaised { .. }

@@ -182,11 +182,11 @@ impl Unplaced {
     /// The doctor adds details that the reason alone does not give.
     pub(crate) fn remedy(self) -> &'static str {
         match self {
-            Self::NoKind => "start a node that registers this kind",
-            Self::NoLabels => "add the required labels to a node that registers this kind",
-            Self::AllFailed => "remove the cause of its failures; it is tried again by itself",
-            Self::Partition => "start the missing nodes, or repair the network",
-            Self::Apart => "add a node, or shorten `apart_from`",
+            Self::NoKind => "start a node that registers this role kind",
+            Self::NoLabels => "add the required labels to a node that registers this role kind",
+            Self::AllFailed => "fix the cause of the failures, and the role will be retried automatically",
+            Self::Partition => "start the missing nodes, or fix the network",
+            Self::Apart => "add a node, or list fewer roles in `apart_from`",
         }
     }
 }
@@ -194,11 +194,11 @@ impl Unplaced {
 impl fmt::Display for Unplaced {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::NoKind => "no member registered this kind",
-            Self::NoLabels => "no member that registered this kind has the labels",
-            Self::AllFailed => "it failed wherever it was tried",
-            Self::Partition => "this side of the network is too small for its partition policy",
-            Self::Apart => "every node that could host it hosts a role that it is apart from",
+            Self::NoKind => "no member has registered this role kind",
+            Self::NoLabels => "no member that registered this role kind has the required labels",
+            Self::AllFailed => "it failed on every node that tried to run it",
+            Self::Partition => "too few nodes are reachable to satisfy its partition policy",
+            Self::Apart => "every eligible node already runs a role that `apart_from` (anti-affinity) excludes",
         })
     }
 }

@@ -329,7 +329,7 @@ pub(crate) fn describe_spec_differences(standing: &RoleSpec, declared: &RoleSpec
     compare("stop_grace", format!("{:?}", standing.stop_grace), format!("{:?}", declared.stop_grace));
     // Arguments may be long, and concern only the role itself.
     if standing.arguments != declared.arguments {
-        said.push("other arguments".to_owned());
+        said.push("different arguments".to_owned());
     }
     said.join(", ")
 }

@@ -32,8 +32,12 @@ fn full_finding(entity: &str, hosted: &HostedEntityType) -> Option<Finding> {
     if permits.available_permits() > 0 {
         return None;
     }
-    let problem = format!("this node hosts {limit} entities of the type {entity}, and may start no more");
-    Some(Check::EntitiesFull.finding(Severity::Warning, problem, "raise `max_active`, shorten `idle`, or add nodes"))
+    let problem = format!("this node has reached its limit of {limit} active entities of type {entity}");
+    Some(Check::EntitiesFull.finding(
+        Severity::Warning,
+        problem,
+        "raise `max_active`, shorten the `idle` timeout, or add nodes",
+    ))
 }
 
 fn hung_finding(entity: &str, hosted: &HostedEntityType) -> Option<Finding> {
@@ -43,13 +47,13 @@ fn hung_finding(entity: &str, hosted: &HostedEntityType) -> Option<Finding> {
     }
     let mut names = Vec::new();
     for (key, activity) in hung.iter().take(MAX_NAMED_ENTITIES) {
-        let place = if activity.state == ReceiverState::Starting { "its start" } else { "a call" };
+        let place = if activity.state == ReceiverState::Starting { "startup" } else { "a call" };
         let seconds = activity.busy_ms.unwrap_or_default() / 1_000;
         names.push(format!("{} in {place} for {seconds} s", (hosted.describe_key)(key)));
     }
     let problem =
-        format!("entities of the type {entity} hang on this node, {} in all: {}", hung.len(), names.join(", "));
-    let remedy = "look at what they wait for, and give that a timeout; `unisono end-entity` ends one now";
+        format!("entities of type {entity} are hanging on this node ({} in total): {}", hung.len(), names.join(", "));
+    let remedy = "check what they are waiting for and add a timeout; `unisono end-entity` stops an entity immediately";
     Some(Check::EntitiesHang.finding(Severity::Warning, problem, remedy))
 }
 
@@ -59,8 +63,10 @@ fn kept_versions_finding(saved: &SavedType) -> Option<Finding> {
     if versions == 0 {
         return None;
     }
-    let problem = format!("versions of entities of the type {entity} lost a conflict, with their changes: {versions}");
-    let remedy = format!("read the table entity:{entity}/kept, repeat what the entities lack, and remove its rows");
+    let problem = format!(
+        "entities of type {entity} have conflicting versions whose changes were not applied ({versions} in total)"
+    );
+    let remedy = format!("read the table entity:{entity}/kept, reapply any lost updates, then remove its rows");
     Some(Check::KeptVersions.finding(Severity::Warning, problem, remedy))
 }
 
@@ -68,8 +74,11 @@ fn retries_finding(saved: &SavedType) -> Option<Finding> {
     let (key, error) = saved.failures(1).pop()?;
     let key = (saved.describe_key)(&key);
     let count = saved.failure_count();
-    let problem = format!("alarms or outboxes of the type {} fail, {count} in all: {key} with {error}", saved.name);
-    let remedy = "`unisono entity TYPE` lists them; remove the cause, and they are tried again within five minutes";
+    let problem = format!(
+        "alarms or outboxes of entity type {} are failing ({count} in total), such as {key}: {error}",
+        saved.name
+    );
+    let remedy = "list them with `unisono entity TYPE` and fix the cause; they are retried within five minutes";
     Some(Check::EntitiesRetry.finding(Severity::Warning, problem, remedy))
 }
 
@@ -77,24 +86,29 @@ fn failed_jobs_finding(cluster: &Cluster, queue: &str) -> Option<Finding> {
     let jobs = cluster.jobs::<()>(queue).ok()?;
     let oldest = jobs.failed(1).ok()?.pop()?;
     let count = jobs.status().ok()?.failed;
-    let problem =
-        format!("jobs of the queue {queue} have failed for good, {count} in all, the first with {}", oldest.error);
-    let remedy = "list them with `unisono jobs QUEUE`, and `retry` or `discard` them";
+    let problem = format!(
+        "jobs in queue {queue} failed permanently and were dead-lettered ({count} in total), the first with: {}",
+        oldest.error
+    );
+    let remedy = "list them with `unisono jobs QUEUE`, then `retry` or `discard` them";
     Some(Check::JobsFailed.finding(Severity::Warning, problem, remedy))
 }
 
 fn stuck_jobs_finding(cluster: &Cluster, queue: &str, workers: usize) -> Option<Finding> {
     let status = cluster.jobs::<()>(queue).ok()?.status().ok()?;
     if workers == 0 && status.waiting > 0 && !status.is_paused {
-        let problem = format!("the queue {queue} has no worker, and waiting jobs: {}", status.waiting);
-        let remedy = "start a node that has its handler, and the labels that the queue asks for";
+        let problem = format!("queue {queue} has waiting jobs ({} in total), but no worker", status.waiting);
+        let remedy = "start a node that has the queue's handler and required labels";
         return Some(Check::NoWorker.finding(Severity::Warning, problem, remedy));
     }
     if status.suspects == 0 {
         return None;
     }
-    let problem =
-        format!("jobs of the queue {queue} run one at a time, because their workers keep dying: {}", status.suspects);
-    let remedy = "find out why the workers died; if no job is the cause, raise `max_attempts`";
+    let problem = format!(
+        "queue {queue} has suspected poison jobs ({} in total), which run one at a time because their workers keep \
+         crashing",
+        status.suspects
+    );
+    let remedy = "find out why the workers crashed; if no job is the cause, raise `max_attempts`";
     Some(Check::JobsSuspect.finding(Severity::Warning, problem, remedy))
 }

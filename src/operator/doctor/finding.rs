@@ -40,133 +40,145 @@ pub enum Severity {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Check {
-    /// Beacons of this node do not reach nodes that answer otherwise, or no other node was found.
+    /// This node's broadcast discovery beacons do not reach nodes that are otherwise reachable, or no other node was
+    /// found.
     Broadcast,
-    /// Streams pass, and datagrams in one direction do not.
+    /// TCP works between two nodes, but UDP datagrams are blocked in one direction.
     UdpBlocked,
-    /// A node answers, and streams cannot be opened in one direction.
+    /// A node responds, but TCP connections cannot be opened in one direction.
     ///
-    /// If no stream can be opened to a node, streams from that node are not checked.
+    /// If this node cannot connect to another node, connections in the reverse direction are not checked.
     TcpBlocked,
-    /// Short packets pass, and long ones are lost without an error.
+    /// A path MTU black hole: small packets get through, but large packets are silently dropped.
     ///
-    /// The MTU is measured up to 1,372 bytes. The loss of longer packets is found too, but without their size and
-    /// direction.
+    /// The MTU is measured up to 1,372 bytes. The loss of larger packets is detected too, but their size and direction
+    /// are not reported.
     PathMtu,
-    /// Two processes have one node name.
+    /// Two processes use the same node name.
     DuplicateName,
-    /// A process shares no key with this node.
+    /// Another process has no cluster key in common with this node.
     ///
-    /// It is reported until 15 s after its last datagram.
+    /// The finding remains until 15 s after that process's last datagram.
     OtherKey,
-    /// A process belongs to a cluster with another name.
+    /// Another process belongs to a cluster with a different name.
     ///
-    /// A node with the same key and another cluster name cannot answer. Its own doctor names that cause.
+    /// A node with the same key but a different cluster name cannot answer probes, so only that node's own doctor
+    /// reports this cause.
     OtherCluster,
-    /// Two wall clocks differ by more than 500 ms plus half of the round trip.
+    /// The clock skew between two nodes exceeds 500 ms plus half the round-trip time.
     Clock,
-    /// This host has no address in [`net`](crate::Config::net), or has one on several interfaces.
+    /// This host has no address in the subnets of [`net`](crate::Config::net), or has such an address on several
+    /// network interfaces.
     Subnet,
-    /// A node cannot be reached at the address that it advertises.
+    /// A node cannot be reached at its advertised address.
     Advertise,
-    /// Discovery finds hosts, and their port is not known.
+    /// Discovery finds hosts, but the port of their nodes is unknown.
     PortUnknown,
-    /// A strategy has failed three times in a row. Before the start, once is enough.
+    /// A discovery strategy has failed three times in a row. If the doctor runs before the node starts, one failure is
+    /// enough.
     DiscoveryStale,
-    /// The API server of Kubernetes refuses the service account, or its token is missing.
+    /// The Kubernetes API server rejects the service account, or the service account token is missing.
     Rbac,
-    /// The metadata service of AWS answers, but not with a token. Checked once `Cluster::leave_when_taken` was awaited.
+    /// The AWS instance metadata service responds, but returns no token. This check runs only after
+    /// `Cluster::leave_when_taken` has been awaited.
     HopLimit,
-    /// This node has a key, and accepts or exchanges plain traffic.
+    /// This node has a cluster key, but still accepts or exchanges unencrypted traffic.
     PlainTraffic,
-    /// No node answers at the address of a member, or at one that discovery has found.
+    /// No node responds at a member's address, or at an address that discovery found.
     Unreachable,
-    /// A setting keeps the node from starting.
+    /// A setting prevents the node from starting.
     Config,
-    /// Some checks have no result: a node answered too slowly, or there are too many members.
+    /// Some checks have no result, because a node answered too slowly or the cluster has too many members.
     ///
-    /// A probe counts as blocked only if ten rounds of other probes were answered within 4 s. So a round trip above 300
-    /// ms can cause this finding.
+    /// The doctor reports a probe as blocked only if ten rounds of other probes were answered within 4 s. A round-trip
+    /// time above 300 ms can therefore cause this finding.
     Incomplete,
-    /// The last commit to the [data directory](crate::storage) has failed, or a member gives shards away because
-    /// of its disk.
+    /// The last commit to the [data directory](crate::storage) failed, or a member is handing over its shards because
+    /// its disk is failing.
     DiskFails,
-    /// A change has waited for the disk for more than a second.
+    /// A change has been waiting for more than a second to be written to disk.
     DiskLags,
-    /// The data directory holds a damaged or stale data file that was set aside.
+    /// The data directory contains a quarantined data file, which was damaged or stale.
     DataSetAside,
-    /// This node holds durable tables, and has no data directory.
+    /// This node holds durable tables, but has no data directory.
     NoDataDir,
-    /// The application of a member is blocked.
+    /// A member's application is stalled: its async runtime is blocked.
     Stalled,
-    /// This node takes no roles for a while, because it was found Down repeatedly.
+    /// This node is flapping: it was repeatedly marked Down, so it temporarily accepts no roles.
     Unready,
-    /// This node may have missed a running cluster.
+    /// This node may have missed a running cluster, because discovery did not complete when the node started.
     Unconfirmed,
-    /// This node founded a cluster because a lookup named no node, and no node has joined since.
+    /// This node bootstrapped a new cluster because a discovery lookup found no nodes, and no node has joined since.
     EmptyLookup,
-    /// A role has no place.
+    /// A role cannot be placed on any node.
     RoleUnplaced,
-    /// A role has failed on a member, which waits to restart it or has given it up.
+    /// A role has failed on a member, which is waiting to restart the role or has given up on it.
     RoleFails,
-    /// A role has been starting on a member for 30 s.
+    /// A role has been starting on a member for at least 30 s.
     RoleStartSlow,
-    /// A role has had too few or too many instances for 10 s.
+    /// A role has had too few or too many instances for at least 10 s.
     RoleCount,
-    /// Evicted nodes keep this side from having a majority.
+    /// This node's side of the cluster has no majority, because evicted nodes still count as voters.
     EvictedStillCount,
-    /// A role, a number of shards or the balance in the configuration of this node is not in force.
+    /// The cluster uses a different role spec, shard count or `balance` setting than this node's configuration
+    /// specifies.
     SettingDiffers,
-    /// A live member uses other types for a table.
+    /// A live member uses different types for a table than this node does.
+    ///
+    /// This check also reports, as a note, rows of an open table that are stored under a different encoding.
     SchemaDiffers,
-    /// A node that was met in the last 150 s has no protocol version in common with this one.
+    /// A node seen in the last 150 s has no protocol version in common with this node.
     NoCommonProtocol,
-    /// The key file cannot be used.
+    /// The cluster key file is unreadable or invalid.
     KeyFile,
-    /// A timer on this node has not finished a slot, and the next one has been due for 10 s.
+    /// A timer on this node has not completed a tick, and the next tick has been due for 10 s.
     TimerOverdue,
-    /// This node hosts as many entities of a type as it may.
+    /// This node has reached its limit of active entities for an entity type.
     EntitiesFull,
-    /// A presence on this node holds nine tenths of its quota.
+    /// A presence on this node has used at least 90 % of its quota.
     PresenceFull,
-    /// The clocks of most members agree, and differ from the time of the cluster by more than 5 s.
+    /// The clocks of most members agree with each other, but differ from cluster time by more than 5 s.
     ClusterTime,
-    /// This node uses other types for a durable table than its disk has for the rows.
+    /// This node opened a durable table with different types than the rows on its disk were stored with.
     StoredTypesDiffer,
-    /// Rows of a durable table do not decode as the types that this node uses.
+    /// Rows of a durable table fail to deserialize into the types that this node uses.
     UndecodableRows,
-    /// Versions of saved entities have lost a conflict, and no one has dismissed them.
+    /// Saved entities have conflicting versions that no operator has dismissed yet.
     KeptVersions,
-    /// Entities on this node have been starting for 3 s, or in one call for a minute. It names up to five keys.
+    /// Entities on this node have been starting for 3 s, or handling a single call for a minute. The finding lists up
+    /// to five entity keys.
     EntitiesHang,
-    /// The alarm of an entity fails, or a queue does not take the job that it has saved. The finding names one key.
+    /// An entity's alarm is failing, or a queue is rejecting a job from the entity's outbox. The finding names one
+    /// entity key.
     EntitiesRetry,
-    /// Jobs have failed for good, and no one has retried or discarded them.
+    /// Jobs have failed permanently (are dead-lettered), and have not been retried or discarded.
     JobsFailed,
-    /// This node could not decode a message of another node in the last five minutes, or cannot decode an entry of a
-    /// presence. The finding names the type and both nodes.
+    /// This node failed to deserialize a message from another node in the last five minutes, or cannot deserialize a
+    /// presence entry. The finding names the type and both nodes.
     UndecodableMessages,
-    /// The rows take more memory than the limit of the cgroup leaves free, so the node may not be able to start again.
+    /// The rows use more memory than remains free under the cgroup limit, so the node may be unable to restart.
     MemoryLimit,
-    /// After a stop of all, saved entities, jobs or roles wait for the disks of nodes that have not come back.
+    /// After a full-cluster restart, saved entities, jobs or roles are waiting for the disks of nodes that have not
+    /// rejoined.
     DisksAwaited,
-    /// The shortest round trip to a node is longer than the timers of the [preset](crate::config::Preset) allow.
+    /// The minimum round-trip time to a node exceeds the probe timeout of the timing [preset](crate::config::Preset).
     RoundTrip,
-    /// The rows of two live members differ, and repairs do not end that.
+    /// Two live members have different rows, and anti-entropy repair is not resolving the difference.
     TablesDiffer,
-    /// A queue has jobs that may end their processes.
+    /// A queue has suspected poison jobs: their workers keep crashing.
     JobsSuspect,
-    /// A queue has jobs, and no member has its handler.
+    /// A queue has waiting jobs, but no member has a handler for that queue.
     NoWorker,
-    /// A mailbox on this node has refused calls for 30 s, because it gets more than it can answer in time.
+    /// A mailbox on this node has been shedding load for 30 s, because it receives more calls than it can answer in
+    /// time.
     MailboxOverload,
-    /// Too many voters are Down for what needs a majority.
+    /// Quorum is lost: too many voters are Down to run the roles, entities and queues that need a majority.
     MajorityLost,
-    /// After a stop of all, a node has come back without the disk that was awaited.
+    /// After a full-cluster restart, a node rejoined without the disk that the cluster was waiting for.
     DiskReplaced,
-    /// Members vote that have no disk, or are set not to vote.
+    /// Some members count as voters although they have no disk, or although they are configured as non-voting.
     UnwantedVoters,
-    /// The spec of a role is from a configuration that no member has any more.
+    /// A role's effective spec comes from a configuration that no member has any more.
     RoleUndeclared,
 }
 
@@ -183,7 +195,7 @@ impl Check {
 
     /// A finding from the text of an error, which says what to do after its last semicolon.
     pub(crate) fn finding_from_error(self, severity: Severity, text: &str) -> Finding {
-        let (problem, remedy) = text.rsplit_once("; ").unwrap_or((text, "correct this setting"));
+        let (problem, remedy) = text.rsplit_once("; ").unwrap_or((text, "fix this setting"));
         self.finding(severity, problem, remedy)
     }
 }

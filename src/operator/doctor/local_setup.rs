@@ -24,10 +24,12 @@ pub(crate) fn diagnose_discovery(strategies: &[StrategyStatus], stale_after: u32
     let judge = |StrategyStatus { name, error, failures, .. }: &StrategyStatus| {
         let error = error.as_ref()?;
         if let Some((_, check)) = PERMANENT_LOOKUP_ERROR_TEXTS.iter().find(|(words, _)| error.contains(words)) {
-            return Some(check.finding_from_error(Severity::Error, &format!("the strategy {name:?} fails: {error}")));
+            return Some(
+                check.finding_from_error(Severity::Error, &format!("discovery strategy {name:?} is failing: {error}")),
+            );
         }
-        let problem = format!("the strategy {name:?} fails ({failures} in a row): {error}");
-        let remedy = "remove the cause of this error; until then, the strategy finds no new nodes";
+        let problem = format!("discovery strategy {name:?} is failing (consecutive failures: {failures}): {error}");
+        let remedy = "fix the cause of this error; until then, the strategy finds no new nodes";
         (*failures >= stale_after).then(|| Check::DiscoveryStale.finding(Severity::Warning, problem, remedy))
     };
     strategies.iter().filter_map(judge).collect()
@@ -40,19 +42,19 @@ pub(crate) fn diagnose_encryption(keys: &KeySet, members: &[MemberKeys]) -> Vec<
     let ours = KeyId::format_list(&keys.ids());
     let judge = |MemberKeys { node, address, keys, protection }: &MemberKeys| match protection {
         Protection::Plain => {
-            let problem = format!("the traffic with {node} ({address}) is plain");
-            Some(Check::PlainTraffic.finding(Severity::Warning, problem, format!("give it {ours}")))
+            let problem = format!("traffic with {node} ({address}) is unencrypted");
+            Some(Check::PlainTraffic.finding(Severity::Warning, problem, format!("give that node {ours}")))
         }
         // Without any known key, the member has not answered a handshake. The probes say why.
         Protection::NoCommonKey if !keys.is_empty() => {
-            let problem = format!("{node} ({address}) holds {}, and this node {ours}", KeyId::format_list(keys));
-            Some(Check::OtherKey.finding(Severity::Error, problem, "give both a common key"))
+            let problem = format!("{node} ({address}) holds {}, but this node holds {ours}", KeyId::format_list(keys));
+            Some(Check::OtherKey.finding(Severity::Error, problem, "give both nodes a common key"))
         }
         _ => None,
     };
     let prefers = keys.allows_plain().then(|| {
-        let problem = "this node is in the mode `prefer`, so any process can join without a key";
-        Check::PlainTraffic.finding(Severity::Warning, problem, "set the mode `require` once all members have a key")
+        let problem = "this node's security mode is `prefer`, so any process can join without a key";
+        Check::PlainTraffic.finding(Severity::Warning, problem, "set the mode to `require` once all members have a key")
     });
     members.iter().filter_map(judge).chain(prefers).collect()
 }

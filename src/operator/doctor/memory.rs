@@ -26,12 +26,13 @@ fn memory_finding(rows: u64, free: u64) -> Option<Finding> {
         return None;
     }
     let problem = format!(
-        "the rows take about {} MiB, and the memory limit leaves {} MiB; a start needs the memory of its rows twice",
+        "the rows take about {} MiB, and the memory limit leaves {} MiB free, but a restart briefly needs up to twice \
+         the rows' memory",
         rows / MIB,
         free / MIB
     );
     let remedy = format!(
-        "before this node restarts, raise its limit by {} MiB or more, or remove rows",
+        "before this node restarts, raise its memory limit by at least {} MiB, or remove rows",
         (rows - free).div_ceil(MIB)
     );
     Some(Check::MemoryLimit.finding(Severity::Warning, problem, remedy))

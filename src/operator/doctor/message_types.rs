@@ -15,14 +15,17 @@ pub(crate) fn diagnose_message_types(cluster: &Cluster) -> Vec<Finding> {
 
 fn undecodable_finding(reader: &NodeId, failure: &DecodeFailure) -> Finding {
     let DecodeFailure { subject, writer, error, count } = failure;
-    let problem = format!("{reader} cannot decode {subject} that {writer} wrote, {count} or more: {error}");
+    let problem =
+        format!("{reader} failed to deserialize {subject} that {writer} wrote (failures: at least {count}): {error}");
     let remedy = match error.cause {
-        DecodeCause::NeedsNames => "let the writer use `.named()`, or `const NAMED: bool = true` in its protocol",
+        DecodeCause::NeedsNames => "make the writer use `.named()`, or set `const NAMED: bool = true` in its protocol",
         DecodeCause::OtherPositions(_) => {
-            "finish or undo the update; before a type changes, give it names with `.named()` or `NAMED`"
+            "finish or roll back the upgrade; before changing a type, switch it to the self-describing encoding with \
+             `.named()` or `NAMED`"
         }
         DecodeCause::OtherNames(_) => {
-            "finish or undo the update; give a new field `#[serde(default)]`, and send a new variant when all know it"
+            "finish or roll back the upgrade; give new fields `#[serde(default)]`, and send a new variant only once \
+             all nodes know it"
         }
         DecodeCause::OtherLocalType => "use the same types for the sender and the receiver",
     };

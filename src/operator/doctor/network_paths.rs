@@ -55,8 +55,8 @@ pub(super) fn diagnose_network_path(
         findings.extend(diagnose_tcp(there, here, seen.stream_back));
     }
     if findings.is_empty() && !seen.has_passed_all_probes(own.broadcasts && !is_missing_beacons(seen)) {
-        let problem = format!("{there} has answered too few probes to check the path");
-        let remedy = "run the doctor again, and look at the load of both hosts";
+        let problem = format!("{there} answered too few probes to check the network path");
+        let remedy = "run the doctor again, and check the load on both hosts";
         findings.push(Check::Incomplete.finding(Severity::Note, problem, remedy));
     }
     findings
@@ -74,8 +74,8 @@ fn diagnose_advertised_address(here: NetworkPathEndpoint<'_>, seen: &NetworkPath
     let is_reached = seen.called_back || seen.stream_back == StreamConnectResult::Opened;
     (source != here.1 && !is_reached && seen.stream_rounds >= MIN_ANSWERED_DOCTOR_PROBE_ROUNDS).then(|| {
         let problem =
-            format!("other nodes see this node as {source}, and do not reach it at the advertised {}", here.1);
-        let remedy = format!("set `advertise` to an address that leads to this node, probably {}", source.ip());
+            format!("other nodes see this node as {source}, and cannot reach its advertised address {}", here.1);
+        let remedy = format!("set `advertise` to an address at which this node is reachable, probably {}", source.ip());
         Check::Advertise.finding(Severity::Error, problem, remedy)
     })
 }
@@ -94,7 +94,7 @@ fn diagnose_udp(
         return Vec::new();
     }
     let blocked = |from, to, more| {
-        let problem = format!("datagrams from {from} do not reach {to}, although streams pass{more}");
+        let problem = format!("UDP datagrams from {from} do not reach {to}, although TCP works{more}");
         Check::UdpBlocked.finding(Severity::Error, problem, firewall_port_advice("UDP", from, to))
     };
     let out = seen.longest_out > 0;
@@ -105,7 +105,11 @@ fn diagnose_udp(
         (true, false) => vec![blocked(there, here, "")],
         // No probe was sent, because no handshake was answered.
         (false, false) if has_keys && !seen.sealed => {
-            vec![blocked(there, here, " (with a key, the other direction can only be checked after this one)")]
+            vec![blocked(
+                there,
+                here,
+                " (with a cluster key, the reverse direction can only be checked once this one works)",
+            )]
         }
         (false, false) => vec![blocked(here, there, ""), blocked(there, here, "")],
     }
@@ -121,7 +125,7 @@ fn diagnose_tcp(
         StreamConnectResult::Silent => "time out",
         StreamConnectResult::Untried | StreamConnectResult::Pending | StreamConnectResult::Opened => return None,
     };
-    let problem = format!("connections from {from} to {to} {what}, although both nodes run");
+    let problem = format!("TCP connections from {from} to {to} {what}, although both nodes are running");
     Some(Check::TcpBlocked.finding(Severity::Error, problem, firewall_port_advice("TCP", from, to)))
 }
 
@@ -133,12 +137,13 @@ fn diagnose_mtu(
 ) -> Option<Finding> {
     let hangs =
         seen.long_frame_since.is_some_and(|since| seen.stream_rounds >= since + 2 * MIN_ANSWERED_DOCTOR_PROBE_ROUNDS);
-    let mend = "or let the path pass ICMP \"packet too big\"";
+    let mend = "or allow ICMP \"packet too big\" messages on the path";
     if seen.datagram_rounds < MIN_ANSWERED_DOCTOR_PROBE_ROUNDS
         || seen.longest_back >= NetworkPathProbeResults::MAX_PROBE_BYTES
     {
-        let problem = format!("streams between {here} and {there} hang as soon as they carry full packets");
-        let remedy = format!("lower the MTU of both hosts to that of the path (try 1400), {mend}");
+        let problem =
+            format!("TCP connections between {here} and {there} hang as soon as they carry full-size packets");
+        let remedy = format!("lower the MTU of both hosts to the path MTU (try 1400), {mend}");
         return hangs.then(|| Check::PathMtu.finding(Severity::Error, problem, remedy));
     }
     let (from, to, longest) = if seen.longest_out < NetworkPathProbeResults::MAX_PROBE_BYTES {
@@ -152,9 +157,9 @@ fn diagnose_mtu(
     let seal = ENCRYPTION_OVERHEAD_BYTES + if longest + list <= MAX_PLAINTEXT_BYTES { list } else { 0 };
     let mtu = longest + headers + if seen.sealed { seal } else { 0 };
     let (severity, effect) = match (longest < MAX_PLAINTEXT_BYTES, seen.long_frame_passed) {
-        (true, _) => (Severity::Error, "nodes need longer datagrams"),
-        (false, false) => (Severity::Error, "streams hang"),
-        (false, true) => (Severity::Note, "the datagrams and streams of nodes still pass"),
+        (true, _) => (Severity::Error, "nodes need to send larger datagrams"),
+        (false, false) => (Severity::Error, "TCP connections hang"),
+        (false, true) => (Severity::Note, "UDP and TCP traffic between the nodes still works"),
     };
     let problem = format!("packets of more than {mtu} bytes from {from} to {to} are lost, and {effect}");
     Some(Check::PathMtu.finding(severity, problem, format!("lower the MTU of both hosts to {mtu}, {mend}")))

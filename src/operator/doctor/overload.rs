@@ -12,9 +12,11 @@ pub(crate) fn diagnose_overload(cluster: &Cluster) -> Option<Finding> {
     }
     let count = names.len();
     names.truncate(MAX_NAMED_MAILBOXES);
-    let problem =
-        format!("mailboxes get more calls than they can answer in time, {count} in all: {}", names.join(", "));
-    let remedy =
-        "make the calls cheaper, spread them over more keys or instances, or let callers back off after `Full`";
+    let problem = format!(
+        "overloaded mailboxes are shedding calls that they cannot answer in time ({count} in total): {}",
+        names.join(", ")
+    );
+    let remedy = "make the calls cheaper, spread them over more keys or instances, or have callers back off after a \
+                  `Full` error";
     Some(Check::MailboxOverload.finding(Severity::Warning, problem, remedy))
 }

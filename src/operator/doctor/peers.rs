@@ -48,16 +48,21 @@ pub(crate) fn diagnose_peers(own: &DoctorLocalNode, examination: &Examination) -
     findings.extend(diagnose_broadcast(own, &answered));
     // One node on loopback is the usual first step, and needs no remark.
     if findings.is_empty() && answered.is_empty() && own.broadcasts && !own.address.ip().is_loopback() {
-        let remedy = "if other nodes run, compare `net`, `port` and the keys, or name them in `peers` or by DNS";
+        let remedy =
+            "if other nodes are running, compare their `net`, `port` and keys, or use `peers` or DNS discovery";
         findings.push(Check::Broadcast.finding(
             Severity::Note,
-            "no other node answers the beacons of this node",
+            "no other node answers this node's broadcast discovery beacons",
             remedy,
         ));
     }
     if examination.skipped > 0 {
         let problem = format!("{} members were not examined", examination.skipped);
-        findings.push(Check::Incomplete.finding(Severity::Note, problem, "run the doctor again for another sample"));
+        findings.push(Check::Incomplete.finding(
+            Severity::Note,
+            problem,
+            "run the doctor again to examine a different sample of members",
+        ));
     }
     findings
 }
@@ -122,9 +127,13 @@ fn foreign_cluster_finding(
     seen: &NetworkPathProbeResults,
 ) -> Finding {
     let theirs = seen.cluster.as_ref().map_or("another cluster".to_owned(), |name| format!("the cluster {name:?}"));
-    let problem = format!("the node at {} belongs to {theirs}, and this node to {:?}", there.1, own.cluster);
+    let problem = format!("the node at {} belongs to {theirs}, but this node belongs to {:?}", there.1, own.cluster);
     let severity = if seen.lead == ExaminedAddressOrigin::ReportedByPeer { Severity::Note } else { Severity::Warning };
-    Check::OtherCluster.finding(severity, problem, "give both the same `cluster`, or each cluster a `port` of its own")
+    Check::OtherCluster.finding(
+        severity,
+        problem,
+        "give both nodes the same `cluster` name, or give each cluster its own `port`",
+    )
 }
 
 fn diagnose_silent_peer(
@@ -141,8 +150,8 @@ fn diagnose_silent_peer(
             return None;
         }
         (lead, _) if there.1.is_ipv4() != own.address.is_ipv4() => {
-            let problem = format!("{there} and this node ({}) use different versions of IP", own.address);
-            let remedy = "give all nodes the same version in `net`, `advertise` and `peers`";
+            let problem = format!("{there} and this node ({}) use different IP versions", own.address);
+            let remedy = "use the same IP version in `net`, `advertise` and `peers` on all nodes";
             return Some(if lead == ExaminedAddressOrigin::Advertised {
                 Check::Advertise.finding(Severity::Error, problem, remedy)
             } else {
@@ -156,7 +165,8 @@ fn diagnose_silent_peer(
             return Some(Check::Subnet.finding_from_event(Severity::Warning, &event));
         }
         (_, StreamConnectResult::Opened | StreamConnectResult::Pending | StreamConnectResult::Untried) => {
-            let remedy = "check that a node of this version runs there with the same `cluster`, and is not overloaded";
+            let remedy = "check that a node of this version is running there with the same `cluster` name, and is not \
+                          overloaded";
             return Some(Check::Incomplete.finding(
                 Severity::Note,
                 format!("{there} has not answered in time"),
@@ -164,18 +174,18 @@ fn diagnose_silent_peer(
             ));
         }
         (ExaminedAddressOrigin::Advertised, _) => {
-            let problem = format!("a running node advertises {there}, and nothing answers there");
-            let remedy = format!("set `advertise` on that node to an address that leads to it, or {open}");
+            let problem = format!("a running node advertises {there}, but nothing answers at that address");
+            let remedy = format!("set `advertise` on that node to a reachable address, or {open}");
             return Some(Check::Advertise.finding(Severity::Error, problem, remedy));
         }
         (ExaminedAddressOrigin::Member, StreamConnectResult::Refused) => {
-            ("refuses connections", "start the node, or forget it".to_owned())
+            ("refuses connections", "start the node, or run `unisono forget NAME` if it is permanently gone".to_owned())
         }
         (_, StreamConnectResult::Refused) => {
-            ("refuses connections", "start a node there, or correct the address".to_owned())
+            ("refuses connections", "start a node at that address, or fix the address".to_owned())
         }
         (_, StreamConnectResult::Silent) => {
-            ("answers neither by UDP nor by TCP", format!("check that the host runs, and {open}"))
+            ("does not respond over UDP or TCP", format!("check that the host is up, and {open}"))
         }
     };
     Some(Check::Unreachable.finding(Severity::Warning, format!("{there} {what}"), remedy))
@@ -187,12 +197,12 @@ fn diagnose_clock_skew(answered: &[ObservedPath<'_>]) -> Vec<Finding> {
         let (round_trip, ahead_ms) = seen.clock?;
         let offset = Duration::from_millis(ahead_ms.unsigned_abs());
         let side = if ahead_ms > 0 { "ahead of" } else { "behind" };
-        let problem = format!("the clock of {there} is {:.1} s {side} that of this node", offset.as_secs_f64());
+        let problem = format!("the clock of {there} is {:.1} s {side} this node's clock", offset.as_secs_f64());
         (offset > MAX_CLOCK_DRIFT + round_trip / 2).then_some(problem)
     };
     let problems: Vec<String> = answered.iter().filter_map(differs).collect();
     let hosts = if problems.len() > 1 && problems.len() == answered.len() { "this host first" } else { "both hosts" };
-    let remedy = format!("synchronize the clock by NTP on {hosts}");
+    let remedy = format!("synchronize the clock with NTP on {hosts}");
     problems.into_iter().map(|problem| Check::Clock.finding(Severity::Warning, problem, &remedy)).collect()
 }
 
@@ -216,7 +226,8 @@ fn diagnose_round_trips(probe_timeout: Duration, answered: &[ObservedPath<'_>]) 
         None => "this node".to_owned(),
     };
     let problem = format!(
-        "round trips take {}, and {timers} gives a probe {} ms, so healthy members are suspected",
+        "round trips take {}, but {timers} has a probe timeout of {} ms, so healthy members are suspected of having \
+         failed",
         named.join(", "),
         probe_timeout.as_millis()
     );
@@ -232,10 +243,10 @@ fn diagnose_broadcast(own: &DoctorLocalNode, answered: &[ObservedPath<'_>]) -> O
     let missed = answered.iter().filter(|(_, seen)| own.broadcasts && is_missing_beacons(seen));
     let missed: Vec<String> = missed.map(|(there, _)| there.to_string()).collect();
     let (severity, remedy) = if own.has_lookups {
-        (Severity::Note, "keep using `peers` or DNS on all nodes, and set `broadcast` to false")
+        (Severity::Note, "keep using `peers` or DNS discovery on all nodes, and set `broadcast` to false")
     } else {
-        (Severity::Warning, "name other nodes in `peers` or by DNS, or let UDP broadcasts to `port` pass")
+        (Severity::Warning, "use `peers` or DNS discovery, or allow UDP broadcasts to `port`")
     };
-    let problem = format!("the beacons of this node do not reach {}", missed.join(", "));
+    let problem = format!("this node's broadcast discovery beacons do not reach {}", missed.join(", "));
     (!missed.is_empty()).then(|| Check::Broadcast.finding(severity, problem, remedy))
 }

@@ -19,8 +19,9 @@ pub(crate) fn problem_finding(event: &Event) -> Option<Finding> {
         Event::KeyFileIgnored { .. } => (Check::KeyFile, Severity::Warning),
         // The correction that is due.
         Event::TimeCorrected { from, to } => {
-            let problem = format!("the time of the cluster is {from}, and the clocks of most members show {to}");
-            let remedy = "wait a minute: the cluster follows these clocks once all members run release 0.1.2 or later";
+            let problem = format!("cluster time is {from}, but the clocks of most members show {to}");
+            let remedy = "wait a minute for cluster time to follow these clocks, which requires release 0.1.2 or later \
+                          on all members";
             return Some(Check::ClusterTime.finding(Severity::Warning, problem, remedy));
         }
         // That is right for the first node of a cluster.
@@ -61,7 +62,7 @@ pub(crate) fn diagnose_members(status: &Status, problems: &[Event], probed: &[Fi
     });
     let unconfirmed = status.unconfirmed.then(|| {
         let problem = "this node may have missed a running cluster, so it fails its readiness probe";
-        let remedy = "repair the lookup, and stop no other node before this one is confirmed";
+        let remedy = "fix discovery, and do not stop any other node until this node passes its readiness probe";
         Check::Unconfirmed.finding(Severity::Warning, problem, remedy)
     });
     stalled.chain(down).chain(unconfirmed).collect()
@@ -75,15 +76,15 @@ pub(crate) fn overdue_timer_finding(
 ) -> Option<Finding> {
     let [Some(first), Some(second)] = owed else { return None };
     (now.since(second) >= MAX_TIMER_BACKLOG).then(|| {
-        let problem = format!("the timer {name} of role {role} is {:.0?} behind its schedule", now.since(first));
-        let remedy = "look for work that hangs, takes longer than the period, or does not call `done`";
+        let problem = format!("timer {name} of role {role} is {:.0?} behind schedule", now.since(first));
+        let remedy = "look for work that hangs, takes longer than the timer's period, or never calls `done`";
         Check::TimerOverdue.finding(Severity::Warning, problem, remedy)
     })
 }
 
 pub(crate) fn presence_full_finding(name: &str, (bytes, quota): (u64, u64)) -> Option<Finding> {
     (bytes >= quota - quota / 10).then(|| {
-        let problem = format!("the presence {name} holds {bytes} bytes, and takes no more than {quota}");
+        let problem = format!("presence {name} uses {bytes} bytes of its quota of {quota} bytes");
         let remedy = "raise its `quota`, track smaller values, or look for guards that are never dropped";
         Check::PresenceFull.finding(Severity::Warning, problem, remedy)
     })

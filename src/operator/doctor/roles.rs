@@ -26,24 +26,26 @@ fn diagnose_placement(role: &RoleStatus, has_down_member: bool) -> Option<Findin
     let is_configured = role.origin == RoleOrigin::Configuration && ShardName::parse(&spec.name).is_none();
     let may_be_stranded = is_configured && has_down_member && matches!(why, Unplaced::NoKind | Unplaced::NoLabels);
     let mut remedy = match (why, &role.meant) {
-        (Unplaced::NoKind, Some(meant)) => format!("correct the kind, probably to {meant}"),
+        (Unplaced::NoKind, Some(meant)) => format!("fix the role kind, which should probably be {meant}"),
         (Unplaced::NoKind, None) if ShardName::parse(&spec.name).is_some() => {
-            "start a node that registers this type, or remove it with `unisono remove-entity-type`".to_owned()
+            "start a node that registers this entity type, or remove the type with `unisono remove-entity-type`"
+                .to_owned()
         }
         // A removal would outrank the configurations of the live members too.
         (Unplaced::NoKind, None) if may_be_stranded => why.remedy().to_owned(),
-        (Unplaced::NoKind, None) => "start a node that registers this kind, or remove the role".to_owned(),
+        (Unplaced::NoKind, None) => "start a node that registers this role kind, or remove the role".to_owned(),
         (Unplaced::NoLabels, _) => {
             let labels: Vec<_> = spec.requires.iter().map(|(label, value)| format!("{label}={value}")).collect();
-            format!("give a node with this kind the labels {}", labels.join(","))
+            format!("give a node that registers this role kind the labels {}", labels.join(","))
         }
         (Unplaced::AllFailed | Unplaced::Partition | Unplaced::Apart, _) => why.remedy().to_owned(),
     };
     if may_be_stranded {
         let name = &spec.name;
-        remedy += &format!("; if only a Down node declared it so, run `unisono reset-role {name}` or `unisono forget`");
+        remedy +=
+            &format!("; if only a Down node declared this spec, run `unisono reset-role {name}` or `unisono forget`");
     }
-    let problem = format!("role {} of kind {} runs nowhere: {why}", spec.name, spec.kind);
+    let problem = format!("role {} of kind {} is not running on any node: {why}", spec.name, spec.kind);
     Some(Check::RoleUnplaced.finding(Severity::Error, problem, remedy))
 }
 
@@ -57,18 +59,19 @@ fn diagnose_instance(
     let (check, problem, remedy) = match state {
         ClaimState::Failed { why, .. } => (
             Check::RoleFails,
-            format!("{node} gave up role {role}, because it failed too often: {why}"),
-            "remove the cause of this error; the node may run the role again after a while".to_owned(),
+            format!("{node} gave up role {role} after too many failures: {why}"),
+            "fix the cause of this error; the node becomes eligible for the role again after a while".to_owned(),
         ),
         ClaimState::Backoff => (
             Check::RoleFails,
-            format!("role {role} has failed on {node}, and waits for its restart"),
-            format!("read its error in the events of {node}"),
+            format!("role {role} failed on {node}, and is waiting to be restarted"),
+            format!("look for the error in the events of {node}"),
         ),
         ClaimState::Starting if lasted >= SLOW_ROLE_START => (
             Check::RoleStartSlow,
-            format!("role {role} is starting or restarting on {node}, where it began {lasted:.0?} ago"),
-            "if it lasts, look at what its task waits for; with `role_start_deadline`, such a start fails".to_owned(),
+            format!("role {role} is still starting or restarting on {node}, where it was launched {lasted:.0?} ago"),
+            "if this persists, check what its task is waiting for, or set `role_start_deadline` to fail slow starts"
+                .to_owned(),
         ),
         _ => return None,
     };

@@ -18,13 +18,13 @@ pub(crate) fn diagnose_disk(storage: &StorageStatus) -> Vec<Finding> {
     let commits = match error {
         Some(why) => {
             let problem = format!("this node cannot write to {data_dir:?}: {why}");
-            let remedy = "free room for one more copy of all durable rows, or repair the disk, and keep the node \
-                          running: it tries again by itself";
+            let remedy = "free enough space for one more copy of all durable rows, or repair the disk, and keep the \
+                          node running: it retries automatically";
             Some(Check::DiskFails.finding(Severity::Error, problem, remedy))
         }
         None => (*lag > MAX_DISK_LAG).then(|| {
-            let problem = format!("a change has waited for {lag:.1?} to reach {data_dir:?}");
-            let remedy = "look for other load on that disk, use a faster one, or write less to durable tables";
+            let problem = format!("a change has been waiting for {lag:.1?} to be written to {data_dir:?}");
+            let remedy = "check for other I/O load on that disk, use a faster disk, or write less to durable tables";
             Check::DiskLags.finding(Severity::Warning, problem, remedy)
         }),
     };
@@ -41,12 +41,12 @@ fn set_aside_finding(path: &Path, last: Option<&(PathBuf, SetAsideReason)>) -> F
         _ => "it is damaged".to_owned(),
     };
     let remedy = if is_stale {
-        "delete that file. If it has rows that the cluster lacks, stop this node, rename it to rows.redb, and start \
-         with `storage.adopt_stale`"
+        "delete that file, or, if it has rows that the cluster lacks, stop this node, rename the file to rows.redb, \
+         and start with `storage.adopt_stale`"
     } else {
-        "check the disk, and delete that file if the tables are complete"
+        "check the disk, and delete that file if no rows are missing"
     };
-    let problem = format!("the data file was set aside as {path:?}, because {reason}");
+    let problem = format!("the data file was quarantined as {path:?}, because {reason}");
     Check::DataSetAside.finding(Severity::Warning, problem, remedy)
 }
 
@@ -54,8 +54,10 @@ fn set_aside_finding(path: &Path, last: Option<&(PathBuf, SetAsideReason)>) -> F
 pub(crate) fn no_data_dir_finding(tables: &BTreeSet<String>) -> Option<Finding> {
     let mut names: Vec<_> = tables.iter().take(MAX_NAMED_TABLES).map(|name| format!("{name:?}")).collect();
     names.extend((tables.len() > MAX_NAMED_TABLES).then(|| format!("and {} more", tables.len() - MAX_NAMED_TABLES)));
-    let problem = format!("this node has no data directory, so it stores no durable table: {}", names.join(", "));
-    let remedy = "set `storage.data_dir`. If only other nodes are to store rows, set `founding.non_voting` here";
+    let problem =
+        format!("this node has no data directory, so it does not persist these durable tables: {}", names.join(", "));
+    let remedy =
+        "set `storage.data_dir`, or, if only other nodes should store rows, set `founding.non_voting` on this node";
     (!tables.is_empty()).then(|| Check::NoDataDir.finding(Severity::Warning, problem, remedy))
 }
 

@@ -55,12 +55,16 @@ impl Config {
             Some(examination) => {
                 let mut findings = doctor::diagnose_peers(&own, &examination);
                 if findings.is_empty() && examination.paths.values().all(|seen| seen.replica.is_none()) {
-                    let problem = "no other node was found within 4 s, so no path was checked";
-                    findings.push(Check::Incomplete.finding(Severity::Note, problem, "name a running node in `peers`"));
+                    let problem = "no other node was found within 4 s, so no network path was checked";
+                    findings.push(Check::Incomplete.finding(Severity::Note, problem, "add a running node to `peers`"));
                 }
                 findings
             }
-            _ => vec![Check::Incomplete.finding(Severity::Warning, "the probes have ended early", "read the log")],
+            _ => vec![Check::Incomplete.finding(
+                Severity::Warning,
+                "the network probes stopped before they had a result",
+                "check the log for the cause",
+            )],
         };
         findings.extend(doctor::diagnose_discovery(&driver.discovery_tasks().statuses(), 1));
         findings.extend(doctor::diagnose_encryption(&keys, &[]));
@@ -145,7 +149,8 @@ impl Settings {
             && let Err(why) = check_writable(path)
         {
             let problem = format!("the data directory {path:?} cannot be created or written: {why}");
-            let remedy = "correct `storage.data_dir` or its owner, and run the doctor as the user of the node";
+            let remedy =
+                "fix `storage.data_dir` or the directory's owner, and run the doctor as the same user as the node";
             findings.push(Check::DiskFails.finding(Severity::Error, problem, remedy));
         }
         doctor::sort_by_severity(findings)

@@ -91,33 +91,65 @@ impl Metrics {
         let Vitals { tally, probes, .. } = vitals;
         let labels =
             vec![("version", env!("CARGO_PKG_VERSION").into()), ("protocol", MAX_PROTOCOL_VERSION.to_string().into())];
-        self.push("unisono_build_info", "The version of the library.", vec![Sample::new(labels, 1.0)]);
+        self.push(
+            "unisono_build_info",
+            "Always 1; the labels give the library version and the highest protocol version.",
+            vec![Sample::new(labels, 1.0)],
+        );
         let phases = [Phase::Joining, Phase::Standalone, Phase::Clustered, Phase::Left];
         let is_now = phases.map(|phase| u64::from(phase == status.phase));
         let phases = ["joining", "standalone", "clustered", "left"].into_iter().zip(is_now);
-        self.add_labeled_counts(("unisono_phase", "1 for the phase of this node."), "phase", phases);
+        self.add_labeled_counts(
+            ("unisono_phase", "1 for this node's current lifecycle phase, 0 for the others."),
+            "phase",
+            phases,
+        );
         let count = |liveness| status.members.iter().filter(|member| member.liveness == liveness).count() as u64;
         let states = ["alive", "suspect", "down"]
             .into_iter()
             .zip([Liveness::Alive, Liveness::Suspect, Liveness::Down].map(count));
-        self.add_labeled_counts(("unisono_members", "Members, with this node."), "state", states);
+        self.add_labeled_counts(
+            ("unisono_members", "Cluster members by liveness state, including this node."),
+            "state",
+            states,
+        );
         let events = Tally::MEMBER_EVENTS.into_iter().zip(tally.member_events);
-        self.add_labeled_counts(("unisono_member_events_total", "Events about members."), "event", events);
-        self.add("unisono_health_score", "Local health, from 0 (well) to 4.", probes.health.into());
+        self.add_labeled_counts(
+            ("unisono_member_events_total", "Membership events observed by this node."),
+            "event",
+            events,
+        );
+        self.add(
+            "unisono_health_score",
+            "This node's Lifeguard local health score, from 0 (healthy) to 4 (worst).",
+            probes.health.into(),
+        );
         self.add("unisono_agreed", "1 if all members see the same members and roles.", status.agreed.into());
-        self.add_histogram("unisono_convergence_seconds", "Time until the members agreed again.", tally.convergence);
-        self.add_histogram("unisono_probe_rtt_seconds", "Round trips of probes.", probes.round_trips);
-        self.add("unisono_probes_failed_total", "Probes without any answer.", probes.failed as f64);
-        self.add("unisono_suspicions_refuted_total", "Suspects that proved to be alive.", tally.refuted as f64);
+        self.add_histogram(
+            "unisono_convergence_seconds",
+            "Time from a disagreement about members or roles until the cluster converged again.",
+            tally.convergence,
+        );
+        self.add_histogram(
+            "unisono_probe_rtt_seconds",
+            "Round-trip time of failure detection probes.",
+            probes.round_trips,
+        );
+        self.add("unisono_probes_failed_total", "Failure detection probes that got no answer.", probes.failed as f64);
+        self.add(
+            "unisono_suspicions_refuted_total",
+            "Members that were suspected of having failed, but proved to be alive.",
+            tally.refuted as f64,
+        );
         let offset = vitals.clock_offset_ms as f64 / 1e3;
-        self.add("unisono_clock_offset_seconds", "This clock minus the time of the cluster.", offset);
+        self.add("unisono_clock_offset_seconds", "This host's wall clock minus cluster time.", offset);
     }
 
     fn add_role_metrics(&mut self, status: &Status, tally: &Tally) {
         let metrics = [
-            ("unisono_role_wanted", "Instances that are asked for."),
-            ("unisono_role_assigned", "Instances that have a node."),
-            ("unisono_role_running", "Instances that run, on all members."),
+            ("unisono_role_wanted", "Desired number of instances of the role."),
+            ("unisono_role_assigned", "Instances of the role that are assigned to a node."),
+            ("unisono_role_running", "Running instances of the role across the cluster."),
         ];
         let rows = status.roles.iter().map(|role| {
             // A role that its partition policy holds back is still asked for.
@@ -130,11 +162,23 @@ impl Metrics {
             (name, [wanted, role.assigned.len() as f64, role.running().count() as f64])
         });
         self.add_with_bounded_label(metrics, "role", rows);
-        self.add("unisono_role_moves_total", "Instances that this node handed over.", tally.role_moves as f64);
-        self.add("unisono_role_failures_total", "Tasks that failed on this node.", tally.role_failures as f64);
-        self.add_histogram("unisono_role_takeover_seconds", "Time until a lost instance ran again.", tally.gaps);
-        self.add("unisono_role_overlap_seconds_total", "Time with too many instances.", tally.overlap.as_secs_f64());
-        let help = "Time with too few instances, counted when the gap ends.";
+        self.add(
+            "unisono_role_moves_total",
+            "Role instances that this node handed over to other nodes.",
+            tally.role_moves as f64,
+        );
+        self.add("unisono_role_failures_total", "Role tasks that failed on this node.", tally.role_failures as f64);
+        self.add_histogram(
+            "unisono_role_takeover_seconds",
+            "Failover time: how long until a lost role instance was running again.",
+            tally.gaps,
+        );
+        self.add(
+            "unisono_role_overlap_seconds_total",
+            "Time during which a role had more running instances than desired.",
+            tally.overlap.as_secs_f64(),
+        );
+        let help = "Time during which a role was missing instances, counted once they run again.";
         self.add("unisono_role_gap_seconds_total", help, tally.gaps.sum().as_secs_f64());
     }
 
@@ -148,11 +192,19 @@ impl Metrics {
             };
             [("sent", tally.sent), ("received", tally.received)].into_iter().flat_map(of).collect()
         };
-        self.push("unisono_datagrams_total", "Datagrams, without beacons.", samples(0));
-        self.push("unisono_datagram_bytes_total", "Bytes of datagrams, without headers and sealing.", samples(1));
-        let dropped = ("unisono_datagrams_dropped_total", "Datagrams and frames that were dropped.");
+        self.push(
+            "unisono_datagrams_total",
+            "UDP datagrams sent and received, excluding discovery beacons.",
+            samples(0),
+        );
+        self.push(
+            "unisono_datagram_bytes_total",
+            "UDP bytes sent and received, excluding headers and encryption overhead.",
+            samples(1),
+        );
+        let dropped = ("unisono_datagrams_dropped_total", "UDP datagrams and TCP frames that were dropped.");
         self.add_labeled_counts(dropped, "reason", dropped_traffic_counts(stats, counts));
-        self.add("unisono_streams_open", "Open streams.", vitals.streams_open as f64);
+        self.add("unisono_streams_open", "Open TCP connections to other nodes.", vitals.streams_open as f64);
         let results = [
             ("connected", tally.streams_connected),
             ("accepted", tally.streams_accepted),
@@ -171,7 +223,11 @@ impl Metrics {
             ),
             ("not_authentic", read_atomic_counter(&counts.streams_not_authentic)),
         ];
-        self.add_labeled_counts(("unisono_streams_total", "Streams that began, or ended badly."), "result", results);
+        self.add_labeled_counts(
+            ("unisono_streams_total", "TCP connections that were opened or accepted, or that failed."),
+            "result",
+            results,
+        );
     }
 
     fn add_table_metrics(&mut self, cluster: &Cluster, vitals: &Vitals) {
@@ -184,29 +240,53 @@ impl Metrics {
             )
         });
         let metrics = [
-            ("unisono_table_rows", "Rows of a replicated table."),
-            ("unisono_table_bytes", "Bytes of the keys and values of a table."),
-            ("unisono_table_tombstones", "Removed rows that are still kept."),
+            ("unisono_table_rows", "Rows in a replicated table."),
+            ("unisono_table_bytes", "Size of a table's keys and values in bytes."),
+            ("unisono_table_tombstones", "Tombstones: removed rows that are still retained."),
         ];
         self.add_with_bounded_label(metrics, "table", rows);
         let conflicts = store.stats().conflicts as f64;
-        self.add("unisono_table_conflicts_total", "Concurrent writes that lost against one of this node.", conflicts);
+        self.add(
+            "unisono_table_conflicts_total",
+            "Writes from other nodes that lost to a concurrent write from this node.",
+            conflicts,
+        );
         let lag = vitals.members.values().map(|member| member.lag).max().unwrap_or_default().as_secs_f64();
-        self.add("unisono_replication_lag_seconds", "Age of the oldest own write that a live member lacks.", lag);
+        self.add(
+            "unisono_replication_lag_seconds",
+            "Age of this node's oldest write that a live member has not received yet.",
+            lag,
+        );
         let age = vitals.members.values().map(|member| member.difference_age).max().unwrap_or_default().as_secs_f64();
-        self.add("unisono_table_difference_seconds", "Age of the oldest difference from a live member's rows.", age);
-        self.add("unisono_repair_sessions_total", "Sessions that pulled missing rows.", vitals.stats.pulls as f64);
+        self.add(
+            "unisono_table_difference_seconds",
+            "Age of the oldest unresolved difference between this node's rows and a live member's rows.",
+            age,
+        );
+        self.add(
+            "unisono_repair_sessions_total",
+            "Anti-entropy repair sessions that this node started to fetch missing rows.",
+            vitals.stats.pulls as f64,
+        );
     }
 
     fn add_storage_metrics(&mut self, storage: &StorageStatus) {
         let lag = storage.lag.as_secs_f64();
-        self.add("unisono_storage_lag_seconds", "Age of the oldest change that the disk lacks.", lag);
-        self.add("unisono_storage_backlog_rows", "Changes that wait for the next commit.", storage.backlog as f64);
-        self.add("unisono_storage_file_bytes", "Length of the data file.", storage.file_bytes as f64);
-        self.add("unisono_storage_commits_total", "Commits that succeeded.", storage.commits as f64);
-        self.add("unisono_storage_failures_total", "Commits that failed.", storage.failures as f64);
+        self.add("unisono_storage_lag_seconds", "Age of the oldest change that has not been written to disk yet.", lag);
+        self.add(
+            "unisono_storage_backlog_rows",
+            "Row changes waiting for the next disk commit.",
+            storage.backlog as f64,
+        );
+        self.add("unisono_storage_file_bytes", "Size of the data file in bytes.", storage.file_bytes as f64);
+        self.add("unisono_storage_commits_total", "Successful disk commits.", storage.commits as f64);
+        self.add("unisono_storage_failures_total", "Failed disk commits.", storage.failures as f64);
         let set_aside = storage.set_aside.is_some().into();
-        self.add("unisono_storage_set_aside", "1 if this process has set a data file aside.", set_aside);
+        self.add(
+            "unisono_storage_set_aside",
+            "1 if this process has quarantined a damaged or stale data file.",
+            set_aside,
+        );
     }
 
     fn add_discovery_metrics(&mut self, cluster: &Cluster) {
@@ -226,10 +306,20 @@ impl Metrics {
                 Sample::new(vec![("strategy", name.into()), ("result", result.into())], value)
             })
         });
-        self.push("unisono_discovery_lookups_total", "Lookups of other nodes.", lookups.collect());
-        self.add_by("unisono_discovery_addresses", "Addresses that were found last.", "strategy", column(2));
+        self.push("unisono_discovery_lookups_total", "Discovery lookups for other nodes.", lookups.collect());
+        self.add_by(
+            "unisono_discovery_addresses",
+            "Addresses found by the discovery strategy's last successful lookup.",
+            "strategy",
+            column(2),
+        );
         let name = "unisono_discovery_last_success_timestamp_seconds";
-        self.add_by(name, "When a strategy last succeeded; 0 if never.", "strategy", column(3));
+        self.add_by(
+            name,
+            "Unix time of the discovery strategy's last successful lookup; 0 if there was none.",
+            "strategy",
+            column(3),
+        );
     }
 
     fn add_discovered_member_metrics(&mut self, cluster: &Cluster) {
@@ -245,14 +335,18 @@ impl Metrics {
         let samples = counts.into_iter().map(|((strategy, event), count)| {
             Sample::new(vec![("strategy", strategy.into()), ("event", event.into())], count as f64)
         });
-        self.push("unisono_discovery_members_total", "What became of the found addresses.", samples.collect());
+        self.push(
+            "unisono_discovery_members_total",
+            "Discovered addresses whose node joined, failed to join, or later left or went Down.",
+            samples.collect(),
+        );
     }
 
     fn add_call_and_load_metrics(&mut self, cluster: &Cluster, stats: &EngineStats) {
         let calls = cluster.node.router.call_metrics.lock().ignore_poison().clone();
         let results = ["ok", "timeout", "interrupted", "error"].into_iter().zip(calls.results);
         self.add_labeled_counts(
-            ("unisono_calls_total", "Calls of this node to roles and handlers."),
+            ("unisono_calls_total", "Calls from this node to roles and handlers."),
             "result",
             results,
         );
@@ -263,16 +357,23 @@ impl Metrics {
                 series.push(Sample::of_histogram(labels(kind.label(), name), times));
             }
         }
-        let help = "How long the calls of this node took, for the first 32 roles, entity types and handlers.";
+        let help = "Latency of calls from this node by target, for the first 32 roles, entity types and handlers.";
         let total = self.push_histograms("unisono_endpoint_call_seconds", help, series);
-        self.add_histogram("unisono_call_seconds", "How long the calls of this node took.", total);
-        let dropped = ("unisono_casts_dropped_total", "Casts that were accepted, and then dropped on this node.");
+        self.add_histogram("unisono_call_seconds", "Latency of all calls from this node.", total);
+        let dropped = (
+            "unisono_casts_dropped_total",
+            "Casts (one-way messages) that were accepted, but then dropped on this node.",
+        );
         self.add_labeled_counts(dropped, "reason", stats.casts_dropped.named_counters());
         let own =
             cluster.allocation_list().iter().find(|load| load.replica == cluster.replica()).map(|load| load.score);
-        self.add("unisono_score", "How busy this node is; new work goes to the lowest.", own.unwrap_or_default());
+        self.add(
+            "unisono_score",
+            "This node's load score; new work goes to the node with the lowest score.",
+            own.unwrap_or_default(),
+        );
         let signals = cluster.node.load.board.parts().into_iter().map(|part| (part.name.to_string(), part.value));
-        self.add_by("unisono_signal", "The signals of this node.", "signal", signals);
+        self.add_by("unisono_signal", "Current values of this node's load signals.", "signal", signals);
     }
 }
 

@@ -10,12 +10,22 @@ impl Metrics {
         let mut add = |name, help, value: fn(&PresenceSummary) -> f64| {
             self.add_by(name, help, "presence", all.iter().map(|presence| (presence.name.clone(), value(presence))));
         };
-        add("unisono_presence_entries", "Entries that this node shows.", |it| it.visible as f64);
-        add("unisono_presence_hidden", "Entries of members outside the view.", |it| it.hidden as f64);
-        add("unisono_presence_tracked", "Entries that this node tracks.", |it| it.tracked as f64);
-        add("unisono_presence_watchers", "Open watches on this node.", |it| it.watchers as f64);
-        add("unisono_presence_bytes", "Bytes that count towards the quota.", |it| it.bytes as f64);
-        add("unisono_presence_tombstones", "Removed entries that are still kept.", |it| it.tombstones as f64);
-        add("unisono_presence_skipped_total", "Entries of another type that were left out.", |it| it.skipped as f64);
+        add("unisono_presence_entries", "Presence entries that are visible on this node.", |it| it.visible as f64);
+        add(
+            "unisono_presence_hidden",
+            "Presence entries that are hidden because their member is not in this node's view.",
+            |it| it.hidden as f64,
+        );
+        add("unisono_presence_tracked", "Presence entries that this node itself tracks.", |it| it.tracked as f64);
+        add("unisono_presence_watchers", "Active presence watchers on this node.", |it| it.watchers as f64);
+        add("unisono_presence_bytes", "Bytes that count towards the presence's quota.", |it| it.bytes as f64);
+        add("unisono_presence_tombstones", "Tombstones: removed presence entries that are still retained.", |it| {
+            it.tombstones as f64
+        });
+        add(
+            "unisono_presence_skipped_total",
+            "Times that a reader skipped a presence entry of a different type.",
+            |it| it.skipped as f64,
+        );
     }
 }

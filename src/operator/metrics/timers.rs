@@ -13,13 +13,13 @@ impl Metrics {
         let timers = OpenTimers::of(node);
         let now = node.cluster_time();
         let [ticks, missed] = [&timers.ticks, &timers.missed].map(|count| count.load(Ordering::Relaxed) as f64);
-        self.add("unisono_timer_ticks_total", "Ticks that were done on this node.", ticks);
-        self.add("unisono_timer_missed_total", "Slots that the ticks of this node skipped.", missed);
+        self.add("unisono_timer_ticks_total", "Timer ticks completed on this node.", ticks);
+        self.add("unisono_timer_missed_total", "Scheduled timer ticks that were skipped on this node.", missed);
         let overdue = |((role, name), [owed, _]): (&(String, String), &[Option<WallTime>; 2])| {
             (format!("{role}/{name}"), owed.map_or(0.0, |slot| now.since(slot).as_secs_f64()))
         };
         let overdue: Vec<_> = timers.owed.lock().ignore_poison().iter().map(overdue).collect();
-        let metric = ("unisono_timer_overdue_seconds", "Age of the oldest slot that is due and not done.");
+        let metric = ("unisono_timer_overdue_seconds", "Age of the timer's oldest tick that is due but not completed.");
         self.add_with_bounded_label([metric], "timer", overdue.iter().map(|(timer, age)| (timer.as_str(), [*age])));
     }
 }

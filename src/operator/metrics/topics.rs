@@ -11,19 +11,36 @@ impl Metrics {
         let unread: usize = topics.iter().map(|topic| topic.unread).sum();
         let gauges = [
             ("unisono_topics", "Topics that have subscribers on this node.", subscribed),
-            ("unisono_topic_subscribers", "Subscribers on this node.", subscribers),
-            ("unisono_topic_unread_messages", "Messages that a subscriber on this node has not read.", unread),
-            ("unisono_topic_backlog_bytes", "Bytes of messages that wait for other nodes.", counters.backlog_bytes),
+            ("unisono_topic_subscribers", "Topic subscribers on this node.", subscribers),
+            (
+                "unisono_topic_unread_messages",
+                "Topic messages that a subscriber on this node has not read yet.",
+                unread,
+            ),
+            (
+                "unisono_topic_backlog_bytes",
+                "Bytes of topic messages queued for delivery to other nodes.",
+                counters.backlog_bytes,
+            ),
         ];
         gauges.into_iter().for_each(|(name, help, value)| self.add(name, help, value as f64));
         let totals = [
-            ("unisono_topic_published_total", "Messages that this node published.", counters.published),
-            ("unisono_topic_received_total", "Messages that arrived from other nodes.", counters.received),
-            ("unisono_topic_missed_total", "Reports of missed messages that subscribers got.", counters.missed),
-            ("unisono_topic_retransmissions_total", "Packets that were sent again.", counters.retransmitted),
+            ("unisono_topic_published_total", "Topic messages that this node published.", counters.published),
+            ("unisono_topic_received_total", "Topic messages received from other nodes.", counters.received),
+            (
+                "unisono_topic_missed_total",
+                "Notifications to subscribers that they missed topic messages.",
+                counters.missed,
+            ),
+            ("unisono_topic_retransmissions_total", "Topic packets that were retransmitted.", counters.retransmitted),
         ];
         totals.into_iter().for_each(|(name, help, value)| self.add(name, help, value as f64));
         let copies = [("taken", counters.copies_taken as f64), ("refused", counters.copies_refused as f64)];
-        self.add_by("unisono_topic_copies_total", "Copies of messages for other nodes.", "outcome", copies);
+        self.add_by(
+            "unisono_topic_copies_total",
+            "Per-node copies of published messages that the send queues accepted or rejected.",
+            "outcome",
+            copies,
+        );
     }
 }
