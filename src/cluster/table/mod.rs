@@ -66,7 +66,7 @@ pub(crate) use saved::SavedTable;
 pub(crate) use skipped_rows::SkippedRowCounters;
 pub use snapshot::TableSnapshot;
 pub use sorted::{Index, Ordered};
-pub(crate) use type_check::DecodedSample;
+pub(crate) use type_check::{DecodedSample, HiddenRows};
 pub(crate) use watch::WatchSink;
 pub use watch::{Change, Watch};
 

@@ -58,7 +58,7 @@ pub(crate) struct OpenTable {
 
 /// All tables in use on a node.
 pub(crate) struct OpenTables {
-    store: Arc<Store>,
+    pub(super) store: Arc<Store>,
     spawner: NodeSpawner,
     slots: Mutex<TableSlots>,
 }

@@ -1,5 +1,7 @@
-//! For the doctor: whether the rows of durable tables and saved entities fit the types that the application uses.
+//! For the doctor: whether the rows of tables and saved entities fit the types that the application uses.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -28,7 +30,36 @@ pub(crate) struct DecodedSample {
     pub(crate) first_error: Option<String>,
 }
 
+/// Rows that an open table does not show, because they were written with another encoding or CRDT type.
+pub(crate) struct HiddenRows {
+    pub(crate) table: String,
+    pub(crate) count: usize,
+    pub(crate) stored_as: String,
+    pub(crate) opened_as: String,
+}
+
 impl OpenTables {
+    pub(crate) fn hidden_rows(&self) -> Vec<HiddenRows> {
+        let open: BTreeMap<_, _> = self.all().into_iter().map(|table| (Arc::clone(&table.name), table)).collect();
+        let mut hidden = Vec::new();
+        for store in [&self.store, self.store.unsent()] {
+            for stored in store.all_tables() {
+                let (name, stored_as) = split_table_name_and_crdt_suffix(stored.name().as_str());
+                let Some(table) = open.get(name).filter(|table| Arc::ptr_eq(&table.store, store)) else { continue };
+                let (_, opened_as) = split_table_name_and_crdt_suffix(table.stored.name().as_str());
+                if stored_as != opened_as && !stored.is_empty() {
+                    hidden.push(HiddenRows {
+                        table: name.to_owned(),
+                        count: stored.len(),
+                        stored_as: stored_as.to_owned(),
+                        opened_as: opened_as.to_owned(),
+                    });
+                }
+            }
+        }
+        hidden
+    }
+
     /// The tables whose rows were stored with other types.
     pub(crate) fn type_changes(&self) -> Vec<TypeChange> {
         self.all().iter().filter_map(|table| table.store.type_change(&table.name)).collect()

@@ -45,7 +45,7 @@ impl Cluster {
             }
             Err(_) => {
                 let problem = "this node has not completed its probes within 5 s";
-                let finding = Check::Incomplete.finding(Severity::Warning, problem, "look at the load of this host");
+                let finding = Check::Incomplete.finding(Severity::Warning, problem, "check the CPU load of this host");
                 (vec![finding], Vec::new())
             }
         };
@@ -90,7 +90,11 @@ impl Cluster {
 
     async fn diagnose_table_types(&self) -> Vec<Finding> {
         let tables = &self.node.context.tables;
-        let mut findings: Vec<_> = tables.type_changes().into_iter().map(doctor::type_change_finding).collect();
+        let changes = tables.type_changes();
+        let mut hidden = tables.hidden_rows();
+        hidden.retain(|rows| changes.iter().all(|change| change.table != rows.table));
+        let mut findings: Vec<_> = changes.into_iter().map(doctor::type_change_finding).collect();
+        findings.extend(hidden.into_iter().map(doctor::hidden_rows_finding));
         for sample in tables.decode_stored_rows().await {
             findings.extend(doctor::undecodable_rows_finding(&sample));
         }
@@ -138,7 +142,7 @@ impl Cluster {
 
     #[cfg(feature = "clouds")]
     async fn diagnose_cloud_metadata(&self) -> Option<Finding> {
-        let problem = "the metadata service of AWS answers, but its tokens do not arrive, so notices are missed";
+        let problem = "the AWS metadata service returns no IMDSv2 token, so preemption notices are missed";
         let remedy = "set the hop limit to 2: aws ec2 modify-instance-metadata-options --instance-id ID \
                       --http-put-response-hop-limit 2";
         let is_lost = self.node.preemption.get()?.is_imds_token_blocked().await;

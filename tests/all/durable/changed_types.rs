@@ -1,7 +1,7 @@
 //! The types of a durable table change across a stop of all nodes.
 
-use unisono::doctor::Check;
-use unisono::table::{MultiValue, TableValue};
+use unisono::doctor::{Check, Severity};
+use unisono::table::{MultiValue, Named, TableValue};
 use unisono::testkit::{DiskFault, TestCluster};
 use unisono::{Cluster, Counter, Lww, Set, Table, TableConfig};
 
@@ -94,6 +94,34 @@ fn another_form_is_reported_also_if_the_table_is_opened_before_the_node_is_ready
         node.wait_ready(LONG).await.unwrap();
         assert_eq!(checks(&node).await, [Check::StoredTypesDiffer]);
         assert_eq!(event_count(&node), 1);
+    });
+}
+
+#[test]
+fn rows_under_another_encoding_of_an_open_table_are_a_note_until_they_are_gone() {
+    TestCluster::run(1, |cluster| async move {
+        let old = open::<Lww<u32>>(&start(&cluster, "n1").await, TableConfig::new("orders"));
+        old.insert_many((0..100).map(|key| (key, key))).unwrap();
+        let upgraded = start(&cluster, "n2").await;
+        cluster.assert_converged().await;
+        cluster.node("n1").leave().await.unwrap();
+        assert_eq!(checks(&upgraded).await, []);
+        let new = open::<Lww<u32, Named>>(&upgraded, TableConfig::new("orders"));
+        assert_eq!(new.len(), 0);
+        let findings = upgraded.doctor().await.unwrap();
+        let [note] = &findings[..] else { panic!("{findings:?}") };
+        assert_eq!((note.check, note.severity), (Check::SchemaDiffers, Severity::Note));
+        assert!(note.problem.ends_with("`named`, which hides its rows with the encoding `lww` (100 in total)"));
+
+        // The remedy, on a further node.
+        let mover = start(&cluster, "n3").await;
+        let old = open::<Lww<u32>>(&mover, TableConfig::new("orders"));
+        let moved = open::<Lww<u32, Named>>(&mover, TableConfig::new("orders-2"));
+        assert_eq!(moved.insert_many(old.iter()).unwrap(), 100);
+        old.clear().unwrap();
+        mover.leave().await.unwrap();
+        cluster.advance(SECOND).await;
+        assert_eq!(checks(&upgraded).await, []);
     });
 }
 

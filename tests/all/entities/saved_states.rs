@@ -240,8 +240,8 @@ fn a_field_that_has_changed_under_both_names_is_a_finding() {
         let node = replace::<RenamedNote>(&cluster, "c", Some(node)).await;
         let findings = node.doctor().await.unwrap();
         let finding = findings.iter().find(|it| it.check == unisono::doctor::Check::UndecodableRows).unwrap();
-        assert!(finding.problem.contains("type note do not decode: duplicate field `words`"), "{finding}");
-        assert!(finding.remedy.contains("joins the two"), "{finding}");
+        assert!(finding.problem.contains("note failed to deserialize: duplicate field `words`"), "{finding}");
+        assert!(finding.remedy.contains("reads both and merges them"), "{finding}");
 
         let node = replace::<JoinedNote>(&cluster, "d", Some(node)).await;
         write::<JoinedNote>(&node, "").await.unwrap();
