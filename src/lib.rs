@@ -156,8 +156,9 @@ mod util;
 mod wire;
 
 pub use facade::{
-    choosing, config, doctor, embedding, entity, error, glossary, guide, job, load, member, migrating, presence, recipes,
-    recorder, role, security, server, storage, table, timer, topic, traces, troubleshooting, tutorial, versions,
+    choosing, config, doctor, embedding, entity, error, glossary, guide, job, load, member, migrating, presence,
+    recipes, recorder, role, security, server, storage, table, timer, topic, traces, troubleshooting, tutorial,
+    versions,
 };
 
 #[cfg(feature = "inspector")]

@@ -6,6 +6,7 @@ pub mod doctor;
 pub mod embedding;
 pub mod entity;
 pub mod error;
+pub mod glossary;
 pub mod guide;
 #[cfg(feature = "inspector")]
 pub mod inspector;
@@ -17,6 +18,7 @@ pub mod member;
 pub mod metrics;
 pub mod migrating;
 pub mod presence;
+pub mod recipes;
 pub mod recorder;
 pub mod role;
 pub mod security;

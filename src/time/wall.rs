@@ -22,7 +22,7 @@ use super::span::saturating_millis;
 /// assert_eq!(time.to_string(), "2023-11-14T22:13:20Z");
 /// assert_eq!(time.since(WallTime::from_millis(1_700_000_000_000)), Duration::from_millis(250));
 /// assert_eq!((time + Duration::from_secs(60)).to_string(), "2023-11-14T22:14:20Z");
-/// assert!(SystemTime::from(time) > SystemTime::UNIX_EPOCH);
+/// assert_eq!(WallTime::from(SystemTime::from(time)), time);
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Serialize, Deserialize)]
 #[serde(transparent)]
@@ -81,6 +81,13 @@ impl From<WallTime> for SystemTime {
     }
 }
 
+/// Rounds down to whole milliseconds. A time before the Unix epoch becomes the epoch.
+impl From<SystemTime> for WallTime {
+    fn from(time: SystemTime) -> Self {
+        Self(time.duration_since(UNIX_EPOCH).map_or(0, saturating_millis))
+    }
+}
+
 impl fmt::Display for WallTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         humantime::format_rfc3339_seconds((*self).into()).fmt(f)
@@ -97,6 +104,12 @@ mod tests {
         time += Duration::from_secs(2);
         time -= Duration::from_millis(1);
         assert_eq!([time, time + Duration::MAX, time - Duration::MAX], [2_999, u64::MAX, 0].map(WallTime));
+    }
+
+    #[test]
+    fn a_system_time_rounds_down_and_stops_at_the_epoch() {
+        let span = Duration::from_micros(2_999);
+        assert_eq!([UNIX_EPOCH + span, UNIX_EPOCH - span].map(WallTime::from), [2, 0].map(WallTime));
     }
 
     /// A peer chooses the end of its exclusion from a role, and `explain` prints it.

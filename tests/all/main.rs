@@ -47,6 +47,7 @@ mod pushes;
 #[cfg(feature = "storage")]
 mod queue_fixtures;
 mod readme;
+mod recipes;
 mod recorder;
 mod recordings;
 mod roles;

@@ -29,8 +29,8 @@ const MAX_COUNTED_SLOTS: u64 = 10_000;
 /// assert_eq!(weekdays_at_six.next_after(friday_noon).unwrap().to_string(), "2023-11-20T06:00:00Z");
 /// ```
 ///
-/// For cron expressions and time zones, call a crate such as `croner` or `jiff-cron` in the closure. Convert the times
-/// with [`WallTime::as_millis`] and [`WallTime::from_millis`].
+/// For cron expressions and time zones, call a crate such as `croner` or `jiff-cron` in the closure, as the
+/// [leader election recipe](crate::recipes#leader-election) does.
 #[doc(alias("cron", "calendar"))]
 pub trait Schedule: Send + Sync + 'static {
     /// The first slot that is later than `time`; `None` if there is none.

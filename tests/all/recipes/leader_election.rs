@@ -1,0 +1,125 @@
+#![cfg(feature = "slow-tests")]
+
+#[allow(unreachable_pub, reason = "it is written for a library")]
+#[path = "../../../examples/recipes/leader_election.rs"]
+mod recipe;
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use recipe::{Database, with_leader};
+use tokio::sync::Notify;
+use unisono::member::WallTime;
+use unisono::role::{FencingToken, RoleError};
+use unisono::testkit::TestCluster;
+
+use crate::workloads::SECOND;
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+#[derive(Default)]
+struct Stored {
+    token: Option<FencingToken>,
+    reports: BTreeSet<WallTime>,
+    repeated: usize,
+    fenced: usize,
+    /// How long the next request takes to arrive, and its reply to return.
+    next_delays: (Duration, Duration),
+}
+
+#[derive(Clone, Default)]
+struct FakeDatabase {
+    stored: Arc<Mutex<Stored>>,
+    request_sent: Arc<Notify>,
+}
+
+impl Database for FakeDatabase {
+    async fn write_report(&self, token: FencingToken, slot: WallTime) -> Result<bool, RoleError> {
+        let (request_delay, reply_delay) = std::mem::take(&mut self.stored.lock().unwrap().next_delays);
+        let stored = Arc::clone(&self.stored);
+        self.request_sent.notify_waiters();
+        // A request that is on its way outlives its sender.
+        let transaction = tokio::spawn(async move {
+            tokio::time::sleep(request_delay).await;
+            let mut stored = stored.lock().unwrap();
+            if Some(token) < stored.token {
+                stored.fenced += 1;
+                return false;
+            }
+            stored.token = Some(token);
+            stored.repeated += usize::from(!stored.reports.insert(slot));
+            true
+        });
+        let is_written = transaction.await?;
+        tokio::time::sleep(reply_delay).await;
+        Ok(is_written)
+    }
+}
+
+impl FakeDatabase {
+    /// Starts three nodes, and returns the leader when it has just sent a request with these delays.
+    async fn start_slow_request(&self, cluster: &TestCluster, delays: (Duration, Duration)) -> String {
+        let database = self.clone();
+        cluster.start_all(["a", "b", "c"], move |builder| with_leader(builder, database.clone())).await.unwrap();
+        cluster.advance(MINUTE + 10 * SECOND).await;
+        self.stored.lock().unwrap().next_delays = delays;
+        tokio::time::timeout(MINUTE, self.request_sent.notified()).await.unwrap();
+        cluster.running("leader")[0].to_string()
+    }
+
+    /// Requires one report for each full minute until now. Returns the numbers of repeated and of fenced writes.
+    fn audit(&self, now: WallTime) -> (usize, usize) {
+        let stored = self.stored.lock().unwrap();
+        let slots: Vec<_> = stored.reports.iter().map(|slot| slot.as_millis()).collect();
+        let minutes: Vec<_> = (slots[0] / 60_000..=now.as_millis() / 60_000).map(|minute| minute * 60_000).collect();
+        assert_eq!(slots, minutes);
+        assert!(slots.len() >= 3, "{slots:?}");
+        (stored.repeated, stored.fenced)
+    }
+}
+
+fn followers(leader: &str) -> Vec<&'static str> {
+    ["a", "b", "c"].into_iter().filter(|name| *name != leader).collect()
+}
+
+#[test]
+fn the_next_leader_repeats_the_slot_of_a_crashed_one() {
+    TestCluster::run(1, |cluster| async move {
+        let database = FakeDatabase::default();
+        let leader = database.start_slow_request(&cluster, (Duration::ZERO, SECOND)).await;
+        cluster.crash(&leader);
+        cluster.advance(MINUTE + 10 * SECOND).await;
+        assert_eq!(database.audit(cluster.node(followers(&leader)[0]).now()), (1, 0));
+    });
+}
+
+#[test]
+fn only_the_majority_has_a_leader_and_the_late_write_of_the_deposed_one_is_fenced() {
+    TestCluster::run(1, |cluster| async move {
+        let database = FakeDatabase::default();
+        let leader = database.start_slow_request(&cluster, (20 * SECOND, Duration::ZERO)).await;
+        let partition = cluster.partition(&[&[&leader], &followers(&leader)]);
+        cluster.advance(MINUTE + 10 * SECOND).await;
+        assert!(matches!(&cluster.running("leader")[..], [next] if next.to_string() != leader));
+        partition.heal();
+        cluster.advance(MINUTE).await;
+        assert_eq!(cluster.running("leader").len(), 1);
+        assert_eq!(database.audit(cluster.node(&leader).now()), (0, 1));
+    });
+}
+
+/// The leader runs on, so it learns from the database that it is deposed.
+#[test]
+fn a_fenced_leader_does_not_retry_with_its_old_token() {
+    TestCluster::run(1, |cluster| async move {
+        let database = FakeDatabase::default();
+        let leader = database.start_slow_request(&cluster, (20 * SECOND, Duration::ZERO)).await;
+        cluster.pause(&leader);
+        cluster.advance(40 * SECOND).await;
+        cluster.resume(&leader);
+        cluster.advance(MINUTE + 30 * SECOND).await;
+        assert_eq!(cluster.running("leader").len(), 1);
+        assert_eq!(database.audit(cluster.node(&leader).now()).1, 1);
+    });
+}

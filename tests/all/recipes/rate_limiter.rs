@@ -1,0 +1,49 @@
+#[allow(unreachable_pub, reason = "it is written for a library")]
+#[path = "../../../examples/recipes/rate_limiter.rs"]
+mod recipe;
+
+use recipe::{LIMIT, RateLimiter, WINDOW};
+use unisono::Counter;
+use unisono::testkit::TestCluster;
+
+use super::three_nodes;
+use crate::workloads::SECOND;
+
+/// Returns how many of the requests were allowed.
+fn send(limiter: &RateLimiter, requests: i64) -> i64 {
+    (0..requests).map(|_| i64::from(limiter.allow("client").unwrap())).sum()
+}
+
+#[test]
+fn the_requests_of_a_crashed_node_count_until_their_window_expires() {
+    TestCluster::run(1, |cluster| async move {
+        let [a, b, c] = &three_nodes(&cluster).await.map(|node| RateLimiter::open(&node).unwrap());
+        assert_eq!(send(a, 60), 60);
+        cluster.advance(SECOND).await;
+        cluster.crash("a");
+        cluster.advance(5 * SECOND).await;
+        assert_eq!(send(b, LIMIT), LIMIT - 60);
+        cluster.advance(WINDOW - 7 * SECOND).await;
+        assert_eq!(send(c, 1), 0);
+        assert!(c.allow("another client").unwrap());
+        cluster.advance(2 * SECOND).await;
+        assert_eq!(send(c, 2 * LIMIT), LIMIT);
+    });
+}
+
+#[test]
+fn each_side_of_a_partition_allows_the_limit_and_the_counts_then_add_up() {
+    TestCluster::run(1, |cluster| async move {
+        let nodes = three_nodes(&cluster).await;
+        let [a, b, c] = &nodes.each_ref().map(|node| RateLimiter::open(node).unwrap());
+        let partition = cluster.partition(&[&["a"], &["b", "c"]]);
+        assert_eq!([send(a, 2 * LIMIT), send(b, 2 * LIMIT)], [LIMIT; 2]);
+        cluster.advance(5 * SECOND).await;
+        partition.heal();
+        cluster.assert_converged().await;
+        assert_eq!(send(c, 1), 0);
+        assert_eq!(nodes[2].table::<String, Counter>("requests").unwrap().get("client"), Some(2 * LIMIT));
+        cluster.advance(WINDOW).await;
+        assert_eq!(send(c, 2 * LIMIT), LIMIT);
+    });
+}
