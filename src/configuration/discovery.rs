@@ -82,7 +82,7 @@ pub enum DiscoveryKind {
         /// The port on which all nodes listen. Default: [`Config::own_port`](crate::Config::own_port).
         #[serde(default)]
         port: Option<u16>,
-        /// The record types to query: `a`, `aaaa` or `a+aaaa`. Default: `a+aaaa`.
+        /// The record types to query. Default: `a+aaaa`.
         #[serde(default)]
         records: AddressRecords,
         /// The DNS server, such as `10.0.0.2:53`. Default: the system's DNS servers.

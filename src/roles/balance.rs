@@ -21,13 +21,17 @@ use serde::{Deserialize, Serialize};
 #[non_exhaustive]
 #[doc(alias = "rebalancing")]
 pub enum Balance {
-    /// A running role never moves for balance: not between nodes, not between zones, and not to make room for a role
-    /// that can run nowhere else. When other nodes join, the first node keeps the roles that it started.
+    /// Running roles are never rebalanced. They move neither between nodes, nor between zones, nor to make room for a
+    /// role that can run nowhere else. When other nodes join, the first node keeps the roles that it started.
     Off,
+    /// Roles move only away from a node that runs about 25 % more instances than the mean.
+    ///
     /// A node gives roles up only if it hosts more than ⌈1.25 · mean⌉, and only if the new host then has at least a
     /// quarter less than the old one had. Above ⌈1.25 · mean⌉ + 1, it gives roles up whenever that makes the numbers
     /// more even. These moves happen at once, even while members join or leave.
     Sticky,
+    /// Roles are rebalanced until equally loaded nodes run the same number of instances, give or take one.
+    ///
     /// A role moves from a node to one that hosts at least two fewer and is not busier, until no such move is left.
     /// Then, among nodes with equal loads that can run the same roles, no node hosts two more than another.
     ///
@@ -37,6 +41,8 @@ pub enum Balance {
     /// starting for a minute.
     #[default]
     Even,
+    /// Rendezvous hashing alone places each role, regardless of load.
+    ///
     /// A role runs on the first eligible nodes in the [`rendezvous_ranking`](crate::role::rendezvous_ranking) of its
     /// name, whatever the history and the loads. Zones come before the ranking, and a stalled node gets no new
     /// instance. Roles with `apart_from` can block each other, so their places also depend on the history.

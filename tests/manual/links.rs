@@ -1,22 +1,11 @@
 //! Follows each link of each page, as a repository browser would.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use pulldown_cmark::{Event, Tag, TagEnd};
 
 use crate::pages::PAGES;
 use crate::{markdown, source};
-
-fn add_markdown_files(folder: &Path, files: &mut Vec<PathBuf>) {
-    for entry in folder.read_dir().unwrap() {
-        let path = entry.unwrap().path();
-        if path.is_dir() {
-            add_markdown_files(&path, files);
-        } else if path.extension().is_some_and(|extension| extension == "md") {
-            files.push(path);
-        }
-    }
-}
 
 fn is_source_of_page(file: &Path) -> bool {
     let file = file.canonicalize().unwrap();
@@ -52,8 +41,8 @@ fn is_readable(link: &str, from: &Path) -> bool {
 fn no_link_is_dead_or_leads_to_the_source_of_a_page() {
     let top = ["README.md", "ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "benches/README.md"];
     let mut files = top.map(source::path).to_vec();
-    add_markdown_files(&source::path("docs"), &mut files);
-    add_markdown_files(&source::path("src"), &mut files);
+    files.extend(source::files("docs", "md"));
+    files.extend(source::files("src", "md"));
     let mut wrong = Vec::new();
     for file in files.iter().filter(|file| !is_source_of_page(file)) {
         for (event, _) in markdown::events(&std::fs::read_to_string(file).unwrap()) {

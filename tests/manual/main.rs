@@ -4,6 +4,7 @@
 
 #[path = "../support/generated.rs"]
 mod generated;
+mod items;
 mod links;
 mod markdown;
 mod metrics;

@@ -4,7 +4,9 @@ use std::ops::Range;
 
 use pulldown_cmark::{BrokenLink, CodeBlockKind, Event, LinkType, Options, Parser, Tag};
 
+use crate::items::ITEMS;
 use crate::pages::PAGES;
+use crate::source;
 
 /// The events of a text with their places. A link without a target gets its label as that, as in rustdoc.
 pub(crate) fn events(text: &str) -> Vec<(Event<'_>, Range<usize>)> {
@@ -13,7 +15,7 @@ pub(crate) fn events(text: &str) -> Vec<(Event<'_>, Range<usize>)> {
 }
 
 /// Headings go one level down, and hidden lines of code are left out. A link to a page leads to its file in `folder`;
-/// one to an item keeps only its text.
+/// one to an item names that item, and leads to the file that defines and documents it.
 pub(crate) fn from_rustdoc(text: &str, folder: &str) -> String {
     let mut edits = Vec::new();
     for (_, definition) in Parser::new(text).reference_definitions().iter() {
@@ -48,6 +50,11 @@ pub(crate) fn cell(rustdoc: &str) -> String {
     prose.join(" ").replace('|', "\\|")
 }
 
+/// The cell for a field or a variant of the type `owner`.
+pub(crate) fn member_cell(file: &str, owner: &str, attributes: &[syn::Attribute]) -> String {
+    cell(&source::doc_text(file, attributes).replace("Self::", &format!("{owner}::")))
+}
+
 fn is_rust(tags: &str) -> bool {
     tags.split(',').all(|tag| ["", "rust", "no_run", "should_panic", "compile_fail", "test_harness"].contains(&tag))
 }
@@ -66,16 +73,31 @@ fn link(label: &str, target: &str, folder: &str) -> String {
     if item.is_empty() || item.contains("://") {
         return format!("[{label}]({target})");
     }
-    match PAGES.iter().find(|page| page.item == item) {
-        Some(page) => format!("[{label}]({folder}{}{anchor})", page.file_name()),
-        None => label.to_owned(),
+    if let Some(page) = PAGES.iter().find(|page| page.item == item) {
+        return format!("[{label}]({folder}{}{anchor})", page.file_name());
+    }
+    let (name, file) = ITEMS.find(item).unwrap_or_else(|| panic!("the link to {target} has no target"));
+    let last_segment = name.rsplit("::").next().unwrap();
+    if label.contains('`') && label.contains(last_segment) {
+        format!("[{label}](../../{file})")
+    } else {
+        format!("{label} ([`{name}`](../../{file}))")
     }
 }
 
 #[test]
-fn hidden_lines_and_links_to_items_go() {
-    let rustdoc = "# A\n\n[`Cluster`], [jobs](crate::job#retries), `[x]`\n\n```\n# fn main() {\n#[test]\na[b];\n```\n";
-    let expected = "## A\n\n`Cluster`, [jobs](job.md#retries), `[x]`\n\n```rust\n#[test]\na[b];\n```\n";
+fn hidden_lines_go_and_links_to_pages_stay() {
+    let rustdoc = "# A\n\n[jobs](crate::job#retries), `[x]`\n\n```\n# fn main() {\n#[test]\na[b];\n```\n";
+    let expected = "## A\n\n[jobs](job.md#retries), `[x]`\n\n```rust\n#[test]\na[b];\n```\n";
     assert_eq!(from_rustdoc(rustdoc, ""), expected);
     assert_eq!(from_rustdoc("```toml\n# a comment\n```\n", ""), "```toml\n# a comment\n```\n");
+}
+
+#[test]
+fn a_link_to_an_item_keeps_its_name_and_leads_to_its_definition() {
+    assert_eq!(from_rustdoc("[`Table::insert`]", ""), "[`Table::insert`](../../src/cluster/table/lww.rs)");
+    assert_eq!(
+        from_rustdoc("[a quorum](crate::role::PartitionPolicy::Quorum)", ""),
+        "a quorum ([`PartitionPolicy::Quorum`](../../src/roles/spec/options.rs))"
+    );
 }

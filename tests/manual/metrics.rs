@@ -18,7 +18,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const HEAD: &str = "# Metrics
 
 [Metrics](../manual/metrics.md) says how to export them, [Operations](../operations.md#metrics) which to alert on,
-and [Troubleshooting](../manual/troubleshooting.md#metrics-that-are-off) what to do then.
+and [Troubleshooting](../manual/troubleshooting.md#abnormal-metrics) what to do then.
 
 | Metric | Type | Labels | Meaning |
 |---|---|---|---|

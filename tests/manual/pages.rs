@@ -11,14 +11,15 @@ pub(crate) struct Page {
 }
 
 pub(crate) const PAGES: &[Page] = &[
-    Page { item: "crate", title: "The manual of unisono", source: "src/lib.rs" },
+    Page { item: "crate", title: "The unisono manual", source: "src/lib.rs" },
     Page { item: "choosing", title: "Choosing a tool", source: "src/facade/choosing.rs" },
     Page { item: "config", title: "Configuration", source: "src/facade/config.rs" },
     Page { item: "doctor", title: "The doctor", source: "src/facade/doctor.rs" },
     Page { item: "embedding", title: "Embedding", source: "src/facade/embedding.rs" },
     Page { item: "entity", title: "Entities", source: "src/facade/entity.rs" },
     Page { item: "error", title: "Errors", source: "src/facade/error.rs" },
-    Page { item: "guide", title: "Guide for production", source: "src/facade/guide.rs" },
+    Page { item: "glossary", title: "Glossary", source: "src/facade/glossary.rs" },
+    Page { item: "guide", title: "Production guide", source: "src/facade/guide.rs" },
     Page { item: "inspector", title: "The inspector", source: "src/facade/inspector.rs" },
     Page { item: "job", title: "Jobs", source: "src/facade/job.rs" },
     Page { item: "load", title: "Load signals", source: "src/facade/load.rs" },
@@ -26,6 +27,7 @@ pub(crate) const PAGES: &[Page] = &[
     Page { item: "metrics", title: "Metrics", source: "src/facade/metrics.rs" },
     Page { item: "migrating", title: "Coming from elsewhere", source: "src/facade/migrating.rs" },
     Page { item: "presence", title: "Presence", source: "src/facade/presence.rs" },
+    Page { item: "recipes", title: "Recipes", source: "src/facade/recipes.rs" },
     Page { item: "recorder", title: "The recorder", source: "src/facade/recorder.rs" },
     Page { item: "role", title: "Roles", source: "src/facade/role.rs" },
     Page { item: "security", title: "Security", source: "src/facade/security.rs" },
@@ -45,9 +47,9 @@ pub(crate) const PAGES: &[Page] = &[
     Page { item: "TestCluster", title: "Testing with `TestCluster`", source: "src/testkit/cluster/tutorial.md" },
 ];
 
-const NAVIGATION: &str = "[Contents](README.md) · Reference: [settings](../reference/settings.md), \
-    [features](../reference/features.md),\n[commands](../reference/commands.md), [metrics](../reference/metrics.md), \
-    [checks](../reference/checks.md)";
+const NAVIGATION: &str = "[Contents](README.md) · [Glossary](glossary.md) · Reference: \
+    [settings](../reference/settings.md),\n[features](../reference/features.md), [commands](../reference/commands.md), \
+    [metrics](../reference/metrics.md),\n[checks](../reference/checks.md)";
 
 impl Page {
     pub(crate) fn file_name(&self) -> String {

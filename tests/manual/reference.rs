@@ -30,7 +30,7 @@ fn each_check_is_in_the_reference_and_has_a_remedy() {
     for variant in source::variants_of(file, "Check") {
         let name = source::serde_name(&variant);
         assert!(remedies.contains(&format!("`{name}`")), "the page on troubleshooting lacks {name}");
-        rows.push(format!("| `{name}` | {} |\n", markdown::cell(&source::doc_text(file, &variant.attrs))));
+        rows.push(format!("| `{name}` | {} |\n", markdown::member_cell(file, "Check", &variant.attrs)));
     }
     rows.sort();
     let head = "# Checks\n\nWhat [the doctor](../manual/doctor.md) looks for.\n\

@@ -7,6 +7,7 @@ use unisono::RoleSpec;
 use unisono::config::Settings;
 
 use crate::generated::check_page;
+use crate::items::ITEMS;
 use crate::{markdown, source};
 
 const HEAD: &str = "# Settings
@@ -50,7 +51,13 @@ fn variables() -> BTreeMap<String, String> {
 }
 
 /// Takes the variables that it shows.
-fn rows(table: &str, file: &str, fields: &syn::Fields, variables: &mut BTreeMap<String, String>) -> String {
+fn rows(
+    table: &str,
+    file: &str,
+    owner: &str,
+    fields: &syn::Fields,
+    variables: &mut BTreeMap<String, String>,
+) -> String {
     let mut defaults = serde_json::to_value(Settings::default()).unwrap();
     defaults["roles"] = if table == "roles" { serde_json::to_value(RoleSpec::new("")).unwrap() } else { Value::Null };
     let mut rows = String::new();
@@ -61,7 +68,7 @@ fn rows(table: &str, file: &str, fields: &syn::Fields, variables: &mut BTreeMap<
             continue;
         }
         let variable = variables.remove(&setting).map(|variable| format!("<br>`{variable}`")).unwrap_or_default();
-        let mut meaning = markdown::cell(&source::doc_text(file, &field.attrs)) + " ";
+        let mut meaning = markdown::member_cell(file, owner, &field.attrs) + " ";
         let mut default = String::new();
         if table == "timing" && !meaning.contains(" Default: ") {
             meaning = meaning.replacen(": ", ". Default: ", 1);
@@ -87,24 +94,40 @@ fn rows(table: &str, file: &str, fields: &syn::Fields, variables: &mut BTreeMap<
         if default.is_empty() {
             default = "none".to_owned();
         }
-        rows += &format!("| `{name}`{variable} | {default} | {meaning}|\n");
+        rows += &format!("| `{name}`{variable} | {default} | {meaning}{}|\n", allowed_values(&field.ty));
     }
     rows
+}
+
+/// If the setting is an enum, each of its values in TOML with the first sentence of its documentation.
+fn allowed_values(setting: &syn::Type) -> String {
+    let mut values = String::new();
+    let Some((owner, file)) = ITEMS.enum_within(setting).filter(|(name, _)| *name != "DiscoveryKind") else {
+        return values;
+    };
+    for variant in source::variants_of(file, owner) {
+        let name = source::serde_name(&variant);
+        let value = if variant.fields.is_empty() { format!("{name:?}") } else { format!("{{ {name} = n }}") };
+        let about = markdown::member_cell(file, owner, &variant.attrs) + " ";
+        values += &format!("<br>`{value}`: {}. ", about.split_once(". ").unwrap().0);
+    }
+    values
 }
 
 fn kinds_of_discovery() -> String {
     let mut text = String::new();
     for kind in source::variants_of(DISCOVERY_FILE, "DiscoveryKind") {
         let name = source::serde_name(&kind);
-        let about = markdown::cell(&source::doc_text(DISCOVERY_FILE, &kind.attrs));
+        let about = markdown::member_cell(DISCOVERY_FILE, "DiscoveryKind", &kind.attrs);
         text += &format!("\n### `kind = \"{name}\"`\n\n{about}\n");
-        let fields = match name.as_str() {
-            "multicast" => source::fields_of("src/discovery/multicast.rs", "MulticastConfig"),
-            "kubernetes" => source::fields_of("src/discovery/options.rs", "KubernetesConfig"),
-            _ => kind.fields,
+        let (file, owner) = match name.as_str() {
+            "multicast" => ("src/discovery/multicast.rs", "MulticastConfig"),
+            "kubernetes" => ("src/discovery/options.rs", "KubernetesConfig"),
+            _ => (DISCOVERY_FILE, "DiscoveryKind"),
         };
+        let fields = if file == DISCOVERY_FILE { kind.fields } else { source::fields_of(file, owner) };
         if !fields.is_empty() {
-            text += &format!("\n{COLUMNS}{}", rows("discovery", DISCOVERY_FILE, &fields, &mut BTreeMap::new()));
+            text += &format!("\n{COLUMNS}{}", rows("discovery", file, owner, &fields, &mut BTreeMap::new()));
         }
     }
     text
@@ -121,9 +144,36 @@ fn the_reference_has_each_setting_and_variable() {
             "roles" | "discovery" => page += &format!("\n## `[[{table}]]`\n\n{COLUMNS}"),
             _ => page += &format!("\n## `[{table}]`\n\n{COLUMNS}"),
         }
-        page += &rows(table, file, &source::fields_of(file, name), &mut variables);
+        page += &rows(table, file, name, &source::fields_of(file, name), &mut variables);
     }
     page += &kinds_of_discovery();
     assert!(variables.is_empty(), "no setting was found for {variables:?}");
     check_page(&source::path("docs/reference/settings.md"), "the fields of `Settings`", &page);
+}
+
+#[test]
+fn the_listed_values_are_accepted() {
+    let page = source::read("docs/reference/settings.md");
+    let mut table = "";
+    let mut required = "";
+    let mut count = 0;
+    for line in page.lines() {
+        match line {
+            "## `[[roles]]`" => required = "name = 'gate'",
+            "### `kind = \"dns\"`" => required = "kind = 'dns'\nname = 'nodes.example'",
+            "### `kind = \"kubernetes\"`" => required = "kind = 'kubernetes'\nservice = 'nodes'",
+            _ => {}
+        }
+        if let Some(heading) = line.strip_prefix("## ") {
+            table = heading.trim_matches('`');
+        }
+        for listed in line.split("<br>`").skip(1).filter(|text| text.starts_with(['"', '{'])) {
+            let setting = line.split('`').nth(1).unwrap();
+            let value = listed.split('`').next().unwrap().replace("= n", "= 2");
+            let text = format!("{table}\n{required}\n{setting} = {value}");
+            Settings::from_toml_str(&text).unwrap_or_else(|error| panic!("{text}: {error}"));
+            count += 1;
+        }
+    }
+    assert!(count >= 12 && page.contains("`\"sticky\"`") && page.contains("`{ quorum = n }`"), "{count}");
 }
