@@ -264,7 +264,7 @@ async fn a_role_without_a_factory_is_reported_and_delays_nothing() {
     larry.converged().await.unwrap();
     let roles = larry.roles();
     assert_eq!((roles[0].candidates, roles[0].hosts.len()), (0, 0));
-    assert!(larry.snapshot().to_string().contains("nowhere: no member registered this kind"));
+    assert!(larry.snapshot().to_string().contains("nowhere: no member has registered this role kind"));
     let kind = |_: RoleContext| async { std::future::pending::<RoleResult>().await };
     let moe = start_ready(builder("test-unplaced", "moe").peer(larry.address()).role_kind("siren", kind)).await;
     larry
@@ -322,7 +322,7 @@ async fn two_live_nodes_with_one_name_both_report_it() {
     assert!(began.elapsed() < Duration::from_secs(2), "{:?}", began.elapsed());
     assert!(wait_for_name_conflict(&mut events).await && !wait_for_name_conflict(&mut of_second).await);
     let why = answered(async || second.wait_converged(Duration::from_millis(200)).await).await.unwrap_err();
-    assert!(why.to_string().contains("is called larry too"), "{why}");
+    assert!(why.to_string().contains("already uses the name larry"), "{why}");
 }
 
 struct Echo;

@@ -20,7 +20,7 @@ use super::unknown_fields::{Misfits, keep_unknown_fields};
 /// How a table of [`Lww`](super::Lww) rows encodes its values: [`Compact`] or [`Named`].
 ///
 /// Only this crate implements it, because all nodes must use the same encodings. Both refuse a value that [could not be
-/// read again](crate::versions#what-comes-back).
+/// read again](crate::versions#values-that-do-not-round-trip).
 pub trait Encoding: sealed::SealedEncoding + 'static {
     /// The suffix of the name of the store table.
     #[doc(hidden)]
@@ -46,7 +46,7 @@ pub trait Encoding: sealed::SealedEncoding + 'static {
 /// It contains neither names nor types, so all nodes need the same type. A program whose type has one more
 /// field cannot read the rows.
 ///
-/// A value that [could not be read again](crate::versions#what-comes-back) is refused with [`RowError::OneWay`]. So
+/// A value that [could not be read again](crate::versions#values-that-do-not-round-trip) is refused with [`RowError::OneWay`]. So
 /// every written value is decoded once. The first hundred writes of a node to a table, and one in sixteen after that,
 /// are also refused if the result differs; all are if it has another variant. `insert` needs no check for a type that
 /// consists only of numbers, `bool`, `char`, `String`, `Vec`, `Box`, `Option`, tuples and arrays.
@@ -57,7 +57,7 @@ pub enum Compact {}
 /// Values as [MessagePack](https://msgpack.org) with field names, for types that change while the cluster runs.
 ///
 /// It also takes `#[serde(tag)]`, `untagged`, `flatten` and `serde_json::Value`, with [few
-/// exceptions](crate::versions#what-comes-back). Rows contain the field names, so they are larger than with
+/// exceptions](crate::versions#values-that-do-not-round-trip). Rows contain the field names, so they are larger than with
 /// [`Compact`].
 ///
 /// Programs of two versions can read each other's rows. Unknown fields are ignored. A missing field takes its

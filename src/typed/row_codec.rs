@@ -49,7 +49,7 @@ pub enum RowError {
         /// The message of serde or postcard.
         why: String,
     },
-    /// The encoded bytes [do not decode to the same](crate::versions#what-comes-back) key or value.
+    /// The encoded bytes [do not decode to the same](crate::versions#values-that-do-not-round-trip) key or value.
     #[error("the {what} does not round-trip through serialization: {why}", why = Escaped(.why))]
     #[doc(alias = "NoRoundTrip")]
     OneWay {

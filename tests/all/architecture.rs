@@ -253,7 +253,7 @@ fn layers_import_only_what_lies_below_them() {
         .filter(|edge| !is_allowed(edge))
         .map(|edge| format!("src/{}: {} → {}", edge.file, edge.from, edge.to))
         .collect();
-    assert!(wrong.is_empty(), "edges that are not allowed (ARCHITECTURE.md, \"The map\"):\n{}", wrong.join("\n"));
+    assert!(wrong.is_empty(), "edges that are not allowed (ARCHITECTURE.md, \"Module map\"):\n{}", wrong.join("\n"));
 }
 
 #[test]

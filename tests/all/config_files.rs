@@ -311,10 +311,10 @@ fn a_wrong_setting_of_storage_is_named() {
     let errors = [
         (in_file("[storage]\ndatadir = '/data'"), "did you mean `data_dir`?"),
         (in_file("[storgae]\ndata_dir = '/data'"), "did you mean `storage`?"),
-        (in_file("data_dir = '/data'"), "below `[storage]`"),
+        (in_file("data_dir = '/data'"), "into the `[storage]` table"),
         (in_file("[storage]\nadopt_stale = 'true'"), "without quotes"),
         (in_file("[storage]\ncommit_interval = '2s'"), "storage.commit_interval"),
-        (in_file("commit_interval = '1s'"), "below `[storage]`"),
+        (in_file("commit_interval = '1s'"), "into the `[storage]` table"),
         (in_file("[storage]\ndata_dir = 7"), "data_dir = 7"),
         (Config::from_toml_str("[storage]\ndata_dir = '/data'").unwrap_err(), "Settings::from_toml_str"),
         (load_variable("STORAGE_ADOPT_STALE", "maybe").unwrap_err(), "`true` or `false`"),
@@ -323,7 +323,9 @@ fn a_wrong_setting_of_storage_is_named() {
     for (error, text) in errors {
         assert!(error.to_string().contains(text), "{error}");
     }
-    for (file, text) in [("storage.data_dir = ''", "the path is empty"), ("storage.data_dir = '~/data'", "in full")] {
+    for (file, text) in
+        [("storage.data_dir = ''", "the path is empty"), ("storage.data_dir = '~/data'", "the full path")]
+    {
         let (error, text) = (in_file(file), if cfg!(feature = "storage") { text } else { "the feature `storage`" });
         assert!(error.field() == "storage.data_dir" && error.to_string().contains(text), "{error}");
     }

@@ -95,7 +95,7 @@ fn a_broken_role_fails_the_test_with_its_cause() {
 
 #[test]
 fn so_does_a_wrong_spec() {
-    assert_fails(gate_that("").kind("gates"), r#"no member registered this kind; did you mean "gate""#);
+    assert_fails(gate_that("").kind("gates"), r#"no member has registered this role kind; did you mean "gate""#);
     assert_fails(gate_that("").only_on("disk", "ssd"), "it needs disk=ssd");
     assert_fails(gate_that("").on_every_node().only_on("disk", "sdd"), "it needs disk=sdd");
     assert_fails(gate_that("").count(2), "1 of 2 instances: too few nodes can host it");

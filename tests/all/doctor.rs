@@ -89,7 +89,7 @@ fn the_mode_prefer_and_members_without_the_key_are_named() {
         let expected = [(Check::PlainTraffic, "with harry"), (Check::PlainTraffic, "`require`")];
         assert_finds(&larry.doctor().await.unwrap(), &expected);
         larry.keyring().forced().set_mode(Mode::Require).await.unwrap();
-        assert_finds(&larry.doctor().await.unwrap(), &[(Check::OtherKey, "uses no key")]);
+        assert_finds(&larry.doctor().await.unwrap(), &[(Check::OtherKey, "uses no cluster key")]);
     });
 }
 

@@ -144,14 +144,14 @@ fn each_change_is_logged_once_and_only_a_crash_is_a_warning() {
         "WARN harry: larry went down (refused)",
         "INFO SUCCESSOR: role gate started on this node",
         "INFO SUCCESSOR: this node is leaving the cluster",
-        "INFO SUCCESSOR: role gate moves from this node to LAST",
-        "INFO SUCCESSOR: role gate stopped on this node: it was asked to",
+        "INFO SUCCESSOR: role gate is moving from this node to LAST",
+        "INFO SUCCESSOR: role gate stopped on this node: it was asked to stop",
         "INFO LAST: role gate started on this node",
         "INFO LAST: SUCCESSOR left",
         "INFO larry: this node is ready",
         "INFO larry: LAST joined",
         "INFO LAST: larry joined",
-        "INFO LAST: replica ID was evicted: another process runs at its address",
+        "INFO LAST: replica ID was evicted: another process is now listening on its address",
     ]
     .map(|line| line.replace("SUCCESSOR", &successor).replace("LAST", &last));
     let mut lines = std::mem::take(&mut *log.0.lock().unwrap());
@@ -178,10 +178,10 @@ fn the_shards_of_an_entity_type_share_their_lines() {
     let mut lines = std::mem::take(&mut *log.0.lock().unwrap());
     lines.retain(|line| line.contains("count"));
     let expected = [
-        "INFO larry: part of entity type count started on this node",
-        "INFO larry: part of entity type count moves from this node to gary",
-        "INFO larry: part of entity type count stopped on this node: it was asked to",
-        "INFO gary: part of entity type count started on this node",
+        "INFO larry: at least one shard of entity type count started on this node",
+        "INFO larry: at least one shard of entity type count is moving from this node to gary",
+        "INFO larry: at least one shard of entity type count stopped on this node: it was asked to stop",
+        "INFO gary: at least one shard of entity type count started on this node",
     ];
     assert_eq!(lines, expected);
 }
@@ -205,7 +205,7 @@ fn failures_of_roles_and_settings_that_are_not_in_force_are_warnings() {
     tracing::subscriber::with_default(subscriber, || TestCluster::run(1, scenario));
     let lines = log.0.lock().unwrap();
     for start in
-        ["role gate stopped on this node: stuck", "larry gave up", "the cluster uses", "role gate does not run"]
+        ["role gate stopped on this node: stuck", "larry gave up", "the cluster uses", "role gate is not running"]
     {
         assert!(lines.iter().any(|line| line.starts_with(&format!("WARN larry: {start}"))), "{start}: {lines:#?}");
     }
@@ -260,6 +260,6 @@ fn an_option_that_is_stored_as_none_has_one_warning_with_its_path() {
     });
     let log = std::fs::read_to_string(&file).unwrap();
     std::fs::remove_file(file).unwrap();
-    let warnings: Vec<_> = log.lines().filter(|line| line.contains("does not come back equal")).collect();
+    let warnings: Vec<_> = log.lines().filter(|line| line.contains("changes in a serialization round trip")).collect();
     assert!(matches!(warnings[..], [one, other] if one.contains("`[].limit`") && other.contains("`[].note`")), "{log}");
 }

@@ -65,7 +65,11 @@ fn the_script_of_the_example_succeeds_and_tells_every_step() {
 fn check_the_log(log: &str) {
     let count = |text: &str| log.lines().filter(|line| line.contains(text)).count();
     let counted = ["this node is ready", "this node is leaving", "has left with", "WARN", "ERROR"].map(count);
-    assert_eq!(counted, [8, 6, 0, count("went down") + count("a common key") + count("has run 2 times"), 0], "{log}");
+    assert_eq!(
+        counted,
+        [8, 6, 0, count("went down") + count("a common key") + count("has run 2 instances"), 0],
+        "{log}"
+    );
     assert!(count("went down") >= 4 && log.lines().count() <= 200, "{log}");
 }
 
@@ -176,7 +180,7 @@ fn every_question_is_answered_as_json() {
             assert!(!answer[field].is_null(), "{answer}");
         }
         let who = stage.query("larry", "cars-at mary").await?.to_string();
-        assert!(who.contains("no node \"mary\""), "{who}");
+        assert!(who.contains("no active member is named \"mary\""), "{who}");
         Ok(())
     });
 }

@@ -52,7 +52,7 @@ fn lists_all_steps(path: &Path, name: &str, version: &str) -> Option<usize> {
         }
         Err(error @ ReplayError::Diverged(diverged)) => {
             assert_eq!((diverged.step + 1, diverged.listed), (repeated, (steps.len() - repeated) as u64));
-            assert!(error.to_string().contains(&format!("version {version} recorded it")), "{error}");
+            assert!(error.to_string().contains(&format!("version {version} recorded the file")), "{error}");
             Some(diverged.step)
         }
         Err(other) => panic!("{name}: {other}"),

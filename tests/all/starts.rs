@@ -71,7 +71,7 @@ fn a_lone_majority_still_needs_its_copy() {
 fn assert_no_alarm(site: &Site) {
     for name in NAMES {
         let story = site.cluster.node(name).story().to_string();
-        assert!(!story.contains("may run again") && !story.contains("rows came back"), "{story}");
+        assert!(!story.contains("may run again") && !story.contains("rows reappeared"), "{story}");
     }
 }
 

@@ -33,7 +33,7 @@ const VIEWS = {
     await see(page, 'tr', /checkout.*2 of 2/);
     await page.getByLabel('A new node joins').fill('harry');
     await press(page, 'Show moves');
-    await see(page, '.answer', 'harry is in view already');
+    await see(page, '.answer', 'harry is already in view');
     await page.getByLabel('A new node joins').clear();
     await page.getByLabel('A node goes').selectOption('gary');
     await page.getByLabel('A role changes').fill('cache');
@@ -45,7 +45,7 @@ const VIEWS = {
   async explain(page) {
     await page.locator('table a', { hasText: 'checkout' }).click();
     await see(page, '.answer', '2 instances asked for');
-    await see(page, 'tr', /gary hosthas it and keeps it/);
+    await see(page, 'tr', /gary hostalready hosts the role and keeps it/);
   },
   async tables(page) {
     await visit(page, 'Tables');

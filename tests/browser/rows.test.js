@@ -84,7 +84,7 @@ test('an operator pauses a queue, and retries and discards its failed jobs', asy
     await press(page, 'Pause queue');
     await see(page, row, /1, paused Resume/);
     await press(page, 'Retry all');
-    await see(page, '.answer', 'Failed jobs that are due again: 1.');
+    await see(page, '.answer', 'Failed jobs scheduled for retry: 1.');
     await see(page, row, /^mails1.*1 failed0$/);
     await checkLook(page, 'paused-queue');
     await press(page, 'Resume queue');
@@ -93,7 +93,7 @@ test('an operator pauses a queue, and retries and discards its failed jobs', asy
     await press(page, 'Discard all');
     page.once('dialog', (dialog) => dialog.accept());
     await press(page, 'Discard all');
-    await see(page, '.answer', 'Failed jobs that are discarded: 1.');
+    await see(page, '.answer', 'Failed jobs discarded: 1.');
     await see(page, row, /^mails0.*2 failed0$/);
   });
 });

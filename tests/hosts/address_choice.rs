@@ -163,7 +163,10 @@ fn nodes_at_any_ports_meet_on_a_loopback_without_broadcast() {
 fn a_node_that_no_beacon_reaches_says_so() {
     run_plain_and_keyed(async |hosts| {
         hosts.start("anna", "::1/128", &[("UNISONO_OWN_PORT", "7001")])?;
-        hosts.logs.poll_until("anna warns", || hosts.logs.contains_text("anna", "`own_port` from 4871 to 4886")).await;
+        hosts
+            .logs
+            .poll_until("anna warns", || hosts.logs.contains_text("anna", "`own_port` to a port from 4871 to 4886"))
+            .await;
         Ok(())
     });
 }
@@ -217,9 +220,9 @@ fn the_interface_of_the_default_route_is_chosen() {
 fn a_node_that_cannot_join_says_why_and_its_doctor_says_the_same() {
     let nowhere: Env<'_> = &[("UNISONO_ADVERTISE", "10.77.0.99")];
     let cases: [(Env<'_>, Env<'_>, &str); 3] = [
-        (nowhere, &[], "advertises 10.77.0.99:4871, and nothing answers there"),
-        (&[], nowhere, "to an address that leads to this node, probably 10.77.0.2"),
-        (nowhere, nowhere, "advertises 10.77.0.99:4871, as this node does"),
+        (nowhere, &[], "advertises 10.77.0.99:4871, but nothing answers at that address"),
+        (&[], nowhere, "to an address at which this node is reachable, probably 10.77.0.2"),
+        (nowhere, nowhere, "advertises the same address as this node, 10.77.0.99:4871"),
     ];
     for (anna, bela, words) in cases {
         run_plain_and_keyed(async |hosts| {
@@ -257,7 +260,7 @@ fn a_node_without_a_carrier_warns_unless_min_nodes_holds_it_back() {
         for node in ["anna", "cora"] {
             hosts.stage.wait_settled("it runs alone", TIMEOUT, &[node], 1).await?;
         }
-        let warning = "while cable had no carrier; if other hosts run, set `founding.min_nodes`";
+        let warning = "while cable had no carrier; if the cluster has other hosts, set `founding.min_nodes`";
         assert!(hosts.logs.contains_text("anna", warning));
         assert!(!hosts.logs.contains_text("cora", "carrier"));
         assert!(!hosts.logs.contains_text("bela", "carrier") && hosts.stage.observed()["bela"].gates.is_empty());

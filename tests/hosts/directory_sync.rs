@@ -45,7 +45,7 @@ fn with_failing_sync(errno: &str, warnings: usize, test: impl AsyncFnOnce(&Path)
 
     let mut child = rerun(&test_name());
     let output = assert_passes(child.env(CHILD_ENV, &*directory).env("LD_PRELOAD", directory.join("fsync.so")));
-    assert_eq!(output.matches("cannot sync a directory").count(), warnings, "{output}");
+    assert_eq!(output.matches("cannot fsync a directory").count(), warnings, "{output}");
 }
 
 fn node(directory: &Path) -> Builder {

@@ -247,7 +247,7 @@ fn a_directory_that_cannot_be_written_is_refused() {
         mount(&["-o", "remount,ro"], disk);
         let Err(StartError::Storage(error)) = start(disk).await else { panic!("the directory is not refused") };
         assert!(matches!(&error, StorageError::Io { why, .. } if why.kind() == ErrorKind::ReadOnlyFilesystem));
-        assert!(error.to_string().contains("a directory that this process may write"), "{error}");
+        assert!(error.to_string().contains("a directory that this process can write to"), "{error}");
         mount(&["-o", "remount,rw"], disk);
         assert!(has_rows(&start(disk).await.unwrap().1, 100));
     });

@@ -136,7 +136,7 @@ fn the_offline_doctor_checks_the_data_directory_and_hints_at_net() {
         let new = hosts.logs.join("new/data");
         let (good, bad) = tokio::join!(doctor(1, &new, 0), doctor(2, "/dev/null/data".as_ref(), 1));
         assert!(good.contains("hint: this node is alone on loopback"), "{good}");
-        assert!(good.contains("have no cluster key; did you mean UNISONO_KEY_FILE?"), "{good}");
+        assert!(good.contains("no cluster key is configured; did you mean UNISONO_KEY_FILE?"), "{good}");
         assert!(bad.contains("cannot be created or written"), "{bad}");
         assert_eq!(hosts.logs.read_dir().unwrap().count(), 0);
         Ok(())

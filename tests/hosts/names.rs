@@ -46,7 +46,7 @@ fn a_process_with_a_name_in_use_is_refused_within_two_seconds() {
             let ended = ended.map_err(|_| "it was not refused".to_owned())?.map_err(|why| why.to_string())?;
             refused.push(began.elapsed());
             let said = String::from_utf8_lossy(&ended.stderr);
-            if ended.status.success() || !said.contains(&format!("is called {name} too")) {
+            if ended.status.success() || !said.contains(&format!("already uses the name {name}")) {
                 return Err(format!("it ended with {:?} and said {said}", ended.status));
             }
         }

@@ -28,7 +28,7 @@ fn namespace_with_two_pods(name: &'static str) -> Option<(Namespace, Vec<String>
 }
 
 fn all_have_found(kubelet: &Kubelet<'_>, addresses: usize) -> bool {
-    let line = format!("the strategy kubernetes found {addresses} addresses");
+    let line = format!("discovery strategy kubernetes found {addresses} addresses");
     kubelet.pods().count() > 0 && kubelet.pods().all(|pod| pod.has_logged(&line))
 }
 
@@ -137,7 +137,7 @@ fn members_recover_from_a_restart_of_the_api_server_and_from_an_invalid_token() 
     // No token expires within ten minutes, but that of a deleted account is refused in the same way.
     namespace.run("kubectl delete serviceaccount parking && kubectl create serviceaccount parking");
     namespace.plane.kill_api_server();
-    poll_until("the lookups fail", TIMEOUT, || all_log(&kubelet, "the API server cannot be asked"));
+    poll_until("the lookups fail", TIMEOUT, || all_log(&kubelet, "the request to the API server failed"));
     namespace.plane.start_api_server();
     let began = Instant::now();
     kubelet.run_within("the nodes ask again", RECOVERY_TIMEOUT, |kubelet| all_log(kubelet, "(401): the token in"));

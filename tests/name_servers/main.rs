@@ -96,7 +96,7 @@ async fn each_record_type_is_found_and_each_failure_has_its_own_error() {
     for (lookup, said) in [
         (dns("unknown.example"), "\"unknown.example\" does not exist (NXDOMAIN)"),
         (dns("six.example").records(AddressRecords::A), "has no A or AAAA records"),
-        (dns("app.broken"), "does not resolve \"app.broken\""),
+        (dns("app.broken"), "failed to resolve \"app.broken\""),
     ] {
         let why = look_up(lookup).await.unwrap_err();
         assert!(why.contains(said), "{why}");

@@ -83,7 +83,7 @@ async fn an_export_that_breaks_off_keeps_the_last_backup() {
         assert!(socket.read(&mut [0; 1_024]).await.unwrap() > 0);
         socket.write_all(&[b"HTTP/1.1 200 OK\r\n\r\n", &backup[..backup.len() - 12]].concat()).await.unwrap();
     };
-    tokio::join!(node, assert_output(&at, &words, 1, "is unchanged: the node broke off"));
+    tokio::join!(node, assert_output(&at, &words, 1, "is unchanged: the download from the node was interrupted"));
     assert_eq!(std::fs::read(&file).unwrap(), backup);
     std::fs::remove_file(file).unwrap();
 }
@@ -171,7 +171,7 @@ async fn a_restore_first_says_what_it_changes() {
     assert_output(server.at(), &format!("restore {file} --table bikes"), 1, "the backup has no table \"bikes\"").await;
     let headers = [LOCAL_HOST_HEADER, BINARY, "Connection: close"];
     let (_, answer) = http_request(&server, "POST /api/restore?dryrun=true", &headers);
-    assert!(std::io::read_to_string(answer).unwrap().contains("give `table=NAME` or `dry_run=true`"));
+    assert!(std::io::read_to_string(answer).unwrap().contains("use `table=NAME` or `dry_run=true`"));
     assert_eq!(http_request(&server, "POST /api/restore", &[LOCAL_HOST_HEADER, "Content-Type: text/plain"]).0, 403);
     assert_output(server.at(), &format!("restore {file} --table cars"), 0, "cars 1 0 1 0 0 restored; added: 1,").await;
     larry.wait_replicated(unisono::member::ReplicateTo::All, TIMEOUT).await.unwrap();
@@ -234,7 +234,7 @@ async fn a_backup_that_does_not_fit_into_memory_changes_nothing() {
         at = lines.next_line().await.unwrap().unwrap();
     }
     for verb in ["import", "restore"] {
-        assert_output(&at, &format!("{verb} {file}"), 1, "MiB free; nothing was changed").await;
+        assert_output(&at, &format!("{verb} {file}"), 1, "MiB free, so nothing was changed").await;
     }
     assert_eq!(json(&at, "tables").await, json!([]));
     assert_output(&at, &format!("restore {file} --table cars"), 0, "restored; added: 1,").await;

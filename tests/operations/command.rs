@@ -112,10 +112,10 @@ async fn drain_hands_over_before_it_returns() {
     assert!(Inspector::new(&larry).serve_unix(&path).is_err(), "it is in use");
     assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
     cars(&gary).insert("XYZ 789", &2).unwrap();
-    assert_output(&path, "drain", 0, "gary has left, and no row is lost").await;
+    assert_output(&path, "drain", 0, "gary has left, and no rows were lost").await;
     assert_eq!((cars(&larry).get("XYZ 789"), gary.is_ready()), (Some(2), false));
     wait_for_line(larrys.at(), "top --json", "\"to\":\"larry\",\"why\":\"gary left").await;
-    assert_output(&path, "drain", 0, "already ended").await;
+    assert_output(&path, "drain", 0, "already stopped").await;
     std::fs::remove_file(path).unwrap();
 }
 
@@ -151,7 +151,7 @@ async fn failures_say_what_to_do() {
     let server = serve(Inspector::new(&larry).token(TOKEN));
     assert_output("127.0.0.1:9", "members", 1, "no inspector answers at 127.0.0.1:9").await;
     assert_output("http://127.0.0.1:9/#token=secret", "members", 1, "at http://127.0.0.1:9/ ").await;
-    assert_output(&larry.address().to_string(), "members", 1, "its usual port is 4869").await;
+    assert_output(&larry.address().to_string(), "members", 1, "default port is 4869").await;
     for (words, status, part) in [
         ("members --token wrong", 1, "UNISONO_TOKEN"),
         ("explain none --json", 1, "{\"error\":\"no role"),

@@ -35,7 +35,7 @@ async fn set_damages_no_row_and_a_change_can_be_undone() {
 
     let prices = node.table::<u8, Lww<f32>>("prices").unwrap().readable();
     assert_output(server.at(), "set prices 1 -1e-3 --json", 0, r#""former":null"#).await;
-    assert_output(server.at(), "set prices 1 1e39", 1, "does not fit").await;
+    assert_output(server.at(), "set prices 1 1e39", 1, "does not match the table's type").await;
     assert_eq!(prices.get(&1), Some(-1e-3));
 
     let hidden = serve(Inspector::new(&node).token(TOKEN).allow_changes());
@@ -152,7 +152,7 @@ async fn an_edit_of_a_value_that_json_cannot_hold_is_refused() {
     limits.insert(&1, &(1, Some(None))).unwrap();
     assert_output(server.at(), "get limits 1", 0, "`set` cannot restore it").await;
     assert_output(server.at(), "set limits 1 [1,null]", 0, "").await;
-    assert_output(server.at(), "set limits 1 [2,null]", 1, "remove it and then set a new one").await;
+    assert_output(server.at(), "set limits 1 [2,null]", 1, "remove it and then set a new value").await;
     assert_eq!(limits.get(&1), Some((1, Some(None))));
     assert_output(server.at(), "remove limits 1", 0, "`set` cannot restore it").await;
     assert_output(server.at(), "set limits 1 [2,null]", 0, "").await;

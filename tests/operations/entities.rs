@@ -28,7 +28,7 @@ async fn an_entity_type_is_one_line() {
     drop(gary);
     let is_unplaced = |status: &unisono::Status| status.roles.iter().filter(|it| it.unplaced.is_some()).count() == 32;
     larry.wait_until(is_unplaced, TIMEOUT).await.unwrap();
-    assert_output(server.at(), "roles", 0, "entity:cart 0/32 - no member registered this kind").await;
+    assert_output(server.at(), "roles", 0, "entity:cart 0/32 - no member has registered this role kind").await;
     let events = json(server.at(), "events").await;
     let unplaced = events.as_array().unwrap().iter().filter(|event| event["data"]["event"] == "role_unplaced");
     assert_eq!(unplaced.count(), 1);
@@ -36,11 +36,11 @@ async fn an_entity_type_is_one_line() {
     assert_output(server.at(), "remove-entity-type cart", 1, "read-only").await;
     assert_output(server.at(), "reset-role biller", 1, "read-only").await;
     let server = serve(Inspector::new(&larry).allow_changes());
-    assert_output(server.at(), "remove-entity-type cart", 0, "is removed").await;
+    assert_output(server.at(), "remove-entity-type cart", 0, "was removed").await;
     assert_output(server.at(), "remove-entity-type cart", 1, "has no entity type").await;
     larry.wait_until(|status| status.roles.len() == 1, TIMEOUT).await.unwrap();
     larry.add_role(unisono::RoleSpec::new("biller")).await.unwrap();
-    assert_output(server.at(), "reset-role biller", 0, "follows the configurations").await;
+    assert_output(server.at(), "reset-role biller", 0, "follows the members' configurations").await;
     assert_output(server.at(), "reset-role biller", 1, "has no role").await;
 }
 
@@ -70,7 +70,7 @@ async fn get_set_and_remove_reach_the_state_of_a_running_entity() {
     assert_eq!(json(server.at(), "get entity:account ann").await["value"]["balance"], 100);
     assert_output(server.at(), r#"set entity:account ann {"balance":7}"#, 0, r#"= {"balance":7}"#).await;
     assert_eq!(account.call(1).await, Ok(8));
-    assert_output(server.at(), r#"set entity:account ann {"balance":"x"}"#, 1, "does not fit").await;
+    assert_output(server.at(), r#"set entity:account ann {"balance":"x"}"#, 1, "does not match the table's type").await;
     assert_output(server.at(), "remove entity:account ann", 0, "").await;
     assert_eq!(account.call(1).await, Ok(1));
 }

@@ -85,7 +85,7 @@ async fn a_saved_entity_that_hangs_is_explained_and_ended_without_a_loss() {
     let (larry, _gary, server) = office().await;
     let cart = larry.saved_entity::<Cart>("cart", &4_711).unwrap();
     assert_output(server.at(), "entity cart 4711", 0, "node gary state not running; the next call starts it").await;
-    assert_output(server.at(), "end-entity cart 4711", 1, "does not run").await;
+    assert_output(server.at(), "end-entity cart 4711", 1, "is not running").await;
     assert_eq!(cart.call_within(3, TIMEOUT).await, Ok(3));
     let call = |more| {
         let cart = cart.clone();
@@ -108,7 +108,7 @@ async fn a_saved_entity_that_hangs_is_explained_and_ended_without_a_loss() {
     assert_output(reader.at(), "entity cart", 1, "show_rows").await;
     assert_output(reader.at(), "end-entity cart 4711", 1, "read-only").await;
 
-    assert_output(server.at(), "end-entity cart 4711", 0, "was busy, and is aborted").await;
+    assert_output(server.at(), "end-entity cart 4711", 0, "was busy and has been aborted").await;
     assert!(matches!(hung.await.unwrap(), Err(MessageError::Refused { why }) if why.contains("operator")));
     assert_eq!(waiting.await.unwrap(), Ok(13), "the aborted call has changed nothing");
 }
@@ -121,23 +121,23 @@ async fn a_plain_entity_is_ended_when_it_is_idle_stuck_or_deaf() {
         clerk(key).call(false).await.unwrap();
     }
     assert_output(server.at(), "entity clerk", 0, r#""ann" gary idle 0 3 "bob" gary idle 0 1"#).await;
-    assert_output(server.at(), "end-entity clerk ann", 0, "is asked to end").await;
+    assert_output(server.at(), "end-entity clerk ann", 0, "was asked to stop").await;
     assert_eq!(clerk("ann").call(false).await, Ok(1));
 
     let ann = clerk("ann");
     let hung = tokio::spawn(async move { ann.call_within(true, TIMEOUT).await });
     clerk("slow").call_within(false, Duration::from_millis(200)).await.unwrap_err();
     wait_for(&server, "entity clerk", |it| it["stuck"].as_array().unwrap().len() == 2).await;
-    assert_output(server.at(), "end-entity clerk ann", 0, "is aborted").await;
+    assert_output(server.at(), "end-entity clerk ann", 0, "has been aborted").await;
     assert!(matches!(hung.await.unwrap(), Err(MessageError::Refused { .. })));
     assert_eq!(clerk("ann").call(false).await, Ok(1));
 
-    assert_output(server.at(), "end-entity clerk slow", 0, "is aborted").await;
+    assert_output(server.at(), "end-entity clerk slow", 0, "has been aborted").await;
     wait_for(&server, "entity clerk slow", |it| it["activity"].is_null()).await;
 
     assert_eq!(clerk("deaf").call(false).await, Ok(1));
     wait_for(&server, "entity clerk deaf", |it| it["activity"]["state"] == "idle").await;
-    assert_output(server.at(), "end-entity clerk deaf", 0, "is asked to end").await;
+    assert_output(server.at(), "end-entity clerk deaf", 0, "was asked to stop").await;
     assert_eq!(clerk("deaf").call_within(false, TIMEOUT).await, Ok(1), "after the stop grace");
 }
 
@@ -171,14 +171,14 @@ async fn an_entity_shows_its_own_kept_versions() {
 async fn wrong_names_and_a_host_that_is_gone_have_clear_answers() {
     let (larry, gary, server) = office().await;
     assert_output(server.at(), "entity card 1", 1, "no entity type").await;
-    assert_output(server.at(), "entity cart ann", 1, "the key does not fit the type").await;
+    assert_output(server.at(), "entity cart ann", 1, "the key does not match the entity's key type").await;
     gary.remove_handler("unisono:inspect-entity-type");
-    assert_output(server.at(), "entity cart", 0, "gary does not answer: it runs an earlier release").await;
+    assert_output(server.at(), "entity cart", 0, "gary does not answer: the node runs an earlier release").await;
     gary.remove_handler("unisono:inspect-entity");
-    assert_output(server.at(), "entity cart 1", 1, "gary does not tell").await;
+    assert_output(server.at(), "entity cart 1", 1, "cannot query gary").await;
     drop(gary);
     larry.wait_until(|status| status.roles.iter().all(|role| role.running().count() == 0), TIMEOUT).await.unwrap();
-    assert_output(server.at(), "entity cart 1", 1, "`unisono explain entity:cart/0` says why").await;
+    assert_output(server.at(), "entity cart 1", 1, "`unisono explain entity:cart/0` to see why").await;
 }
 
 #[tokio::test]
@@ -186,5 +186,5 @@ async fn a_type_lists_the_keys_of_its_failing_alarms() {
     let (larry, _gary, server) = office().await;
     larry.saved_entity::<Cart>("cart", &13).unwrap().call(1).await.unwrap();
     wait_for(&server, "entity cart", |it| it["failing"][0]["key"] == "13").await;
-    assert_output(server.at(), "entity cart", 0, "KEY ERROR 13 this type does not implement `alarm`").await;
+    assert_output(server.at(), "entity cart", 0, "KEY ERROR 13 this entity type does not implement `alarm`").await;
 }

@@ -53,8 +53,8 @@ async fn failed_jobs_are_listed_retried_and_discarded() {
     assert_output(server.at(), "discard mail dan", 1, "has no job").await;
 
     is_down.store(false, Ordering::Relaxed);
-    assert_output(server.at(), "retry mail ann", 0, "is due again").await;
-    assert_output(server.at(), "discard mail bob", 0, "is discarded").await;
+    assert_output(server.at(), "retry mail ann", 0, "is scheduled for retry").await;
+    assert_output(server.at(), "discard mail bob", 0, "was discarded").await;
     assert_output(server.at(), "remove entity:jobs:mail cy", 0, "is removed").await;
     reaches([0, 0, 0]).await;
     assert_eq!(larry.metrics().await.unwrap().get("unisono_job_successes_total", &["mail"]), Some(1.0));
@@ -83,7 +83,7 @@ async fn an_unusual_id_can_be_given_as_the_list_prints_it() {
         assert_eq!((status.failed, status.waiting), (0, 1), "{printed}");
     }
     jobs.enqueue_with(&(), JobOptions::new().key(r#""ann""#)).await.unwrap();
-    assert_output(server.at(), r#"discard odd "ann""#, 1, "two jobs may be meant").await;
+    assert_output(server.at(), r#"discard odd "ann""#, 1, "the job id is ambiguous").await;
 }
 
 #[tokio::test]
@@ -108,7 +108,7 @@ async fn a_queue_is_paused_and_all_its_failed_jobs_are_retried_or_discarded() {
     assert_output(server.at(), "job mail ann", 0, "has failed for good, in attempt 1: no such address").await;
     assert_output(server.at(), "pause mail", 0, "paused").await;
     assert_output(server.at(), "jobs", 0, "1, paused").await;
-    assert_output(server.at(), "retry mail --all-failed", 0, "due again: 2").await;
+    assert_output(server.at(), "retry mail --all-failed", 0, "scheduled for retry: 2").await;
     assert_output(server.at(), "job mail ann", 0, "waits; due at 20").await;
     assert_output(server.at(), "resume mail", 0, "resumed").await;
     have_failed(2).await;

@@ -198,7 +198,7 @@ async fn the_state_says_that_a_recording_has_ended() {
     larry.stop_recording().await;
     std::fs::remove_file(&path).unwrap();
     assert_eq!((running["path"].as_str(), running["ended"].as_str()), (path.to_str(), None));
-    assert_eq!(recording()["ended"], "it was stopped, or its node ended");
+    assert_eq!(recording()["ended"], "it was stopped, or its node shut down");
 }
 
 #[tokio::test]

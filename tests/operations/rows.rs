@@ -124,12 +124,12 @@ async fn a_wrong_key_or_value_is_refused_with_its_path() {
         (r#"set cars 1 {"owner":"ann","spaces":[1,70000]}"#, "spaces[1]: invalid value: integer `70000`, expected u16"),
         (r#"set cars 1 {"owner":"ann"}"#, "missing field `spaces`"),
         ("set cars 1 ann", "expected struct Car"),
-        ("get cars one", r#"the key does not fit the table: invalid type: string "one", expected u32"#),
+        ("get cars one", r#"the key does not match the table's key type: invalid type: string "one", expected u32"#),
         ("remove cars -1", "invalid value: integer `-1`"),
         (r#"set any k {"open":1"#, "EOF while parsing"),
         (&format!(r#"set tags k ["a","{}"]"#, "x".repeat(2_000)), "use a shorter key"),
         ("set nothing 1 1", "has no table"),
-        ("tables cars --from 1.x", "is no cursor"),
+        ("tables cars --from 1.x", "is not a valid cursor"),
     ] {
         assert_output(server.at(), words, 1, part).await;
     }
@@ -189,8 +189,8 @@ async fn without_the_call_only_some_tables_are_json_and_the_others_get_a_hint() 
     gary.table::<String, Counter>("counter").unwrap().add("k", 1).unwrap();
     gary.wait_converged(TIMEOUT).await.unwrap();
     assert_output(at, "tables named", 0, r#"\x01k {"owner":"ann","spaces":[1]} gary"#).await;
-    assert_output(at, "tables counter", 0, "ask a node whose program opens the table").await;
-    assert_output(at, "get cars k", 1, "ask a node whose program opens the table").await;
+    assert_output(at, "tables counter", 0, "query a node whose application opens the table").await;
+    assert_output(at, "get cars k", 1, "query a node whose application opens the table").await;
 
     let _open = (cars(&larry), larry.table::<String, Lww<Car, Named>>("named").unwrap());
     assert_eq!(value_of(at, "named k").await, json!(car));
@@ -251,7 +251,8 @@ async fn odd_values_and_foreign_rows_never_fail_a_list() {
     assert!(rows[3]["value"].to_string().contains('…'));
     assert!(rows[4]["problem"].as_str().unwrap().ends_with("panicked: not for people"), "{}", rows[4]);
     assert_eq!(json!([rows[5]["key"], rows[5]["value"]]), json!([r"\x05other", r"\x06schema"]));
-    assert_output(server.at(), "tables odd", 0, "the key cannot be shown as JSON: it is not of this table's").await;
+    assert_output(server.at(), "tables odd", 0, "the key cannot be shown as JSON: it does not match this table's")
+        .await;
     assert_output(server.at(), "remove odd 4", 0, "is removed").await;
 
     let wide = larry.table::<u128, Lww<u128>>("wide").unwrap().readable();

@@ -107,10 +107,10 @@ async fn azure_names_the_subnet_and_the_region() {
     config.check().unwrap();
     // Outside of Azure there is no such service, or another one answers.
     let why = Azure::at("http://127.0.0.1:1").instance().await.unwrap_err().to_string();
-    assert!(why.contains("is this a machine of that provider?"), "{why}");
+    assert!(why.contains("runs on that cloud provider"), "{why}");
     let other = FakeMetadataService::start("metadata", |_| (200, "{}".to_owned())).await;
     let why = Azure::at(&other.url).instance().await.unwrap_err().to_string();
-    assert!(why.contains("names no subnet"), "{why}");
+    assert!(why.contains("contains no subnet"), "{why}");
 }
 
 /// The notice often arrives less than ten seconds before the end (karpenter-provider-azure 1769).
@@ -237,5 +237,5 @@ async fn the_containers_of_the_own_service_are_found() {
     let found = Rancher::new().at(&service.url).port(7).look_up(&context).await.unwrap();
     assert_eq!(found, [([10, 42, 1, 2], 7).into()]);
     let why = Rancher::new().at("http://127.0.0.1:1").port(7).look_up(&context).await.unwrap_err().to_string();
-    assert!(why.contains("does not answer"), "{why}");
+    assert!(why.contains("did not respond"), "{why}");
 }

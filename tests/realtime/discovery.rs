@@ -113,7 +113,7 @@ async fn nodes_form_one_cluster_once_a_file_lists_them() {
     let Event::LookedUp { strategy, error: Some(why), .. } = wait_for_event(&mut events, failed).await else {
         unreachable!()
     };
-    assert!(strategy == "file" && why.contains("give the path"), "{strategy}: {why}");
+    assert!(strategy == "file" && why.contains("specify the path"), "{strategy}: {why}");
     assert_eq!(moe.discovery()[0].found, [own(reserved_port(3))], "the last good list stays");
 }
 

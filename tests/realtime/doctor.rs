@@ -20,7 +20,7 @@ async fn the_doctor_before_the_start_changes_nothing_in_the_cluster() {
         [alone, same, other, failing].map(|it| tokio::spawn(async move { it.doctor().await }));
     assert_finds(&alone.await.unwrap(), &[(Check::Incomplete, "no other node")]);
     assert_finds(&same.await.unwrap(), &[]);
-    assert_finds(&other.await.unwrap(), &[(Check::OtherCluster, r#""parking", and this node to "garage""#)]);
+    assert_finds(&other.await.unwrap(), &[(Check::OtherCluster, r#""parking", but this node belongs to "garage""#)]);
     assert_finds(&failing.await.unwrap(), &[(Check::DiscoveryStale, "/no/such/peers")]);
     assert_eq!((node.members().len(), node.stats().await.unwrap().swim_bytes), (1, 0));
     drop(node);

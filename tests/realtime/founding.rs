@@ -132,7 +132,7 @@ async fn a_node_whose_lookup_fails_is_unconfirmed_until_it_has_pulled() {
     let Err(WaitError::Timeout { blocker, .. }) = new.wait_converged(Duration::from_secs(1)).await else {
         panic!("the role has started")
     };
-    assert!(blocker.to_string().contains("inventory fails: no access"), "{blocker}");
+    assert!(blocker.to_string().contains("inventory is failing: no access"), "{blocker}");
     assert!(!new.is_ready() && new.status().unconfirmed && new.status().role("till").unwrap().hosts.is_empty());
     access.store(true, Ordering::SeqCst);
     new.wait_until(|status| !status.unconfirmed, TIMEOUT).await.unwrap();

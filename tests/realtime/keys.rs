@@ -14,8 +14,8 @@ async fn a_node_with_a_wrong_key_is_not_ready_and_says_why() {
     let peer = || Cluster::builder().port(0).preset(unisono::config::Preset::Wan).peer(at);
     let (gary, harry) = (peer().key(key(1)).start().await.unwrap(), peer().start().await.unwrap());
     let (garys, harrys) = tokio::join!(gary.wait_ready(3 * SECOND), harry.wait_ready(3 * SECOND));
-    assert!(garys.unwrap_err().to_string().contains(&format!("no node at {at} answers with {}", key(1))));
-    assert!(harrys.unwrap_err().to_string().contains(&format!("the node at {at} requires a key")));
+    assert!(garys.unwrap_err().to_string().contains(&format!("at {at} does not accept this node's {}", key(1))));
+    assert!(harrys.unwrap_err().to_string().contains(&format!("the node at {at} requires a cluster key")));
     gary.keyring().add(key(0)).await.unwrap();
     gary.wait_ready(TIMEOUT).await.unwrap();
     assert_eq!(protections(&gary).await, [Protection::Sealed(key(0).id())]);

@@ -31,53 +31,59 @@ macro_rules! excuses {
 excuses! {
     // The trials of engines, in `src/testkit`, know these by their names.
     EVICTED_MEMBER_RETURNS = "evicted-member-returns", GUIDE,
-        "A removed row can come back with a node that kept running and returns after its eviction.";
-    ISLANDS_MEET = "islands-meet", TABLES, "A removed row can come back when two clusters merge";
+        "A removed row can reappear when an evicted node rejoins without having restarted.";
+    ISLANDS_MEET = "islands-meet", TABLES, "A removed row can reappear when two clusters merge";
     AUTHOR_IS_FORGOTTEN = "author-is-forgotten", MAP, "A departed author is forgotten when no entry carries its dots";
 
     // Saved states.
-    SPLIT = "split", GUIDE, "has two versions after a split, unless its type needs a Majority.";
-    SEVERAL_FAIL = "several-fail", ENTITIES, "crash of several nodes at once | their last answers may be lost";
-    ALONE = "alone", ENTITIES, "A node that sees no other member answers with one copy";
-    FRESH_VERSION_LOSES = "fresh-version-loses", ENTITIES, "stays, unless a lone node has made it from Default.";
-    ONLY_COPY_DIES = "only-copy-dies", ENTITIES, "each answered change is in some version, unless its only copy dies.";
-    POWER_CUT = "power-cut", ENTITIES, "power cut of all nodes | the last writes";
-    LATE_DISK = "late-disk", ENTITIES, "The states of a disk that comes later are conflicts.";
-    TWO_MAJORITIES = "two-majorities", GUIDE, "two sides can both have a majority if you add nodes to a minority";
-    MEMBERS_CHANGE = "members-change", ENTITIES, "A conflict may be reported although nothing was lost";
+    SPLIT = "split", GUIDE, "conflicting versions after a partition, unless its type uses Majority.";
+    SEVERAL_FAIL = "several-fail", ENTITIES,
+        "several nodes crash at once | their last acknowledged changes may be lost";
+    ALONE = "alone", ENTITIES, "sees no other member acknowledges changes without replicating them";
+    FRESH_VERSION_LOSES = "fresh-version-loses", ENTITIES,
+        "wins, unless an isolated node created that version from Default.";
+    ONLY_COPY_DIES = "only-copy-dies", ENTITIES,
+        "survives in the winning or a conflicting version, unless its only replica is lost.";
+    POWER_CUT = "power-cut", ENTITIES, "all nodes lose power | the last writes";
+    LATE_DISK = "late-disk", ENTITIES, "Entity states on a disk that rejoins later are treated as conflicts.";
+    TWO_MAJORITIES = "two-majorities", GUIDE, "can have a majority (split brain) if you add nodes to the minority";
+    MEMBERS_CHANGE = "members-change", ENTITIES, "A conflict may be reported even though nothing was lost";
 
     // Jobs and alarms.
-    HOST_FAILS = "host-fails", JOBS, "its node crashes, or pauses until it is Down | the attempts that had begun";
-    PAUSED_HOST_GOES_ON = "paused-host-goes-on", JOBS, "a paused one also goes on later";
-    HOST_LEAVES = "host-leaves", JOBS, "its node leaves | the attempts that outlast the stop grace";
-    ABORT_IS_LATE = "abort-is-late", JOBS, "One that has begun is aborted when its node hears of that";
-    MAJORITY_IS_LOST = "majority-is-lost", JOBS, "with Majority, only begun attempts";
-    ISLANDS_MEET_DURING_ALARM = "islands-meet-during-alarm", ENTITIES, "and again if the sides meet meanwhile.";
+    HOST_FAILS = "host-fails", JOBS,
+        "the worker crashes, or freezes until it is declared Down | attempts that had started";
+    PAUSED_HOST_GOES_ON = "paused-host-goes-on", JOBS, "a frozen attempt also continues when its process resumes";
+    HOST_LEAVES = "host-leaves", JOBS,
+        "the worker shuts down gracefully | attempts that exceed the shutdown grace period";
+    ABORT_IS_LATE = "abort-is-late", JOBS, "A running attempt is aborted when its worker learns of the cancellation";
+    MAJORITY_IS_LOST = "majority-is-lost", JOBS, "with Majority, only attempts that had started";
+    ISLANDS_MEET_DURING_ALARM = "islands-meet-during-alarm", ENTITIES,
+        "and again if the partition heals while the alarm is running.";
     DELIVERY_IS_LATE = "delivery-is-late", JOBS,
-        "a job passes from an entity to a queue, and one of them is away for 25 s longer than the other";
+        "a job to its queue, either the entity or the queue is unavailable for 25 s longer than the other";
     EVICTED_MEMBER_HAS_JOBS = "evicted-member-has-jobs", JOBS,
-        "an evicted member returns, or a disk comes too late after a stop of all nodes | the jobs that it holds";
+        "evicted member rejoins, or a node rejoins too late with its disk after a full-cluster restart | the jobs";
 
     // Tables and disks.
     DISK_FAILS_IN_LEAVE = "disk-fails-in-leave", LEAVE, "The data directory lacks the last changes.";
     NO_MEMBER_TAKES_ROWS = "no-member-takes-rows", LEAVE,
         "Some rows that this node wrote reached no other member in time, although there are other members.";
     ROW_WAS_IN_MEMORY = "row-was-in-memory", STORAGE,
-        "It can come back for good if it was written before its table was durable on all disks";
+        "A removed row can reappear permanently if it was written before its table was durable on all disks";
     RELEASED_NODE_MAKES_NO_AUDITS = "released-node-makes-no-audits", "CHANGELOG.md",
-        "A node of an earlier release finds rows that only it lacks when writes pause.";
-    STALE_DISK = "stale-disk", STORAGE, "A disk is set aside if the cluster ran for ten days without it.";
-    CONCURRENT_SHARE = "concurrent-share", GUIDE, "The same holds for the other values that keep one share for each";
+        "Until writes pause, an older node may not detect rows that it alone is missing.";
+    STALE_DISK = "stale-disk", STORAGE, "its data file is quarantined, if the cluster ran for ten days without it.";
+    CONCURRENT_SHARE = "concurrent-share", GUIDE, "that keep one share per writing node can also reappear.";
 
     // Wrong clocks.
-    FOUNDER_IS_AHEAD = "founder-is-ahead", TIME, "A founder that boots with its clock ahead expires rows early";
-    SIDE_IS_AHEAD = "side-is-ahead", TIME, "can run the jobs and alarms of the other side early";
-    TTL_BEGINS_ANEW = "ttl-begins-anew", TIME, "A ttl can start again when a founder boots with its clock behind";
-    TTL_ROW_RETURNS = "ttl-row-returns", TIME, "A row with a ttl that was written before a step, and then removed, can";
+    FOUNDER_IS_AHEAD = "founder-is-ahead", TIME, "A bootstrapping node whose clock is ahead expires rows early";
+    SIDE_IS_AHEAD = "side-is-ahead", TIME, "can run the other side's jobs and alarms early";
+    TTL_BEGINS_ANEW = "ttl-begins-anew", TIME, "A TTL can restart when the bootstrapping node's clock is behind";
+    TTL_ROW_RETURNS = "ttl-row-returns", TIME, "written before a clock step, and then removed, can reappear";
     SIDES_HAVE_OTHER_TIMES = "sides-have-other-times", TIME,
-        "have different times, the earlier of two writes to one key can win";
-    TIMER_IS_REWOUND = "timer-is-rewound", TIME, "After a step back, a timer emits TimerRewound and repeats slots.";
-    TIME_STEPS_DURING_CALL = "time-steps-during-call", TIME, "A step during a call to a saved entity can interrupt it";
+        "the sides of a partition, the earlier of two writes to a key can win";
+    TIMER_IS_REWOUND = "timer-is-rewound", TIME, "a backward step, a timer emits TimerRewound and repeats slots.";
+    TIME_STEPS_DURING_CALL = "time-steps-during-call", TIME, "step during a call to a saved entity can interrupt";
 }
 
 /// Prints the tally of a run, and the excuses that it has not used.

@@ -214,7 +214,7 @@ fn nothing_moves_while_members_come_and_go() {
         start(&cluster, &["mary"], 12, Balance::Even).await;
         let explained = cluster.node("gary").explain(&gate_name(3)).await.unwrap();
         assert!(!explained.calm && explained.uneven && explained.balance == Balance::Even);
-        assert!(explained.to_string().contains("balance even, roles move once"), "{explained}");
+        assert!(explained.to_string().contains("balance even, roles are rebalanced once"), "{explained}");
         let foretold = cluster.node("gary").what_if(WhatIf::new()).await.unwrap();
         assert_eq!(foretold.len(), 4);
         cluster.advance(REBALANCE_WAIT).await;

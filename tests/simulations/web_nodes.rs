@@ -272,7 +272,7 @@ fn voters_without_a_disk_are_found_and_a_lost_majority_names_them() {
             site.cluster.crash(name);
         }
         site.cluster.advance(6 * SECOND).await;
-        let warning = "no majority without w1, w2, w3; start these nodes, or run `unisono forget NAME` for each that";
+        let warning = "no majority without w1, w2, w3; start these nodes, or run `unisono forget NAME` for each one";
         assert_eq!(a.story().to_string().matches(warning).count(), 1, "{}", a.story());
         let error = refusal(&a).await;
         assert!(error.is_safe_to_retry() && error.to_string().contains(warning), "{error}");
@@ -293,8 +293,8 @@ fn a_volume_that_is_not_mounted_is_a_warning_and_a_finding() {
         let nodes = tokio::join!(site.start("a"), site.start("b"), site.start("c"));
         site.cluster.advance(20 * SECOND).await;
         for node in [&nodes.0, &nodes.1, &nodes.2] {
-            assert!(node.story().to_string().contains("a is back without the disk"));
-            assert!(finding(node, Check::DiskReplaced).await.contains("a is back without the disk"));
+            assert!(node.story().to_string().contains("a rejoined without its previous disk"));
+            assert!(finding(node, Check::DiskReplaced).await.contains("a rejoined without its previous disk"));
         }
         leave_in_turn(site, &["a"]).await;
         site.cluster.disk("a").put_back(&volume);

@@ -184,7 +184,7 @@ pub(crate) fn founder_is_an_hour_off(seed: u64) -> Result<(), String> {
             assert_ttl(&settings(node), 0, HOUR / 2);
             assert_timer_ticks(&cluster, node);
         }
-        let has_rewound = nodes.iter().any(|node| node.story().to_string().contains("may repeat its slots"));
+        let has_rewound = nodes.iter().any(|node| node.story().to_string().contains("may repeat its ticks"));
         assert_eq!(has_rewound, cluster.seed() % 2 == 0, "only a step back repeats slots");
         assert!(was_found && !has_time_finding(&nodes[0]).await);
     })

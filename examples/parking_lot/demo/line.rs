@@ -243,7 +243,7 @@ mod tests {
         let line = Line::Event { event: Event::Down { node, replica, cause: DownCause::ToldBy(larry) } };
         let again: Line = serde_json::from_str(&line.json()).unwrap();
         assert_eq!(again.json(), line.json());
-        assert_eq!(again.to_string(), "gary is down: larry says so");
+        assert_eq!(again.to_string(), "gary is down: reported by larry");
     }
 
     #[test]

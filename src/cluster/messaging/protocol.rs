@@ -20,7 +20,7 @@ use crate::typed::message::{MessageEncoding, encode_for_all};
 /// Without [`NAMED`](Self::NAMED), fields and variants are sent by position, in the format of postcard, and all nodes
 /// need the same types.
 ///
-/// The sender of a call or cast that [could not be read again](crate::versions#what-comes-back) gets
+/// The sender of a call or cast that [could not be read again](crate::versions#values-that-do-not-round-trip) gets
 /// [`MessageError::NotUnderstood`](super::MessageError::NotUnderstood). For such an answer, the caller gets
 /// [`MessageError::Refused`](super::MessageError::Refused). This also holds if the role runs on the sender's node, so
 /// that a program does not begin to fail when the role moves. For this check, the sender encodes and decodes each cast

@@ -195,7 +195,7 @@ mod tests {
         let blocker = Blocker::Member { node: NodeId::new("harry").unwrap(), lag };
         let error = WaitError::Timeout { after: Duration::from_secs(10), blocker };
         let text =
-            "timed out after 10s: member harry has another state of table \"cars\": digest 0000000000000007; fix";
+            "timed out after 10s: member harry has different contents in table \"cars\": digest 0000000000000007; fix";
         assert!(error.to_string().starts_with(text), "{error}");
     }
 }

@@ -46,7 +46,7 @@ pub struct FoundingConfig {
     /// Whether a lone node that bootstrapped while discovery was pending or failing (an unconfirmed node) becomes ready
     /// anyway after 60 s. Default: false, so that a rollout stops at the first node whose lookups fail.
     pub confirm_alone: bool,
-    /// How long saved entities and jobs [wait for the other nodes' disks](crate::guide#one-history) after a
+    /// How long saved entities and jobs [wait for the other nodes' disks](crate::guide#avoiding-divergent-histories) after a
     /// full-cluster restart, measured from when the latest disk rejoined: 0 to 1 day. Default: 10 s. In production, use
     /// 5 minutes.
     ///

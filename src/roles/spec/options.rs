@@ -28,8 +28,8 @@ pub enum PartitionPolicy {
     /// Only the side of a partition that sees more than half of the nodes in the roster runs the role. Down nodes count
     /// toward the total until they are evicted: after an hour, or by [`Cluster::forget`](crate::Cluster::forget). On a
     /// side without a majority, Down nodes keep counting after that hour, until they rejoin or are forgotten; see
-    /// [`guide`](crate::guide#what-is-promised-of-roles). A joining node that has never answered this side counts for
-    /// only a minute. After a full-cluster restart, [a majority of the disks](crate::guide#one-history) must also be
+    /// [`guide`](crate::guide#role-guarantees). A joining node that has never answered this side counts for
+    /// only a minute. After a full-cluster restart, [a majority of the disks](crate::guide#avoiding-divergent-histories) must also be
     /// back.
     ///
     /// A node asks the role to stop once it has seen at least half of the nodes as Down for the `settle` time. Joining

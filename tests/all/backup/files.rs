@@ -57,7 +57,7 @@ fn a_backup_that_a_shell_has_made_text_is_named_as_that() {
     let utf16: Vec<_> = format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     for converted in [utf16, format!("\u{feff}{text}").into_bytes()] {
         let why = check_backup(&converted[..]).unwrap_err().to_string();
-        assert!(why.contains("PowerShell") && !why.contains("unpack"), "{why}");
+        assert!(why.contains("PowerShell") && !why.contains("decompress"), "{why}");
     }
 }
 

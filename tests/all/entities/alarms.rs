@@ -69,12 +69,12 @@ fn an_alarm_that_fails_is_reported_and_tried_again_with_backoff() {
         cluster.advance(5 * SECOND).await;
         let next = cluster.node("next");
         let finding = next.doctor().await.unwrap().remove(0);
-        assert!(finding.check == Check::EntitiesRetry && finding.problem.ends_with("7 with out of paper"), "{finding}");
+        assert!(finding.check == Check::EntitiesRetry && finding.problem.ends_with("7: out of paper"), "{finding}");
         assert_eq!(count(&next, "unisono_entities_retrying").await, 1.0);
         cluster.advance(15 * SECOND).await;
         let pauses: Vec<_> = runs(7).windows(2).map(|pair| (pair[1].began - pair[0].began).as_secs()).collect();
         assert_eq!((pauses, successes(7)), (vec![1, 2, 4, 8], 1));
-        assert!(cluster.node("host").story().to_string().contains("its alarm has failed: out of paper"));
+        assert!(cluster.node("host").story().to_string().contains("the entity's alarm failed: out of paper"));
         assert_eq!(next.doctor().await.unwrap(), []);
     });
 }

@@ -50,9 +50,10 @@ fn entities_that_hang_in_their_start_are_named_and_let_others_start() {
         assert!(hung.iter().all(|answer| matches!(answer, Err(MessageError::Timeout { .. }))));
         let findings = findings(&host).await;
         assert!(
-            findings[0].starts_with("warning (entities_hang): entities of the type count hang on this node, 64 in all")
+            findings[0]
+                .starts_with("warning (entities_hang): entities of type count are hanging on this node (64 in total)")
         );
-        assert_eq!(findings[0].matches(" in its start for 5 s").count(), 5, "{findings:?}");
+        assert_eq!(findings[0].matches(" in startup for 5 s").count(), 5, "{findings:?}");
         assert_eq!(host.doctor().await.unwrap()[0].check, Check::EntitiesHang);
         assert_eq!(host.story().to_string().matches("has been starting for 3s").count(), 1);
     });
@@ -69,7 +70,7 @@ fn an_entity_that_hangs_in_a_call_is_named() {
             findings(&host).await
         };
         let (_, during) = tokio::join!(call.call_within(Step::AddAfter(80 * SECOND), 2 * LONG), during);
-        assert!(during.len() == 1 && during[0].contains("1 in all: 4711 in a call for 70 s"), "{during:?}");
+        assert!(during.len() == 1 && during[0].contains("(1 in total): 4711 in a call for 70 s"), "{during:?}");
         assert_eq!(findings(&host).await, [""; 0]);
     });
 }
@@ -84,7 +85,7 @@ fn an_entity_that_hangs_after_an_idle_end_is_aborted_and_its_key_lives_on() {
         assert_eq!(counter(&caller, 1).call(Step::Get).await, Ok(0));
         assert_eq!(counters.hosts(1).len(), 1);
         assert_eq!(counters.seen().starts.len(), 2);
-        assert!(host.story().to_string().contains("type count was aborted (it did not end within 3.0s)"));
+        assert!(host.story().to_string().contains("type count was aborted (it did not stop within 3.0s;"));
     });
 }
 
@@ -183,7 +184,7 @@ fn a_cycle_of_calls_ends_in_a_timeout() {
         let spec = EntitySpec::new("ring").shards(2);
         let host = cluster.start("host", move |builder| builder.entity_kind(spec.clone(), ring)).await.unwrap();
         let failure = host.entity::<Tree>("ring", &0_u32).unwrap().call_within(true, LONG).await.unwrap_err();
-        assert!(failure.to_string().contains("no answer within 5s"), "{failure}");
+        assert!(failure.to_string().contains("timed out after 5s"), "{failure}");
     });
 }
 
@@ -258,7 +259,7 @@ fn a_start_that_misses_its_deadline_refuses_its_calls() {
             cluster.settle().await.unwrap();
             let began = cluster.elapsed();
             let failure = counter(&host, 1).call(Step::Get).await.unwrap_err();
-            assert!(failure.to_string().contains("did not finish its start within"), "{failure}");
+            assert!(failure.to_string().contains("did not finish starting within"), "{failure}");
             assert_eq!((cluster.elapsed() - began).as_secs(), deadline.as_secs());
             assert_eq!(metric(&host, "unisono_entities_active").await, 0.0);
         });

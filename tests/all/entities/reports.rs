@@ -17,10 +17,13 @@ fn the_story_has_one_line_for_a_type_and_the_events_have_each_shard() {
         cluster.settle().await.unwrap();
         let caller = cluster.start("caller", |builder| builder).await.unwrap();
         cluster.settle().await.unwrap();
-        assert_eq!(lines_about(&host, "count"), ["part of entity type count started on this node"]);
+        assert_eq!(lines_about(&host, "count"), ["at least one shard of entity type count started on this node"]);
         cluster.crash("host");
         cluster.settle().await.unwrap();
-        assert_eq!(lines_about(&caller, "count"), ["part of entity type count of kind entity:count has no place"]);
+        assert_eq!(
+            lines_about(&caller, "count"),
+            ["at least one shard of entity type count of kind entity:count cannot be placed on any node"]
+        );
         let mut started = 0;
         while let Some(event) = events.next().await {
             started += usize::from(matches!(event, Ok(Event::RoleStarted { role, .. }) if role.contains("count/")));

@@ -44,7 +44,7 @@ fn an_entity_gets_the_value_of_its_present_host() {
         }
         cluster.start("c", move |builder| builder.saved_entity_with::<Client>(spec(), "no pool")).await.unwrap();
         let error = client.call_within((), LONG).await.unwrap_err().to_string();
-        assert!(error.contains("::Pool; give a value of just this type"), "{error}");
+        assert!(error.contains("::Pool; pass a value of exactly that type"), "{error}");
     });
 }
 

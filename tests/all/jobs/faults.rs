@@ -39,7 +39,10 @@ fn a_job_that_ends_its_process_fails_for_good() {
         }
         cluster.advance(10 * SECOND).await;
         assert_eq!(attempts(1), [1, 2]);
-        assert_eq!(queue(&third).failed(1).unwrap()[0].error, "its host ended during its last attempt");
+        assert_eq!(
+            queue(&third).failed(1).unwrap()[0].error,
+            "the worker's node stopped or became unreachable during the job's last attempt"
+        );
     });
 }
 
@@ -134,7 +137,7 @@ fn the_return_of_an_evicted_member_is_reported() {
         assert_eq!(all_runs().len(), 10);
         cluster.resume("mary");
         cluster.advance(30 * SECOND).await;
-        assert!(nodes.iter().any(|node| node.story().to_string().contains("jobs of the queue work may run again")));
+        assert!(nodes.iter().any(|node| node.story().to_string().contains("jobs in queue work may run again")));
     });
 }
 

@@ -70,7 +70,7 @@ fn a_job_that_has_failed_for_good_stays_until_it_is_retried_or_discarded() {
         assert_eq!(counts(&third), [0, 0, 2]);
         let host = cluster.node("host");
         assert_eq!(host.doctor().await.unwrap()[0].check, Check::JobsFailed);
-        assert!(host.story().to_string().contains("queue work has failed for good: out of paper"));
+        assert!(host.story().to_string().contains("queue work failed permanently and was dead-lettered: out of paper"));
         assert_eq!((jobs.retry("1").await, jobs.cancel("2").await), (Ok(true), Ok(CancelOutcome::Removed)));
         cluster.advance(5 * SECOND).await;
         assert_eq!((attempts(1), attempts(2)), (vec![1, 2, 3, 1, 2], vec![1, 2, 3]));
@@ -86,7 +86,7 @@ fn an_attempt_fails_by_its_timeout_and_if_the_job_has_another_type() {
         cluster.advance(5 * SECOND).await;
         let failed = queue(&third).failed(10).unwrap();
         assert!(failed[0].job.is_err() && failed[0].error.contains("not of the handler's type"), "{failed:?}");
-        assert_eq!((&*failed[1].error, runs(1)[0].end), ("it did not finish within 1s", None));
+        assert_eq!((&*failed[1].error, runs(1)[0].end), ("the job timed out after 1s", None));
     });
 }
 

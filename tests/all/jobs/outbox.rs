@@ -28,7 +28,7 @@ fn an_entity_keeps_its_jobs_while_their_queue_is_full_also_if_it_is_deleted() {
         cluster.advance(40 * SECOND).await;
         let host = cluster.node("host");
         let finding = host.doctor().await.unwrap().remove(0);
-        assert!(finding.check == Check::EntitiesRetry && finding.problem.contains("holds 1 jobs"), "{finding}");
+        assert!(finding.check == Check::EntitiesRetry && finding.problem.contains("is full (1 jobs)"), "{finding}");
         assert!(holds_within(LONG, || successes(2) == 1).await);
         cluster.advance(SECOND).await;
         assert_eq!(host.doctor().await.unwrap(), []);

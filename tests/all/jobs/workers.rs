@@ -163,7 +163,10 @@ fn a_job_that_ends_its_process_costs_four_crashes_and_no_other_job() {
         println!("between the crashes: {pauses:?} s");
         assert!(matches!(pauses[..], [0..25, (15..), (60..)]), "{pauses:?}");
         let failed = queue(&spare).failed(9).unwrap();
-        assert_eq!((failed.len(), &*failed[0].error), (1, "its host ended during 4 attempts in a row"));
+        assert_eq!(
+            (failed.len(), &*failed[0].error),
+            (1, "the worker's node stopped or became unreachable during 4 attempts in a row")
+        );
         assert!((0..300).all(|id| successes(id) >= 1));
     });
 }

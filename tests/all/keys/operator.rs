@@ -116,10 +116,10 @@ fn consul_5059_a_key_file_switches_live_and_a_bad_one_keeps_the_keys() {
             matches!(event, Event::KeysChanged { .. } | Event::KeyFileIgnored { .. } | Event::Down { .. })
         };
         for (text, said) in [
-            (format!("{old}\n{new}\n"), "this node holds keys"),
-            (String::new(), "there is no key"),
+            (format!("{old}\n{new}\n"), "this node now holds keys"),
+            (String::new(), "the key list is empty"),
             (new[..40].to_owned(), "32 random bytes"),
-            (new, &format!("this node holds {} now", key(1))),
+            (new, &format!("this node now holds {}, and", key(1))),
         ] {
             file.write(&text);
             let event = next_event(&mut events, is_news).await.unwrap();

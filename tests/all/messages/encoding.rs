@@ -33,7 +33,7 @@ impl RoleProtocol for Desk {
 fn unreadable(number: usize) -> (Note, &'static str) {
     match number {
         0 => (Note::Tagged(Tagged::Car { number: 1 }), "`#[serde(tag)]`"),
-        _ => (Note::Sparse { colour: None }, "`skip_serializing_if` leaves out its field `colour`"),
+        _ => (Note::Sparse { colour: None }, "`skip_serializing_if` omits the field `colour`"),
     }
 }
 

@@ -35,10 +35,7 @@ fn impossible_calls_fail_at_once_with_a_named_error() {
             let other = node.role::<Lamp>("gate-1").call("on".to_owned()).await.unwrap_err();
             assert!(matches!(other, MessageError::NotUnderstood { .. }) && other.is_safe_to_retry(), "{other}");
             let dropped = gate_of(node).call((2, Ask::Drop)).await.unwrap_err();
-            assert!(
-                matches!(&dropped, MessageError::Refused { why } if why.contains("without an answer")),
-                "{dropped}"
-            );
+            assert!(matches!(&dropped, MessageError::Refused { why } if why.contains("without a reply")), "{dropped}");
             let refused = gate_of(node).call((3, Ask::Refuse)).await;
             assert_eq!(refused, Err(MessageError::Refused { why: "no cars today".to_owned() }));
         }

@@ -30,7 +30,7 @@ fn every_node_reports_when_a_role_has_no_host_and_when_it_has_one() {
         for (node, events) in nodes.iter().zip(&mut events) {
             assert!(drain_events(events).await.contains(&unplaced(Unplaced::NoKind)));
             assert_eq!(node.roles()[0].unplaced, Some(Unplaced::NoKind));
-            assert!(node.snapshot().to_string().contains("nowhere: no member registered this kind"));
+            assert!(node.snapshot().to_string().contains("nowhere: no member has registered this role kind"));
         }
         let inside = |builder: Builder| builder.role_kind("siren", serve).label("roof", "no");
         cluster.start("curly", inside).await.unwrap();

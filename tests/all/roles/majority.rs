@@ -60,7 +60,7 @@ fn the_operator_is_told_and_can_forget_evicted_nodes() {
         let told = drain_events(&mut events).await;
         let last = told.iter().rfind(|event| matches!(event, Event::EvictedStillCount { .. })).unwrap();
         assert_eq!(*last, Event::EvictedStillCount { nodes: lost.clone() });
-        assert!(last.to_string().contains("still count: gary, mary; forget"), "{last}");
+        assert!(last.to_string().contains("still count as voters: gary, mary; run `unisono forget"), "{last}");
         for node in &lost {
             assert_eq!(cluster.running("gate"), []);
             larry.forget(node).await.unwrap();

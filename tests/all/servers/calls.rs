@@ -155,7 +155,7 @@ fn a_server_that_overruns_its_stop_grace_is_dropped() {
 
 /// The error of a call that the server may have carried out.
 fn dropped() -> CallError {
-    CallError::Failed { why: "it was dropped before it answered".into() }
+    CallError::Failed { why: "the server was dropped before it replied".into() }
 }
 
 #[test]

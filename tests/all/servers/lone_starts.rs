@@ -53,7 +53,7 @@ fn the_older_table_stays_and_the_puts_of_callers_merge() {
                 assert!(tokio::time::timeout(2 * SECOND, removed_row.next()).await.is_err(), "it showed briefly");
             });
         });
-        assert!(warnings.contains("have both created the table"), "{warnings}");
+        assert!(warnings.contains("both initialized table"), "{warnings}");
     }
 }
 

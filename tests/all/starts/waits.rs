@@ -81,7 +81,7 @@ fn the_bound_counts_from_the_last_disk_and_its_end_is_a_warning() {
         site.start("b").await;
         let waited = time_to_answer(&a).await;
         assert!((9 * SECOND..11 * SECOND).contains(&waited), "{waited:?}");
-        let warning = "go on without the disks of c, which did not come within 10s";
+        let warning = "resume without the disks of c, which did not rejoin within 10s";
         assert!(count_in_story(site, "a", warning) + count_in_story(site, "b", warning) > 0);
     });
 }
@@ -324,7 +324,7 @@ fn a_stuck_disk_holds_up_a_newcomer_briefly_and_a_failed_one_not_at_all() {
             site.cluster.advance(2 * SECOND).await;
             site.cluster.disk("a").set_fault(fault);
             assert!(time_to_answer(&site.start("b").await).await < limit);
-            assert_eq!(count_in_story(site, "a", "has not stored a new member within 1s"), warnings);
+            assert_eq!(count_in_story(site, "a", "has not recorded a new member within 1s"), warnings);
         });
     }
 }

@@ -33,7 +33,7 @@ fn assert_refused<R: std::fmt::Debug>(written: Result<R, WriteError>) {
     let error = written.unwrap_err();
     assert!(matches!(error, WriteError::Row(RowError::OneWay { what: "key", .. })), "{error:?}");
     let text = error.to_string();
-    assert!(text.contains("keys never have names") && !text.contains("Named"), "{text}");
+    assert!(text.contains("keys always use the positional encoding") && !text.contains("Named"), "{text}");
 }
 
 #[test]

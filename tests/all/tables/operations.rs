@@ -130,7 +130,7 @@ fn a_value_that_has_merged_beyond_the_limit_can_shrink_in_one_write() {
         }
         cluster.settle().await.unwrap();
         let remove = |text| tables[0].apply(&0, |set, _| set.rm(text, set.read_ctx().derive_rm_ctx()));
-        assert!(remove("b".to_owned()).unwrap_err().to_string().contains("shrink it enough in one write"));
+        assert!(remove("b".to_owned()).unwrap_err().to_string().contains("shrink it below the limit in one write"));
         remove(long("b")).unwrap();
         remove("b".to_owned()).unwrap();
         cluster.settle().await.unwrap();

@@ -97,7 +97,7 @@ fn every_node_explains_alike_and_says_why() {
         let idle = explained.candidates.iter().find(|one| one.node.as_str() == "idle").unwrap();
         assert_eq!(idle.obstacle, Some(Obstacle::Kind));
         let text = explained.to_string();
-        assert!(text.contains("cannot build the kind") && text.contains(&explained.fingerprint), "{text}");
+        assert!(text.contains("has not registered the role kind") && text.contains(&explained.fingerprint), "{text}");
 
         let unknown = cluster.node("gary").explain("unknown").await.unwrap_err();
         assert_eq!(unknown, ExplainError::NoSuchRole { role: "unknown".to_owned() });
@@ -120,7 +120,7 @@ fn a_role_that_was_given_up_is_explained_with_a_readable_time() {
         let text = explained.to_string();
         let Some(Obstacle::Failed { until, .. }) = explained.candidates[0].obstacle else { panic!("{text}") };
         let shape = text.replace(|letter: char| letter.is_ascii_digit(), "0");
-        assert!(shape.contains("failed (no power), is not asked until 0000-00-00T00:00:00Z"), "{text}");
+        assert!(shape.contains("failed here (no power), so the node is excluded until 0000-00-00T00:00:00Z"), "{text}");
         let seconds = until.as_millis() / 1_000;
         let time = format!("T{:02}:{:02}:{:02}Z", seconds / 3_600 % 24, seconds / 60 % 60, seconds % 60);
         assert!(text.contains(&time), "{time}: {text}");

@@ -79,7 +79,7 @@ fn the_next_instance_gets_the_state_of_the_last_one() {
                 note.lock().unwrap().push(given.clone());
                 context.stopped().await;
                 let too_long = context.hand_over(vec![0; RoleContext::MAX_HANDED_OVER + 1]).unwrap_err();
-                assert!(too_long.to_string().contains("put the rest into a table"), "{too_long}");
+                assert!(too_long.to_string().contains("store the rest in a table"), "{too_long}");
                 let mut state = given.unwrap_or_default();
                 state.push(7);
                 context.hand_over(state)?;

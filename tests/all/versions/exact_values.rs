@@ -81,7 +81,7 @@ fn a_variant_that_would_come_back_as_another_is_always_refused() {
         let setup = move |builder: Builder| builder.role_kind("desk", desk).role(RoleSpec::new("desk"));
         let both = cluster.start_all(["larry", "gary"], setup).await.unwrap();
         cluster.settle().await.unwrap();
-        let assert_refused = |why: String| assert!(why.contains("with another variant"), "{why}");
+        let assert_refused = |why: String| assert!(why.contains("to a different enum variant"), "{why}");
         for node in &both {
             assert_refused(node.role::<Order>("desk").call(Order::Paid).await.unwrap_err().to_string());
             assert_refused(node.role::<Order>("desk").cast(Order::Paid).unwrap_err().to_string());
@@ -183,7 +183,7 @@ fn a_hash_set_is_a_warning_in_a_key_or_an_element_but_not_in_a_value() {
             node.table::<u8, Bag<HashMap<u8, i8>>>("bags").unwrap().insert(&0, &[(1, 1)].into()).unwrap();
         });
     });
-    assert_eq!(warnings.matches("has no fixed order").count(), 2, "{warnings}");
+    assert_eq!(warnings.matches("has no stable order").count(), 2, "{warnings}");
     assert!(warnings.contains("at `tags`"), "{warnings}");
 }
 

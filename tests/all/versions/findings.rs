@@ -29,12 +29,12 @@ fn each_way_has_a_finding_with_the_type_and_both_nodes_until_the_update_is_over(
             "entries of the presence online",
         ];
         for subject in subjects {
-            let start = format!("larry cannot decode {subject} that gary wrote");
+            let start = format!("larry failed to deserialize {subject} that gary wrote");
             let finding = findings.iter().find(|finding| finding.problem.starts_with(&start));
             let finding = finding.unwrap_or_else(|| panic!("{subject}: {findings:#?}"));
             assert!(finding.problem.ends_with("::Unnamed") && finding.remedy.contains("`.named()`"), "{finding}");
         }
-        assert!(findings.iter().any(|finding| finding.problem.contains("echo that gary wrote, 8 or more")));
+        assert!(findings.iter().any(|finding| finding.problem.contains("echo that gary wrote (failures: at least 8)")));
         new.cluster.leave().await.unwrap();
         cluster.advance(5 * LONG).await;
         assert_eq!(undecodable(&old.cluster).await, []);
@@ -54,8 +54,11 @@ fn json_arrives_with_names_and_is_a_finding_without() {
         assert_eq!(events.next().await, Some(Ok(event)));
         assert_eq!(events.next().await, Some(Err(Missed::Undecodable)));
         let [finding] = &undecodable(&larry).await[..] else { panic!("one finding") };
-        assert!(finding.problem.contains("that gary wrote") && finding.problem.contains("without field names"));
-        assert!(finding.remedy.starts_with("let the writer use `.named()`"), "{finding}");
+        assert!(
+            finding.problem.contains("that gary wrote")
+                && finding.problem.contains("with the positional encoding, a message cannot")
+        );
+        assert!(finding.remedy.starts_with("make the writer use `.named()`"), "{finding}");
     });
 }
 
@@ -73,7 +76,7 @@ fn a_reply_that_lacks_a_field_is_a_finding_of_the_caller() {
         let reply = gary.on_node(larry.node()).named().call::<_, Strict>("echo", &Named::new(1)).await;
         assert!(matches!(&reply, Err(MessageError::Refused { why }) if why.contains("`colour`")), "{reply:?}");
         let [finding] = &undecodable(&gary).await[..] else { panic!("one finding") };
-        assert!(finding.problem.starts_with("gary cannot decode replies of the handler echo that larry wrote"));
+        assert!(finding.problem.starts_with("gary failed to deserialize replies of the handler echo that larry wrote"));
         assert!(finding.remedy.contains("#[serde(default)]"), "{finding}");
     });
 }
@@ -127,6 +130,6 @@ fn saved_entities_have_names_without_a_word() {
         let renamed = gary.saved_entity::<Mirror<Released>>("mirror", &1).unwrap().call(Released::new(3)).await;
         assert!(matches!(renamed, Err(MessageError::NotUnderstood { why }) if why.contains("`number`")));
         let [finding] = &undecodable(&larry).await[..] else { panic!("one finding") };
-        assert!(finding.problem.starts_with("larry cannot decode calls to the entity mirror that gary wrote"));
+        assert!(finding.problem.starts_with("larry failed to deserialize calls to the entity mirror that gary wrote"));
     });
 }

@@ -92,7 +92,7 @@ fn check(path: &str, sent: &Drawn, arrived: Result<String, impl Display>) {
         Err(why) => {
             let why = why.to_string();
             // Only the receiver of a call to a handler has its type.
-            let has_remedy = why.contains("write it as a string") || path == "handler";
+            let has_remedy = why.contains("serialize it as a string") || path == "handler";
             assert!(sent.is_unreadable && has_remedy, "{path}: {why}: {:?}", sent.value);
         }
     }

@@ -58,7 +58,9 @@ fn the_safe_changes_are_read_in_both_directions() {
         }
         assert_eq!(read_as(&node, u128::MAX).await, Ok(u128::MAX));
         let lost = read_as::<Option<Option<u8>>>(&node, Some(None::<u8>)).await;
-        assert!(matches!(lost, Err(MessageError::NotUnderstood { why }) if why.contains("would arrive as `None`")));
+        assert!(
+            matches!(lost, Err(MessageError::NotUnderstood { why }) if why.contains("would be deserialized as `None`"))
+        );
     });
 }
 

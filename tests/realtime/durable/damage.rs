@@ -89,7 +89,7 @@ async fn a_node_with_a_damaged_file_keeps_it_and_takes_the_rows_of_a_member() {
         let (kept, reason) = gary.storage().unwrap().set_aside.unwrap_or_else(|| panic!("damage {number} is unseen"));
         assert_eq!(kept, directory.join(format!("gary/damaged-{number}.redb")));
         assert!(matches!(reason, SetAsideReason::Damaged { .. }) && fs::read(&kept).unwrap() == bytes, "{number}");
-        assert!(gary.story().to_string().contains("the data file is not used"), "{}", gary.story());
+        assert!(gary.story().to_string().contains("the data file was quarantined"), "{}", gary.story());
         assert_eq!((settings(&gary).len(), settings(&larry).len()), (500, 500));
         gary.leave().await.unwrap();
     }

@@ -79,7 +79,7 @@ fn a_log_is_written_to_a_table_whose_index_panics() {
         let written = lines.clone();
         log_to(Level::INFO, move |line| written.insert(&written.len(), &line.to_owned()).unwrap());
         tracing::info!("bad line");
-        wait_until("the panic is logged", || lines.iter().any(|(_, line)| line.contains("panicked at a row")));
+        wait_until("the panic is logged", || lines.iter().any(|(_, line)| line.contains("panicked on a row")));
         assert_eq!(index.left_out(), 1);
     });
 }

@@ -87,11 +87,11 @@ async fn no_failure_of_the_api_server_counts_as_an_empty_cluster() {
     for (status, body) in [(500, failure(500).to_string()), (200, "<html>it works</html>".to_owned())] {
         let answer = async { server.next_request().await.respond(status).send_line(&body) };
         let why = tokio::join!(look_up(&lookup), answer).0.unwrap_err();
-        assert!(why.contains("cannot be asked"), "{body}: {why}");
+        assert!(why.contains("request to the API server failed"), "{body}: {why}");
     }
     list_and_watch(&mut server, &lookup, &[2]).await;
     let hasty = Kubernetes::new(KubernetesConfig { timeout: Duration::from_millis(300), ..config(&server) });
-    assert!(look_up(&hasty).await.unwrap_err().contains("no answer within 300ms"));
+    assert!(look_up(&hasty).await.unwrap_err().contains("did not respond within 300ms"));
 }
 
 #[tokio::test]
@@ -106,7 +106,7 @@ async fn a_server_with_an_untrusted_certificate_gets_no_token() {
     let plain = KubernetesConfig { api_server: Some(format!("http://{}", server.address)), ..config(&server) };
     assert!(look_up(&Kubernetes::new(plain)).await.unwrap_err().contains("https://"));
     let any = KubernetesConfig { selector: None, ..config(&server) };
-    assert!(look_up(&Kubernetes::new(any)).await.unwrap_err().contains("which pods are meant"));
+    assert!(look_up(&Kubernetes::new(any)).await.unwrap_err().contains("has no pod selection"));
     assert!(!server.has_request());
 }
 

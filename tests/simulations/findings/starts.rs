@@ -39,7 +39,7 @@ fn a_start_that_misses_its_deadline_fails_and_a_role_that_is_up_has_none() {
             larry.add_role(RoleSpec::new("gate").restarts(restarts)).await.unwrap();
             let gary = cluster.start("gary", move |it| with_gate_kind(it).role_start_deadline(SECOND)).await.unwrap();
             cluster.advance(120 * SECOND).await;
-            let failure = format!("failed too often: it did not finish its start within {seconds}s");
+            let failure = format!("after too many failures: the role did not finish starting within {seconds}s");
             assert!(gary.doctor().await.unwrap().iter().any(|it| it.problem.contains(&failure)), "{}", larry.story());
             assert_eq!(count_in_story(&larry, "has been starting"), reports);
             assert_eq!((cluster.running("gate"), count_in_story(&gary, "stopped")), (vec![gary.node().clone()], 0));

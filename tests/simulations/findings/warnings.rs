@@ -19,39 +19,39 @@ use crate::workloads::saved::site::Site;
 /// Each event, and a part of its line in the log.
 const PROVOKED_HERE: &[(&str, &str)] = &[
     ("Down", "went down"),
-    ("Unready", "takes no roles for"),
+    ("Unready", "accepts no roles for"),
     ("Unconfirmed", "may have missed a running cluster"),
-    ("FoundedAfterEmptyLookup", "names no node"),
+    ("FoundedAfterEmptyLookup", "found no nodes"),
     ("CannotJoin", "cannot be joined"),
     ("Unanswered", "answers small datagrams only"),
     ("DisksAwaited", "wait for the disks of gary"),
     ("MajorityLost", "no majority without gary"),
     ("EvictedStillCount", "evicted nodes still count"),
-    ("VotersWithoutDisk", "members without a disk vote"),
-    ("NonVotersVote", "non-voting members vote"),
+    ("VotersWithoutDisk", "members without a disk are voting"),
+    ("NonVotersVote", "non-voting members still count as voters"),
     ("TablesDiffer", "some rows have differed"),
     ("StorageFailed", "cannot write to its data directory"),
-    ("HostDiskFails", "fails or hangs"),
-    ("RoleUnplaced", "has no place"),
-    ("RoleGap", "has lacked 1 instance"),
-    ("RoleOverlap", "has run 2 times at once"),
+    ("HostDiskFails", "is failing or hanging"),
+    ("RoleUnplaced", "cannot be placed"),
+    ("RoleGap", "has been missing 1 instance"),
+    ("RoleOverlap", "has run 2 instances at once"),
     ("RoleStopped", "stopped on this node"),
     ("RoleGaveUp", "gave up role"),
     ("RoleStartSlow", "has been starting on this node"),
-    ("EntityRetries", "has to try again"),
+    ("EntityRetries", "will be retried"),
     ("EntityAborted", "type cart was aborted"),
-    ("RoleSpecDiffers", "runs by another spec"),
+    ("RoleSpecDiffers", "runs with a different spec"),
     ("RoleRemoved", "removed it"),
-    ("BalanceDiffers", "uses the balance"),
+    ("BalanceDiffers", "uses the balancing mode"),
     ("EntityShardsDiffer", "keeps its 4 shards"),
-    ("SchemaDiffers", "neither reads"),
+    ("SchemaDiffers", "neither node reads"),
     ("NoCommonProtocol", "speaks protocol"),
-    ("NameTaken", "the name or the address"),
-    ("DirectoryCopied", "copies of one data directory"),
+    ("NameTaken", "the same name or address"),
+    ("DirectoryCopied", "copies of the same data directory"),
     ("NotAuthentic", "which this node lacks"),
-    ("KeyRefused", "uses no key"),
-    ("KeyFileIgnored", "keeps its keys"),
-    ("ClockAhead", "set the clock of its host"),
+    ("KeyRefused", "uses no cluster key"),
+    ("KeyFileIgnored", "keeps its current keys"),
+    ("ClockAhead", "synchronize its host's clock"),
 ];
 
 /// Each event, and the text by which another test requires that a node emits it.
@@ -64,25 +64,25 @@ const PROVOKED_ELSEWHERE: &[(&str, &str, &str)] = &[
     ("RowsLost", "Event::RowsLost", include_str!("../../realtime/founding.rs")),
     ("CastsDropped", "Event::CastsDropped", include_str!("../../all/messages/casts.rs")),
     ("HandoverIncomplete", "Event::HandoverIncomplete", include_str!("../../workloads/successors.rs")),
-    ("DisksGivenUp", "go on without the disks", include_str!("../../all/starts/waits.rs")),
-    ("DiskReplaced", "is back without the disk", include_str!("../../simulations/web_nodes.rs")),
-    ("TableCreatedTwice", "have both created", include_str!("../../all/servers/lone_starts.rs")),
+    ("DisksGivenUp", "resume without the disks", include_str!("../../all/starts/waits.rs")),
+    ("DiskReplaced", "rejoined without its previous disk", include_str!("../../simulations/web_nodes.rs")),
+    ("TableCreatedTwice", "both initialized", include_str!("../../all/servers/lone_starts.rs")),
     ("Evicted", "Event::Evicted", include_str!("../../all/engines.rs")),
-    ("DiskListLags", "has not stored a new member", include_str!("../../all/starts/waits.rs")),
+    ("DiskListLags", "has not recorded a new member", include_str!("../../all/starts/waits.rs")),
     ("DataSetAside", "Event::DataSetAside", include_str!("../../hosts/disks.rs")),
     ("HandoverTimedOut", "`leave_timeout`", include_str!("../../simulations/slow_roles/mod.rs")),
     ("RoleAborted", "Event::RoleAborted", include_str!("../../all/test_cluster/leaving.rs")),
     ("RoleCleanupFailed", "while it was stopping", include_str!("../../simulations/slow_roles/mod.rs")),
     ("EntityStartSlow", "has been starting for", include_str!("../../all/entities/isolation.rs")),
     ("EntityConflicts", "Event::EntityConflicts", include_str!("../../all/entities/saved_faults.rs")),
-    ("JobFailed", "has failed for good", include_str!("../../all/jobs/lifecycle.rs")),
+    ("JobFailed", "was dead-lettered", include_str!("../../all/jobs/lifecycle.rs")),
     ("JobsMayRepeat", "may run again", include_str!("../../all/jobs/faults.rs")),
     ("RolesUndeclared", "no member declares", include_str!("../../simulations/deployments.rs")),
     ("StoredTypesDiffer", "were stored as", include_str!("../../all/durable/changed_types.rs")),
     ("ReplicaChanged", "Event::ReplicaChanged", include_str!("../../simulations/duplicate_replica_ids.rs")),
     ("Rekeyed", "Event::Rekeyed", include_str!("../../all/keys/rotation.rs")),
     ("TimeCorrected", "Event::TimeCorrected", include_str!("../../workloads/wrong_clocks.rs")),
-    ("TimerRewound", "may repeat its slots", include_str!("../../workloads/wrong_clocks.rs")),
+    ("TimerRewound", "may repeat its ticks", include_str!("../../workloads/wrong_clocks.rs")),
 ];
 
 fn log_of(event: &str) -> String {
@@ -125,7 +125,7 @@ async fn simulate(event: &str, site: Site) -> bool {
             for (name, warnings) in [("w1", 0), ("w2", 1), ("w3", 1), ("w4", 1)] {
                 join(&site, site.caller(name)).await;
                 cluster.advance(7 * SECOND).await;
-                assert_eq!(larry.story().to_string().matches("without a disk vote").count(), warnings);
+                assert_eq!(larry.story().to_string().matches("without a disk are voting").count(), warnings);
             }
         }
         "NonVotersVote" => {

@@ -7,7 +7,7 @@ use super::numbers::quantity;
 use crate::rounds::Line;
 use crate::row::{Row, Unit};
 
-pub const TITLE: &str = "unisono beside the other sides";
+pub const TITLE: &str = "unisono compared with other systems";
 
 const WIDTH: f64 = 1_000.0;
 const TOP: f64 = 78.0;
@@ -77,7 +77,7 @@ pub fn draw(lines: &[Line<'_>]) -> String {
     svg += &rectangle([0.0, 0.0, WIDTH, height], "page");
     svg += &text(AXIS, 22.0, "middle", "bold", TITLE);
     svg += &text(AXIS - 14.0, TOP - 28.0, "end", "", "← unisono is better");
-    svg += &text(AXIS + 14.0, TOP - 28.0, "start", "", "the other side is better →");
+    svg += &text(AXIS + 14.0, TOP - 28.0, "start", "", "the other system is better →");
     for (decades, label) in [(-2.0, "100 ×"), (-1.0, "10 ×"), (0.0, "equal"), (1.0, "10 ×"), (2.0, "100 ×")] {
         let x = AXIS + decades * DECADE;
         svg += &text(x, TOP - 8.0, "middle", "muted", label);

@@ -9,16 +9,16 @@ use crate::sides::Side::{self, Baseline, Floor, Keyed, Nats, NoThread, Ractor, S
 const IN_FLIGHT: u64 = 64;
 
 pub fn all() -> Vec<Scenario> {
-    let named_aim = Aim::at_most(1.2).times_reference("positions");
+    let named_aim = Aim::at_most(1.2).times_reference("positional encoding");
     let others = [Floor, Valkey, Nats, Ractor];
     vec![
         Scenario::new("call-remote", |lab, side| one_at_a_time(lab, side, 2))
             .beside(&others)
             .beside(&[NoThread, Spinning, Keyed])
             .rounds(5)
-            .row("call of a role on another node", Unit::Nanoseconds, &[Aim::at_most(1.0).times(Baseline)]),
+            .row("call to a role on another node", Unit::Nanoseconds, &[Aim::at_most(1.0).times(Baseline)]),
         Scenario::new("call-rare", after_a_pause).beside(&others).beside(&[NoThread, Spinning]).row(
-            "such a call after a pause of 25 ms",
+            "remote call after 25 ms of idling",
             Unit::Nanoseconds,
             &[Aim::at_most(1.3).times(Valkey)],
         ),
@@ -38,13 +38,13 @@ pub fn all() -> Vec<Scenario> {
             &[],
         ),
         Scenario::new("call-starved", beside_a_caster).rounds(1).row(
-            "longest call in a minute on busy cores, while a thread at nice 19 casts",
+            "worst call latency in a minute on busy cores, while a nice-19 thread sends casts",
             Unit::Nanoseconds,
             &[Aim::at_most(2.0).times_reference("without that thread")],
         ),
         Scenario::new("call-named", with_names)
-            .row("call and reply of eight fields with names", Unit::Nanoseconds, &[named_aim])
-            .row("the same with 64 in flight, for each call", Unit::Nanoseconds, &[named_aim]),
+            .row("call with eight fields, self-describing", Unit::Nanoseconds, &[named_aim])
+            .row("time per self-describing call, 64 in flight", Unit::Nanoseconds, &[named_aim]),
     ]
 }
 

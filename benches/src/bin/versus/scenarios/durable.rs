@@ -15,7 +15,7 @@ const MANY_ROWS: u64 = 1_000_000;
 pub fn all() -> Vec<Scenario> {
     let (as_memory, as_pull) =
         (Aim::at_most(1.3).times_reference("memory"), Aim::at_most(1.2).times_reference("a pull"));
-    let (as_redb, to_disk) = (Aim::at_most(1.5).times_reference("a commit of redb"), Aim::at_least(100_000.0));
+    let (as_redb, to_disk) = (Aim::at_most(1.5).times_reference("a redb commit"), Aim::at_least(100_000.0));
     let as_pulled_rows = Aim::at_most(1.15).times_reference("the pulled rows");
     vec![
         Scenario::new("durable-put", puts)

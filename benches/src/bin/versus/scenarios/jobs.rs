@@ -25,10 +25,10 @@ pub fn all() -> Vec<Scenario> {
             .row(
                 "from `enqueue` to the start of the job",
                 Unit::Nanoseconds,
-                &[Aim::at_most(2.0).times_reference("a saved call")],
+                &[Aim::at_most(2.0).times_reference("a saved-entity call")],
             )
             .row(
-                "from `kill -9` until all jobs of that node run again",
+                "from `kill -9` until the killed node's jobs all run again",
                 Unit::Nanoseconds,
                 &[Aim::at_most(200.0 * MILLISECOND)],
             ),

@@ -27,8 +27,8 @@ pub fn all() -> Vec<Scenario> {
             .rounds(1)
             .counting_in_each_round()
             .row("idle node: wake-ups", Unit::PerSecond, &[Aim::at_most(25.0)])
-            .row("idle node: processor time", Unit::ProcessorShare, &[])
-            .row("idle node: memory of its process, without the code", Unit::Bytes, &[])
+            .row("idle node: CPU time", Unit::ProcessorShare, &[])
+            .row("idle node: process memory, excluding program code", Unit::Bytes, &[])
             .row("idle node: bytes sent", Unit::BytesPerSecond, &[Aim::at_most(1_200.0)]),
         joins("join-processes", "as processes", join_as_processes),
         joins("join-within", "within one process", join_within_one_process),

@@ -10,19 +10,19 @@ use crate::sides::Side::{self, Valkey};
 pub fn all() -> Vec<Scenario> {
     vec![
         Scenario::new("ordinary-rows", beside_resting_rows).rounds(1).row(
-            "processor time of a simulated node at 50 writes a second, beside 500,000 resting rows",
+            "CPU time of a simulated node at 50 writes per second, with 500,000 idle rows",
             Unit::ProcessorShare,
-            &[Aim::at_most(1.5).times_reference("none")],
+            &[Aim::at_most(1.5).times_reference("no idle rows")],
         ),
         Scenario::new("ordinary-bytes", traffic).beside(&[Valkey]).rounds(1).row(
-            "bytes for each write and peer, at 10 writes a second",
+            "bytes sent per write and peer, at 10 writes per second",
             Unit::Bytes,
             &[],
         ),
         Scenario::new("ordinary-disk", |lab, side| disk(lab, side, "ordinary"))
             .rounds(1)
             .row(
-                "bytes to a node's disk, at 18 rows, 3 saved calls, 3 alarms and 3 jobs a second",
+                "disk writes per node, at 18 rows, 3 saved-entity calls, 3 alarms and 3 jobs per second",
                 Unit::BytesPerSecond,
                 &[Aim::at_most(235_000.0)],
             )

@@ -14,9 +14,9 @@ pub fn all() -> Vec<Scenario> {
     vec![
         Scenario::new("saved-call", one_entity)
             .row(
-                "call of a saved entity on another node",
+                "call to a saved entity on another node",
                 Unit::Nanoseconds,
-                &[Aim::at_most(1.7).times_reference("a plain one")],
+                &[Aim::at_most(1.7).times_reference("a plain entity")],
             )
             .row(
                 "calls of one saved entity, 64 in flight",
@@ -24,7 +24,7 @@ pub fn all() -> Vec<Scenario> {
                 &[Aim::at_least(10.0).times_reference("one caller")],
             ),
         Scenario::new("saved-64", many_entities).beside(&[Valkey]).row(
-            "calls of 64 saved entities",
+            "calls to 64 saved entities",
             Unit::PerSecond,
             &[Aim::at_least(0.75).times(Valkey)],
         ),

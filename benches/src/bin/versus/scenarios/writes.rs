@@ -25,7 +25,7 @@ pub fn all() -> Vec<Scenario> {
     };
     let pulled = |word, rows: u64, aims: &[Aim]| {
         let scenario = Scenario::new(word, move |lab, side| pull(lab, side, rows));
-        scenario.row(format!("newcomer pulls {} rows", grouped(rows)), Unit::Nanoseconds, aims)
+        scenario.row(format!("initial sync of {} rows", grouped(rows)), Unit::Nanoseconds, aims)
     };
     let (near_floor, others) = ([Aim::at_most(1.8).times(Floor)], [Floor, Chitchat, Valkey, Etcd]);
     let as_valkey = [Aim::at_most(1.0).times(Valkey)];

@@ -59,9 +59,9 @@ impl Side {
     fn names(self) -> (&'static str, &'static str) {
         match self {
             Self::Unisono => ("unisono", "unisono"),
-            Self::NoThread => ("no-thread", "without the own thread"),
+            Self::NoThread => ("no-thread", "without a dedicated thread"),
             Self::Spinning => ("spinning", "with `spin`"),
-            Self::Keyed => ("keyed", "with a key"),
+            Self::Keyed => ("keyed", "encrypted"),
             Self::Baseline => ("baseline", "baseline"),
             Self::Floor => ("floor", "floor"),
             Self::Chitchat => ("chitchat", "chitchat"),
