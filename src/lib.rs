@@ -2,8 +2,9 @@
 //!
 //! unisono is AP by default, in CAP terms, and needs no database server: every node holds all data and can run alone.
 //! SWIM membership (through `foca`) detects node failures. A delta-CRDT map replicates *tables* to every node. A
-//! deterministic assigner places *roles*: tasks that run on a given number of nodes, and fail over when a node dies.
-//! The assigner uses rendezvous hashing among the least busy nodes or, optionally, regardless of load.
+//! deterministic assigner places *roles*: tasks that run on a given number of nodes, and fail over when a node dies. By
+//! default, the assigner picks the least busy nodes and breaks ties by rendezvous hashing; optionally, it uses
+//! rendezvous hashing alone.
 //!
 //! A role with one instance is a cluster singleton, which gives you leader election. Split brain is allowed by default:
 //! in a network partition, each side accepts writes and runs its own leader.
@@ -60,7 +61,7 @@
 //! | Question | Page |
 //! |---|---|
 //! | Which API fits my problem? | [`choosing`] |
-//! | How does it differ from Beethoven, libcluster or Horde? | [`migrating`] |
+//! | How does unisono differ from Beethoven, libcluster or Horde? | [`migrating`] |
 //! | How do I build something? | [`tutorial`] |
 //! | How do I elect a leader, cache or rate-limit? | [`recipes`] |
 //! | What must I know before production? | [`guide`] |
@@ -81,7 +82,7 @@
 //! | [`server`] | servers that keep their state in a table |
 //! | [`presence`] | tracking who is online |
 //! | [`topic`] | publish and subscribe by name |
-//! | [`versions`] | schema evolution of messages and entries in a rolling upgrade |
+//! | [`versions`] | schema evolution of messages and presence entries in a rolling upgrade |
 //! | [`traces`] | distributed tracing with OpenTelemetry (feature `opentelemetry`) |
 //! | [`load`] | load signals, and picking the least busy node for new work |
 //! | [`discovery`] | peer discovery where broadcast is unavailable |
@@ -102,9 +103,9 @@
 //!
 //! | Name | Shows |
 //! |---|---|
-//! | `parking_lot` | a parking lot whose processes are killed, partitioned and restarted; add `-- --web` for a browser |
+//! | `parking_lot` | a parking lot application whose processes are killed, partitioned and restarted; add `-- --web` for a browser |
 //! | `parking_lot -- node larry` | one interactive parking lot node; type `help` |
-//! | `shop` | a web service with chat rooms and carts, under faults; also with `-- --web` |
+//! | `shop` | a web service with chat rooms and carts, under injected faults; add `-- --web` for a browser |
 //! | `tables` | rows, counters, sets, indexes, and rows that expire |
 //! | `messages` | calls and casts (one-way messages) to a role, and a per-node handler |
 //! | `distr_server` | a server that keeps its state in a table |

@@ -7,7 +7,7 @@
 //! use unisono::clouds::Preemption;
 //!
 //! let (notice, left) = cluster.leave_when_taken(&Preemption::aws()).await;
-//! println!("this machine is taken away: {}", notice.why);
+//! println!("this instance is being preempted: {}", notice.why);
 //! left?; // the error lists what could not be moved to other nodes
 //! # Ok(())
 //! # }

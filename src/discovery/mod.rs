@@ -1,6 +1,7 @@
 //! Peer discovery for networks where UDP broadcast is unavailable.
 //!
-//! A discovery strategy looks for peer addresses for as long as the node runs. This example reads them from a file:
+//! A discovery strategy looks for peer addresses for as long as the node runs. This example reads peer addresses from a
+//! file:
 //!
 //! ```
 //! use unisono::{Cluster, discovery::File};
@@ -21,12 +22,12 @@
 //! | `kubernetes` | pods, by watching the Kubernetes API | `kubernetes` |
 //! | `rancher` | containers of the same Rancher service | `clouds` |
 //!
-//! For a custom address source, implement [`Lookup`] (polled) or [`Strategy`] (pushes addresses). Both traits can
-//! observe [whether a discovered node joined or left](MemberEvent). In the repository, `docs/operations.md` has a
-//! complete configuration file, and `docs/kubernetes.md` explains the Helm chart.
+//! For a custom address source, implement [`Lookup`] (polled) or [`Strategy`] (pushes addresses). A custom source can
+//! observe whether a discovered node joined, failed to join or left; see [`MemberEvent`]. In the repository,
+//! `docs/operations.md` has a complete configuration file, and `docs/kubernetes.md` explains the Helm chart.
 //!
 //! A wrong address is harmless, and a failing strategy disconnects no member: the node logs the failure and retries.
-//! However, a new node waits for each [`Lookup`]'s first result before it bootstraps a cluster; see
+//! But a new node waits for each [`Lookup`]'s first result before it bootstraps a cluster; see
 //! [`FoundingConfig`](crate::config::FoundingConfig).
 
 // Input: an external source, such as a list, a subnet or a name server. Output: addresses at which a member *may*

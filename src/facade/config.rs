@@ -28,13 +28,15 @@
 //!
 //! # Caveats
 //!
-//! - **No file or environment variable is loaded implicitly.** Call [`Settings::from_toml_file`] and
-//!   [`Settings::with_env`]. The loading methods of [`Config`] reject the `[founding]` and `[storage]` sections.
+//! - **No file or environment variable is loaded implicitly.** Load settings with [`Settings::from_toml_file`] and
+//!   [`Settings::with_env`]. If you load a [`Config`] instead of `Settings`, the `[founding]` and `[storage]` sections
+//!   are rejected.
 //! - **Later configuration sources override earlier ones.** Call [`Builder::settings`] first, because it replaces all
 //!   earlier settings.
 //! - **A misspelt key in a file is an error**, but a misspelt environment variable is only logged. Install your
 //!   `tracing` subscriber before you load settings.
-//! - **A duration without a unit is in milliseconds.** `unisono doctor --config FILE` reports suspicious durations.
+//! - **A duration without a unit is in milliseconds.** `unisono doctor --config FILE` reports durations that may lack
+//!   their unit.
 //! - **All nodes need the same `cluster` and `port`** for broadcast discovery. All nodes should also use the same
 //!   timing [`Preset`].
 //! - **A running node can change** its timing settings ([`Cluster::set_timing`]), its discovery settings

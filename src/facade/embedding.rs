@@ -1,6 +1,6 @@
 //! Embedding a node in your program: threads, runtimes, logging, signals and shutdown.
 //!
-//! Your program does not have to be asynchronous. It only needs one tokio runtime that keeps running:
+//! Your program can be synchronous, and only needs one tokio runtime that keeps running:
 //!
 //! ```
 //! # fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -29,8 +29,8 @@
 //! runtime is dropped, the node stops. A single-threaded runtime runs only within `block_on`.
 //!
 //! Mailboxes consume tokio's cooperative budget, as tokio's channels do, so a busy role yields to other tasks. Watches
-//! and subscriptions consume no budget: in a loop that may fall behind, await `tokio::task::coop::consume_budget()`
-//! after each item.
+//! and subscriptions consume no cooperative budget: in a loop that may fall behind, await
+//! `tokio::task::coop::consume_budget()` after each item.
 //!
 //! Table reads and writes, casts, replies and `publish` need no runtime. These operations never wait for the network
 //! and never log, so even a logger or a thread-local's destructor may use them.
@@ -54,8 +54,8 @@
 //!
 //! - [`Builder::spin`](crate::Builder::spin) makes the node's thread busy-poll briefly before it sleeps. Spinning
 //!   lowers the latency of back-to-back calls, and costs more CPU.
-//! - With [`own_thread`](crate::Config::own_thread) off, the node runs on your runtime. Calls are then faster, but if
-//!   your runtime blocks, the other nodes declare this node Down.
+//! - With [`own_thread`](crate::Config::own_thread) off, the node runs on your runtime. Sharing your runtime makes
+//!   calls faster, but if your runtime blocks, the other nodes declare this node Down.
 //! - A very low-priority thread can delay other threads' calls (priority inversion). A cast or a write briefly holds an
 //!   internal lock. On busy cores, the lock holder can be preempted, and other threads wait until it runs again
 //!   (`docs/performance.md` has the measurement). If latency matters, have low-priority threads pass their casts and
@@ -64,13 +64,14 @@
 //! # Callbacks and locks
 //!
 //! Index functions, a key's `Ord` implementation and update closures run while the tables are locked. If one of these
-//! callbacks takes an application lock, the whole node waits for that lock. For any lock that a callback takes:
+//! callbacks takes an application lock, the whole node waits for that lock. Follow these rules for any lock that a
+//! callback takes:
 //!
 //! - Hold the lock only briefly. If the node is blocked for about a second, the other nodes suspect it has failed.
 //! - **Do not use a table or `Cluster::now` while holding the lock**, because that deadlocks. For example, an index
 //!   function must not log if your logger writes to a table.
-//! - Do not hold the lock across an await. Entities, servers and timers may use tables on the same thread during the
-//!   await.
+//! - Do not hold the lock across an await. While your task is suspended, entities, servers and timers may use tables on
+//!   the same thread, and deadlock.
 //!
 //! # Logging
 //!
@@ -79,8 +80,8 @@
 //! span. The subscriber runs on the node's thread, so it must not block for long.
 //!
 //! A node survives panics in the subscriber. The `tracing_subscriber::fmt` subscriber panics if standard error is a
-//! closed pipe or on a full disk, and then keeps the unwritten lines in memory. Disable this panic with
-//! `log_internal_errors(false)`, which also protects your own tasks.
+//! closed pipe or a file on a full disk, and then keeps the unwritten lines in memory. `log_internal_errors(false)`
+//! prevents the subscriber's panic, in your own tasks too.
 //!
 //! # Signals and shutdown
 //!
@@ -93,7 +94,8 @@
 //! manager notices.
 //!
 //! Await [`leave`](crate::Cluster::leave) before the runtime shuts down. If axum serves a subscription as server-sent
-//! events, **axum's graceful shutdown waits until the node stops**. So call `leave` as soon as the signal arrives:
+//! events, **axum's graceful shutdown waits until the node stops**. So call `leave` as soon as the shutdown signal
+//! arrives:
 //!
 //! ```no_run
 //! # async fn serve(cluster: unisono::Cluster, listener: tokio::net::TcpListener, routes: axum::Router)
@@ -112,5 +114,5 @@
 //! # }
 //! ```
 //!
-//! With this shutdown order, in-flight HTTP requests can no longer use the node. If those requests must finish, close
-//! your event streams first, and call `leave` last.
+//! After `leave`, in-flight HTTP requests can no longer use the node. If in-flight requests must finish, close your
+//! server-sent event streams first, and call `leave` last.

@@ -26,26 +26,27 @@
 //!   call after a failover: the state changes once, but the call's code may run twice, so make its side effects
 //!   idempotent.
 //! - **[`WaitError::Timeout`] says what the node was still waiting for**, such as a member, a table or a role. Log the
-//!   error, or match on its [`Blocker`].
-//! - **A node that has left the cluster cannot rejoin.** Its handles return errors that say it has left. Start a new
-//!   node instead.
+//!   error, or match on its [`Blocker`] to see the unmet condition.
+//! - **A node that has left the cluster cannot rejoin.** After `leave`, the node's handles return errors that say it
+//!   has left. Start a new node to join the cluster again.
 //!
 //! # Overload
 //!
 //! **Load shedding.** The mailbox of a role, server, entity or handler sheds load once callers keep abandoning calls
-//! that have already started. While shedding, the mailbox rejects with `Full` the calls that it would answer too late.
-//! A burst or a stall alone causes no shedding, casts are never shed, and messages keep their order. If calls take at
-//! most a tenth of their timeout, goodput stays at 90 % of capacity or more. The doctor reports sustained overload.
+//! that have already started. While shedding, the mailbox returns a `Full` error for calls that would miss their
+//! deadline. A traffic burst or a stall alone causes no shedding. Casts are never shed, and shedding never reorders
+//! messages. If calls take at most a tenth of their timeout, goodput stays at 90 % of capacity or more. The doctor
+//! reports sustained overload.
 //!
 //! **Outer timeouts.** If callers wrap their calls in `tokio::time::timeout`, the mailbox infers that outer timeout
-//! from their cancellations. The inference needs callers with equal outer timeouts, and may also shed calls from other
-//! callers that use the same inner call timeout. Prefer `call_within`, which sends each call's deadline to the mailbox.
-//! Handlers do not infer outer timeouts.
+//! from their cancellations. The mailbox can infer an outer timeout only if the callers use the same duration. The
+//! inferred timeout may also shed calls from other callers that use the same call timeout. Prefer `call_within`, which
+//! sends each call's deadline to the mailbox. Handlers do not infer a caller's `tokio::time::timeout`.
 //!
 //! **Backpressure.** Once `enqueue` calls to a job queue keep timing out, the calling node limits how many are in
-//! flight to that queue. Calls over the limit wait up to 5 s to be sent, or fail with `Full`; their own timeout starts
-//! when they are sent. Under an outer timeout, the newest waiting calls are sent first. The concurrency limit is lifted
-//! when no call has hit it for 10 s.
+//! flight to that queue. Calls over this concurrency limit wait up to 5 s to be sent, or fail with `Full`; their own
+//! timeout starts when they are sent. If callers use `tokio::time::timeout`, the newest waiting calls are sent first.
+//! The concurrency limit is lifted when no call has hit it for 10 s.
 //!
 //! **Retries.** A retry loop without a delay does not block its thread: a full server or handler returns `Full` after
 //! 10 ms, and other call errors consume tokio's cooperative budget. Use a backoff anyway: it saves CPU, and in tests,

@@ -23,7 +23,7 @@
 //! |---|---|---|
 //! | query `/alive` and `/ready`; load the web UI without data | none | |
 //! | read `/metrics` | the [metrics token](Inspector::metrics_token) or the main token | |
-//! | read members, roles, events, findings and the event log, which [may contain personal data](Inspector::show_rows) | the [main token](Inspector::token) | |
+//! | read members, roles, events, findings and the event log, which may contain personal data (see [`show_rows`](Inspector::show_rows)) | the [main token](Inspector::token) | |
 //! | read rows, entity states and jobs, list entities, `export` | the main token | [`show_rows`](Inspector::show_rows) |
 //! | `set`, `remove`, `import`, `restore`, `drain`, `forget`, `retry`, `discard`, `pause`, `resume`, `end-entity`, `reset-role`, `remove-entity-type` | the main token | [`allow_changes`](Inspector::allow_changes) |
 //!
@@ -54,7 +54,8 @@
 //! otherwise. `unisono set` takes keys and values as JSON; strings need no quotes.
 //!
 //! - **`unisono set` rejects a value that does not match the table's type**, such as a value with an unknown field. A
-//!   node knows only the fields compiled into it, so during a rolling upgrade, use a node that runs the newer version.
+//!   node knows only the fields compiled into it, so during a rolling upgrade, send `unisono set` to a node that runs
+//!   the newer version.
 //! - **JSON cannot represent every value**, for example `Some(None)`. `unisono get` flags values that JSON cannot
 //!   represent, and `unisono set` refuses to edit them.
 //! - **The [event log](crate::Cluster::story) records each change made through the inspector**, without the value.

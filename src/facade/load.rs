@@ -64,22 +64,23 @@
 //!
 //! | Signal | Contribution |
 //! |---|---|
-//! | `percent`, CPU and memory | weight × e^(0.05 × value), so a nearly exhausted resource dominates |
-//! | `count`, `amount`, `pre_processed` | weight × value |
+//! | `percent` signals, CPU and memory | weight × e^(0.05 × value), so a nearly exhausted resource dominates |
+//! | `count`, `amount` and `pre_processed` signals | weight × value |
 //! | each role on the node | 0.1 |
 //!
 //! CPU and memory usage are measured against the cgroup limits. [`MonitorConfig`] sets the sampling interval, or
 //! disables sampling.
 //!
-//! Role placement uses the same score, but ignores CPU and memory usage up to 80 %. Usage of 85 % weighs as much as
-//! five roles, and 95 % as much as 600 roles. So without custom signals, nodes below 80 % get equal numbers of roles.
+//! Role placement uses the same score, but ignores CPU and memory usage up to 80 %. For placement, 85 % usage adds as
+//! much to the score as five roles, and 95 % as much as 600 roles. So without custom signals, nodes below 80 % usage
+//! get equal numbers of roles.
 //!
 //! # Caveats
 //!
-//! - **Scores are one or two seconds old**, and their CPU and memory readings up to 30 seconds. So `allocate` sends a
-//!   whole burst of requests to one node. For many requests, use [`Cluster::allocate_spread`], which picks the less
-//!   busy of two random nodes (power of two choices). `allocate_spread` never picks the busiest node, so with only two
-//!   nodes it behaves like `allocate`.
+//! - **Scores are one or two seconds old**, and their CPU and memory readings up to 30 seconds. Between score updates,
+//!   `allocate` sends a whole burst of requests to the same node. For many requests, use [`Cluster::allocate_spread`],
+//!   which picks the less busy of two random nodes (power of two choices). `allocate_spread` never picks the busiest
+//!   node, so with only two nodes it behaves like `allocate`.
 //! - **Small load changes are not published.** A score component must change by about 25 % to be published.
 //! - **A new node has a score of 0**, so it is chosen first.
 //! - **A node that is leaving, or whose application hangs, is chosen last**, whatever its score.

@@ -23,7 +23,7 @@
 //!
 //! On one subnet, nodes discover each other by broadcast. Across subnets, configure seed nodes ([`Config::peers`]) or a
 //! strategy from [`discovery`]. With seed nodes or a strategy, the first node searches for 3 to 5 seconds before it
-//! [bootstraps a cluster](FoundingConfig).
+//! bootstraps a cluster; see [`FoundingConfig`].
 //!
 //! [`Cluster::members`] lists all known members, and [`Cluster::events`] reports membership changes. Act on
 //! [`Down`](Event::Down) and not on [`Suspected`](Event::Suspected), because most suspected members turn out to be
@@ -32,17 +32,17 @@
 //! # Caveats
 //!
 //! - **Dropping the last [`Cluster`] handle stops the node like a crash.** Call [`Cluster::leave`] before the process
-//!   exits. This graceful shutdown hands the node's roles and rows over to the other nodes.
+//!   exits. `leave` shuts down gracefully: it hands the node's roles and rows over to the other nodes.
 //! - **A killed process is detected within milliseconds, but an unresponsive host only after about two seconds.**
-//!   [`Preset`] adapts the failure detection time to your network. Detection takes [longer](Cluster::members) while a
-//!   large cluster is overloaded. Fast detection relies on a TCP connection being refused immediately. So detecting a
-//!   killed process takes seconds behind a proxy that accepts every connection, such as a sidecar, behind a firewall
-//!   that drops TCP resets, and on Windows.
+//!   [`Preset`] adapts the failure detection time to your network. Failure detection takes longer while a large cluster
+//!   is overloaded; see [`Cluster::members`]. Fast detection relies on a TCP connection being refused immediately. So
+//!   detecting a killed process takes seconds behind a proxy that accepts every connection, such as a sidecar, behind a
+//!   firewall that drops TCP resets, and on Windows.
 //! - **A node name belongs to one process at a time.** A restarted node keeps its name ([`NodeId`]), but gets a new
 //!   [`ReplicaId`]. If a live member already has the name, the new process gets [`WaitError::NameTaken`].
-//! - **A Down member is remembered for an hour.** During that hour, the nodes keep a tombstone for each removed row.
-//!   After the hour, they *evict* the member. [`Cluster::forget`] evicts a member sooner; use it for a node that is
-//!   permanently gone.
+//! - **A Down member is remembered for an hour.** While a member is Down, the other nodes keep a tombstone for each
+//!   removed row. After an hour, the cluster *evicts* the Down member. [`Cluster::forget`] evicts a member sooner; use
+//!   it for a node that is permanently gone.
 //! - **Clusters with different names ignore each other**, even on the same subnet.
 //!
 //! # Convergence

@@ -1,4 +1,4 @@
-//! Coming from Beethoven, libcluster, peerage, Horde, Akka and others: their concepts in unisono.
+//! How the concepts of Beethoven, libcluster, peerage, Horde, Akka and other libraries map to unisono.
 //!
 //! unisono has its own wire protocol, so its nodes cannot join another library's cluster.
 //!
@@ -101,13 +101,13 @@
 //! |---|---|---|
 //! | `cluster_net`, `cluster_net_mask` | [`net`](crate::Config::net) | A node sends a broadcast instead of trying each address. |
 //! | `listener_port` | [`port`](crate::Config::port) | The port is UDP. Each node also has an [`own_port`](crate::Config::own_port) for all other traffic. |
-//! | `common_random_backoff` | [`alone_after_least`](crate::config::TimingConfig::alone_after_least), `alone_after_most` | The range is a new node's total search time before it bootstraps a cluster, not a backoff between attempts. |
+//! | `common_random_backoff` | [`alone_after_least`](crate::config::TimingConfig::alone_after_least), `alone_after_most` | The two settings bound how long a new node searches for peers before it bootstraps a cluster; they are not a backoff between attempts. |
 //! | `use_az_net` | `Cluster::leave_when_taken` (feature `clouds`) | The node leaves before Azure, AWS or Google Cloud preempts its spot instance. You must still set `net`. |
 //! | `roles` | [roles](crate::role) | A role names a *kind* instead of a module. You register the code for each kind on the builder. |
 //! | `DistrServer` | [`DistrServer`](crate::server) | The server's [table](crate::table) has typed keys and values. Unlike Mnesia, it has no distributed transactions: concurrent writes are merged. |
 //! | `create_action`, `entry_point` | [`created`](crate::DistrServer::created), [`init`](crate::DistrServer::init) | Both methods are optional. |
 //! | `subscribe?: true` | [`ServerConfig::changes`](crate::server::ServerConfig::changes) | Table changes arrive in `handle_change`. |
-//! | `signal` | [`signals!`](crate::signals!) | The generated functions are methods of a struct. |
+//! | `signal` | [`signals!`](crate::signals!) | The macro generates a struct with methods for each signal. |
 //! | `allocate`, `allocation_list` | [the same names](crate::load) | `allocate_spread` spreads a burst of requests over all nodes but the busiest. |
 //!
 //! # libcluster and peerage

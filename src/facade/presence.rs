@@ -1,4 +1,4 @@
-//! Presence tracks who is online: grouped entries that last until their guard is dropped or their node stops.
+//! Presence tracks who is online. An entry belongs to a group, and lasts until you drop its guard or its node stops.
 //!
 //! ```
 //! # #[tokio::main(flavor = "current_thread")]
@@ -14,7 +14,7 @@
 //! assert_eq!(present, [(entry.id(), "ada".to_owned())]);
 //!
 //! drop(entry); // or its node dies
-//! let change = changes.next().await.ok_or("the node has ended")??;
+//! let change = changes.next().await.ok_or("the node has stopped")??;
 //! assert_eq!((change.old, change.new), (Some("ada".to_owned()), None));
 //! # Ok(())
 //! # }
@@ -37,7 +37,7 @@
 //!
 //! # Caveats
 //!
-//! - **An entry is not a lock.** Each side of a network partition shows its own entries.
+//! - **A presence entry is not a distributed lock.** Each side of a network partition shows its own entries.
 //! - **Rapid changes may be coalesced**, so a short-lived entry may never appear on another node.
 //! - **A reconnected node's stale entries are visible** until its newer changes have replicated.
 //! - **Entries are only in memory.** Every node holds all entries, up to a [quota](PresenceConfig::quota). No data

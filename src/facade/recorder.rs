@@ -1,6 +1,6 @@
 //! The flight recorder: read or replay what happened on a node.
 //!
-//! Every node keeps a log of its recent events and their causes. Read this log with [`Cluster::story`] or
+//! Every node keeps a log of its recent events and their causes. Read the event log with [`Cluster::story`] or
 //! `unisono record`.
 //!
 //! With [`Builder::record`] or `UNISONO_RECORD=FILE`, a node also records all its inputs from startup. [`replay`] or
@@ -27,11 +27,11 @@
 //! # Caveats
 //!
 //! - **A recording holds all rows and messages unencrypted**, but never a cluster key. A recording with
-//!   [hashed values](RecorderConfig::hash_values) hides that data, but cannot be replayed.
+//!   [hashed values](RecorderConfig::hash_values) hides the rows and messages, but cannot be replayed.
 //! - **Recording stops at the file size limit**, or when the disk is full or too slow. The node keeps running, and
 //!   [`Cluster::recording`] reports why recording stopped.
 //! - **Replay is guaranteed only with the build that made the recording**, on the same CPU architecture. Every later
-//!   version can still open the file.
+//!   unisono version can still open the recording.
 
 #[cfg(doc)]
 use crate::{Builder, cluster::*, configuration::*, patterns::*, recording::RecorderConfig};

@@ -1,7 +1,7 @@
 //! Cluster keys: only processes that hold a cluster key can join the cluster, or read or modify its traffic.
 //!
 //! **Every key holder is fully trusted.** A key holder can read and write all tables, run any role, and impersonate any
-//! member. **Without a cluster key**, every process that reaches a node has this full access.
+//! member. **Without a cluster key**, every process that can reach a node has full access to the cluster.
 //!
 //! Generate a key, and keep it out of version control:
 //!
@@ -56,18 +56,18 @@
 //! # Enable encryption on a running cluster
 //!
 //! Give each node the key with [`Mode::Prefer`], which still accepts unencrypted traffic. In-flight calls may fail
-//! during this step. When [`Keyring::members`] shows all members as `Sealed` (encrypted), switch each node to
-//! [`Mode::Require`]. You can make both mode changes by rolling restarts, or through the [`Keyring`].
+//! while you roll out the key. When [`Keyring::members`] shows all members as `Sealed` (encrypted), switch each node to
+//! [`Mode::Require`]. You can switch to `Prefer` and to `Require` by rolling restarts, or through the [`Keyring`].
 //!
 //! # Caveats
 //!
 //! - **A node with a wrong or missing key bootstraps a separate cluster**, and runs its roles there (split brain). Both
-//!   clusters report the key mismatch ([`Event::NotAuthentic`], [`Event::KeyRefused`]). If `peers` or a discovery
-//!   lookup pointed it to a member, the node waits 30 s before bootstrapping, and [`Cluster::wait_ready`] fails with
-//!   the reason.
+//!   resulting clusters report the key mismatch ([`Event::NotAuthentic`], [`Event::KeyRefused`]). If `peers` or a
+//!   discovery lookup names a member, the node without the right key waits 30 s before bootstrapping, and
+//!   [`Cluster::wait_ready`] fails with the reason.
 //! - **A leaked key decrypts recorded UDP traffic**, which carries rows. TCP traffic has forward secrecy.
 //! - **Addresses, packet sizes, timing and key ids are visible** on the network.
-//! - **Do not clone or restore a memory snapshot of a running node.** The copy reuses nonces for a while, so an
+//! - **Do not clone or restore a memory snapshot of a running node.** A cloned node reuses nonces for a while, so an
 //!   attacker can read and forge some datagrams.
 
 #[cfg(doc)]

@@ -43,15 +43,15 @@
 //!
 //! - The node crashes or freezes before its `Tick::done` has replicated to another node.
 //! - Two instances run at once, during a network partition or with [`MakeBeforeBreak`](Handover::MakeBeforeBreak).
-//! - After a full-cluster shutdown, the first node to restart lacks the last `Tick::done` on its disk.
+//! - After a full-cluster shutdown, the first node to restart had not persisted the last `Tick::done`.
 //! - Cluster time is [corrected backwards](crate::Event::TimerRewound).
 //!
 //! If a duplicate run is harmful, use [`Tick::slot`] as an idempotency key, for example in a unique database column.
-//! The slot value is identical on all nodes.
+//! `Tick::slot` is identical on all nodes.
 //!
 //! # Several instances
 //!
-//! If a role has several instances, **each instance gets every slot**. Each instance then has its own timer, keyed by
+//! If a role has several instances, **each instance gets every slot**. Each role instance has its own timer, keyed by
 //! its node's name. For work that should run once per cluster, use a singleton role.
 
 #[cfg(doc)]

@@ -31,22 +31,23 @@
 //! - **Every lost message is reported**, once [`Subscription::ready`] has returned. The subscriber receives a
 //!   [`Missed`] notification before any later message from the same node, and even if no message follows.
 //! - **A broken TCP connection loses no messages**, as long as neither node considers the other Down.
-//! - **Messages published before [`Cluster::leave`] are delivered.** The leaving node waits up to two seconds for their
-//!   delivery. If that wait times out, the subscribers receive `Missed`.
+//! - **Messages published before [`Cluster::leave`] are delivered.** A leaving node waits up to two seconds for its
+//!   messages to be delivered. If delivery takes longer than two seconds, the subscribers receive `Missed`.
 //!
 //! # Caveats
 //!
 //! - **A topic keeps no history.** A subscriber does not receive messages published before it subscribed, or while its
 //!   node was Down.
 //! - **[`Topic::publish`] does not wait for a slow subscriber.** When the unread messages exceed the subscriber's
-//!   [capacity](Subscription::with_capacity), the oldest are dropped. [`Topic::publish_within`] applies backpressure
-//!   instead. Messages sent with `publish_within` are dropped only if `publish` overflows the same subscriber's buffer.
+//!   [capacity](Subscription::with_capacity), the oldest are dropped. [`Topic::publish_within`] applies backpressure:
+//!   it waits for slow subscribers. Messages sent with `publish_within` are dropped only if `publish` overflows the
+//!   same subscriber's buffer.
 //! - **[`Missed::Unknown`] does not prove that messages were lost.** When a member goes Down, the subscribers of all
 //!   topics receive `Missed::Unknown`, because that member may just have published something.
 //! - **Once a node calls `leave`, the delivery guarantees no longer cover its publishers and subscribers.** Messages
 //!   that a role publishes while stopping are still sent, but the last ones can be lost silently.
-//! - **A message is limited to 64 KiB**, and message types have the same [limits](crate::role::RoleProtocol#limits) as
-//!   call types.
+//! - **A message is limited to 64 KiB**, and message types have the same restrictions as call types; see
+//!   [`RoleProtocol`](crate::role::RoleProtocol#limits).
 
 #[cfg(doc)]
 use crate::Cluster;

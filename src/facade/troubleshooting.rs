@@ -25,25 +25,25 @@
 //! | Nodes list different members, or a role runs twice (split brain). | Fix the network partition and wait. Restart neither side: each holds the only copy of its writes. |
 //! | A host is permanently lost. | Run `unisono forget NODE`. Never forget a node that is still running behind a partition. |
 //! | A role moved to another node. | `unisono moves` shows why. The `balance` setting can disable rebalancing between healthy nodes. |
-//! | Calls to saved entities time out. | Start enough nodes to acknowledge each state write. |
-//! | Jobs wait too long. | Check `unisono jobs`. Add workers, raise `concurrency`, set a `timeout`, or resume the queue. New workers take jobs as soon as they are ready. |
+//! | Calls to saved entities time out. | Start enough nodes to acknowledge each write of an entity's state. |
+//! | Jobs wait too long. | Check `unisono jobs`. Add workers, raise `concurrency`, set a job `timeout`, or resume a paused queue. New workers take jobs as soon as they are ready. |
 //! | Writes fail with `NotReady`. | Await `wait_ready` first. Its error says what the node is waiting for. |
 //! | A concurrent write overwrote a value. | Use a `Counter`, a `Set`, or a single writer. |
-//! | Rows were removed by mistake. | [Restore](crate::Cluster::restore) a backup. Preview it with `unisono restore FILE --dry-run`. |
+//! | Rows were removed by mistake. | Restore a backup with [`Cluster::restore`](crate::Cluster::restore). Preview it with `unisono restore FILE --dry-run`. |
 //! | A node rejects its data directory. | The [`StorageError`](crate::error::StorageError) names the remedy. Each node needs its own writable directory, from the same cluster and in a format that its release supports. |
 //! | Rows are lost after a full-cluster restart. | Make the table durable, and give each node a data directory. |
 //! | Rows are stale after a full-cluster restart. | Start the remaining nodes. `founding.min_nodes` makes the cluster wait for them. |
 //! | Memory usage grows. | Check `unisono tables`. If rows accumulate, set a TTL or a quota. If tombstones accumulate, restart the Down member or run `unisono forget NODE`. |
 //! | `wait_durable` times out. | Use a faster disk, or write less. |
 //! | A subscriber misses messages. | Consume faster, raise the subscription's capacity, or use `publish_within` for backpressure. |
-//! | A distributed trace breaks at a call. | Compare `cargo tree -d` with the crate versions listed in [`traces`](crate::traces). |
+//! | A distributed trace breaks at a call. | Look for duplicate OpenTelemetry crates with `cargo tree -d`; [`traces`](crate::traces) lists the required versions. |
 //! | The program deadlocks or does not exit. | See [`embedding`](crate::embedding). |
 //!
 //! # Problems that the doctor finds
 //!
 //! `unisono doctor` reports each problem below for as long as it persists. A name in parentheses is the
-//! [`Event`](crate::Event) or metric that also signals the problem. The last column names the
-//! [check](crate::doctor::Check) in `unisono doctor --json`.
+//! [`Event`](crate::Event) or metric that also signals the problem. The last column is the name of the
+//! [`Check`](crate::doctor::Check) in the output of `unisono doctor --json`.
 //!
 //! ## Network and members
 //!
@@ -79,10 +79,10 @@
 //! | A timer is overdue (`timer_overdue_seconds`). | Look for a tick handler that hangs or never calls `done`. | `timer_overdue` |
 //! | A node has reached its entity limit (`entities_active`). | Raise `max_active`, or add nodes. | `entities_full` |
 //! | An entity hangs (`EntityStartSlow`). | Run `unisono end-entity TYPE KEY`. Look for entities that call each other, and set timeouts and `start_deadline`. | `entities_hang` |
-//! | A saved entity is missing updates after a conflict (`EntityConflicts`). | Reapply them from the [conflicting version](crate::entity), then remove that version. | `kept_versions` |
+//! | A saved entity is missing updates after a conflict (`EntityConflicts`). | Reapply the updates from the [conflicting version](crate::entity), then discard that version with `dismiss_kept_version`. | `kept_versions` |
 //! | An entity's alarm fails, or a queue rejects its outbox job (`EntityRetries`). | Fix the cause that the event names. | `entities_retry` |
 //! | A job is dead-lettered (`JobFailed`). | Read its error with `unisono jobs QUEUE`, then `retry` or `discard` it. | `jobs_failed` |
-//! | Workers keep crashing on suspected poison jobs. | Find out why. If no job is the cause, raise `max_attempts`. | `jobs_suspect` |
+//! | Workers keep crashing on suspected poison jobs. | Find out why the workers crash. If no job is the cause, raise `max_attempts`. | `jobs_suspect` |
 //! | A queue has jobs but no worker. | Start a node with the queue's handler and required labels. | `no_worker` |
 //! | An overloaded mailbox is rejecting calls (load shedding). | Spread the calls over more keys or instances, or make callers back off. | `mailbox_overload` |
 //!
@@ -91,18 +91,18 @@
 //! | Problem | Remedy | Check |
 //! |---|---|---|
 //! | After a full-cluster restart, calls wait for absent nodes' data (`DisksAwaited`). | Start the listed nodes. For a lost node, run `unisono forget`, or start a replacement with its name and an empty disk. | `disks_awaited` |
-//! | A node rejoined without the disk that the cluster was waiting for (`DiskReplaced`). | If the volume still exists, restart the node with it, and check for conflicting entity versions. | `disk_replaced` |
+//! | After a full-cluster restart, a node rejoined without its previous data volume (`DiskReplaced`). | If the volume still exists, restart the node with it, and check for conflicting entity versions. | `disk_replaced` |
 //! | A disk is full or failing (`StorageFailed`, `HostDiskFails`). | Free space, or repair the disk. To free space, clear a table or remove a contiguous key range. Keep the node running: it retries automatically. | `disk_fails` |
 //! | A corrupt or stale data file was quarantined (`DataSetAside`). | Check the disk. If no rows are missing, delete the file. Otherwise [import a backup, or adopt the stale file](crate::storage). | `data_set_aside` |
 //! | The container has too little memory for a restart. | Raise its memory limit. Startup needs up to twice the memory that the rows occupy. | `memory_limit` |
-//! | A presence set is near its quota (`presence_bytes`). | Drop the presence guards of closed connections, or raise the quota. | `presence_full` |
+//! | A presence collection is near its quota (`presence_bytes`). | Drop the `Tracked` guards of disconnected clients, or raise the quota. | `presence_full` |
 //!
 //! ## Upgrades
 //!
 //! | Problem | Remedy | Check |
 //! |---|---|---|
 //! | Two nodes share no protocol version (`NoCommonProtocol`). | Upgrade the older nodes. | `no_common_protocol` |
-//! | A role or balance setting has no effect (`RoleSpecDiffers`, `RoleRemoved`, `BalanceDiffers`). | Use the same value on all nodes. To change a role, raise its `revision`. | `setting_differs` |
+//! | A change to a role spec or to `balance` has no effect (`RoleSpecDiffers`, `RoleRemoved`, `BalanceDiffers`). | Use the same value on all nodes. To change a role, raise its `revision`. | `setting_differs` |
 //! | A role removed from the configuration still runs, or a rollback has no effect (`RolesUndeclared`). | Run `unisono reset-role NAME`. Set `declarative_roles` on all nodes. | `role_undeclared` |
 //! | Nodes disagree on an entity type's shard count (`EntityShardsDiffer`). | Correct this node's setting. Changing the count requires a full-cluster shutdown. | `setting_differs` |
 //! | Nodes use different types for a table (`SchemaDiffers`). | Finish or roll back the upgrade. | `schema_differs` |
@@ -132,9 +132,9 @@
 //!
 //! | Metric | Remedy |
 //! |---|---|
-//! | `unisono_agreed` stays 0. | `unisono top` shows the lagging member. |
+//! | `unisono_agreed` stays 0: the members disagree on membership or roles. | `unisono top` shows the lagging member. |
 //! | `unisono_health_score` or `unisono_suspicions_refuted_total` rises. | Give the node more CPU, and check its network link. |
-//! | `unisono_probe_rtt_seconds` approaches the probe timeout (0.07 s with the default `lan` preset). | Use the `wan` preset. |
+//! | `unisono_probe_rtt_seconds` approaches the probe timeout (0.07 s with the `lan` preset). | Use the `wan` preset. |
 //! | `unisono_streams_total` shows failed connections. | Open the TCP port. |
 //! | `unisono_repair_sessions_total` or `unisono_topic_retransmissions_total` rises faster than usual. | Look for UDP packet loss and dropped TCP connections. |
 //! | `unisono_role_takeover_seconds` is high. | Make role tasks start and stop faster. |
@@ -144,11 +144,11 @@
 //! | `unisono_entities_starting` stays at `max_starting`. | Raise `max_starting`, or add nodes. |
 //! | `unisono_entity_repeated_calls_total` rises fast. | Look for broken network links. |
 //! | `unisono_calls_total` shows timeouts. | Look for a stalled member. |
-//! | `unisono_topic_copies_total` shows refused messages. | Restart the Down member, or use `publish_within` for backpressure. |
-//! | `unisono_topic_subscribers` or `unisono_presence_tracked` keeps growing. | Drop the subscriptions and presence guards of closed connections. |
+//! | `unisono_topic_copies_total` shows messages rejected by a send queue. | Restart the Down member, or use `publish_within` for backpressure. |
+//! | `unisono_topic_subscribers` or `unisono_presence_tracked` keeps growing. | Drop the subscriptions and `Tracked` guards of disconnected clients. |
 //! | `unisono_table_tombstones` or `unisono_presence_hidden` keeps growing. | Restart the Down member, or run `unisono forget NODE`. |
 //! | `unisono_table_conflicts_total` rises. | Use a `Counter`, a `Set`, or a single writer. |
-//! | `unisono_storage_file_bytes` exceeds the free disk space. | Enlarge the disk: the data file may double. |
+//! | `unisono_storage_file_bytes` exceeds the free disk space. | Enlarge the disk: the data file may double in size. |
 //!
 //! # Warnings about past events
 //!
@@ -157,19 +157,19 @@
 //! | What happened | Remedy |
 //! |---|---|
 //! | A node shut down with the only copy of some rows (`RowsLost`). | Write the rows again. Keep one node running, or make the table durable. |
-//! | A role started without its previous host's last writes (`HandoverIncomplete`). | Check TCP connectivity between the members. |
+//! | After a handover, a role started without the previous node's last writes (`HandoverIncomplete`). | Check TCP connectivity between the members. |
 //! | A task exceeded its shutdown grace period (`RoleAborted`, `EntityAborted`). | Make it return when asked to stop, or raise `stop_grace`. |
 //! | A role failed while stopping (`RoleCleanupFailed`). | Read its error, and check its last writes. |
 //! | A graceful shutdown stopped a role before its replacement was up (`HandoverTimedOut`). | Set `leave_timeout` to more than twice the role's startup time. |
 //! | An evicted member rejoined, so finished jobs may run again (`JobsMayRepeat`). | Check the side effects of non-idempotent jobs. |
-//! | Casts (one-way messages) were dropped (`CastsDropped`). | Use `cast_within` if a queue was full, or calls if loss is unacceptable. |
-//! | A running machine may have been cloned (`ReplicaChanged`, `Rekeyed`). | Start nodes only after cloning. |
+//! | Casts (one-way messages) were dropped (`CastsDropped`). | If a queue was full, use `cast_within`. If loss is unacceptable, use calls. |
+//! | A running machine may have been cloned (`ReplicaChanged`, `Rekeyed`). | Clone a machine before its node starts, never while it runs. |
 //! | A role's task failed and is being restarted (`RoleStopped`). | Read the error in the event. |
 //! | Cluster time jumped (`TimeCorrected`, `TimerRewound`). | Check the hosts' clocks. |
-//! | A node stopped because its data directory is a copy of a live member's (`DirectoryCopied`). | Empty the copy, or set `storage.detach`. |
+//! | A node stopped because its data directory is a copy of a live member's (`DirectoryCopied`). | Empty the copied directory, or set `storage.detach`. |
 //! | A node bootstrapped a cluster while its network link was down (`FoundedWithoutCarrier`). | If other hosts are running, set `founding.min_nodes` to a majority of the voters. |
 //! | The cluster timed out waiting for absent nodes' data (`DisksGivenUp`). | When those nodes rejoin, check for conflicts and repeated jobs. Raise `wait_for_disks`. |
-//! | A node was slow to persist a membership change (`DiskListLags`). | Check the load on its disk. |
+//! | A node was slow to persist a new member in its list of nodes with disks (`DiskListLags`). | Check the load on its disk. |
 //!
 //! If no symptom on this page matches, run `unisono record`, which prints recent events with their causes. The
 //! [`recorder`](crate::recorder) can also record a whole run for replay.

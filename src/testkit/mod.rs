@@ -15,8 +15,8 @@
 //!   is a tutorial.
 //! - [`LoopbackCluster`] starts real nodes, for an application that needs sockets or threads.
 //! - [`Simulation`] drives individual nodes step by step.
-//! - [`Trial`] injects faults derived from a random seed, removes them, and asserts that the cluster recovers. A trial
-//!   checks invariants throughout the run. `examples/simulate` runs thousands of trials.
+//! - [`Trial`] injects faults derived from a random seed, removes them, and asserts that the cluster recovers. A
+//!   `Trial` checks invariants throughout the run. `examples/simulate` runs thousands of trials.
 //!
 //! ```
 //! use std::time::Duration;

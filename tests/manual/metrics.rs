@@ -17,8 +17,8 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 const HEAD: &str = "# Metrics
 
-[Metrics](../manual/metrics.md) says how to export them, [Operations](../operations.md#metrics) which to alert on,
-and [Troubleshooting](../manual/troubleshooting.md#abnormal-metrics) what to do then.
+[Metrics](../manual/metrics.md) explains how to export metrics. [Operations](../operations.md#metrics) lists the
+metrics to alert on. [Troubleshooting](../manual/troubleshooting.md#abnormal-metrics) has remedies for abnormal values.
 
 | Metric | Type | Labels | Meaning |
 |---|---|---|---|

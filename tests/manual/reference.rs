@@ -8,7 +8,7 @@ fn the_reference_has_each_feature() {
     let manifest = source::read("Cargo.toml");
     let (_, rest) = manifest.split_once("[features]\ndefault = ").unwrap();
     let (defaults, rest) = rest.split_once('\n').unwrap();
-    let mut page = "# Features\n\n| Feature | Default | Gives |\n|---|---|---|\n".to_owned();
+    let mut page = "# Features\n\n| Feature | Default | Description |\n|---|---|---|\n".to_owned();
     let mut comment = String::new();
     for line in rest.lines().take_while(|line| !line.starts_with('[')) {
         if let Some(text) = line.strip_prefix('#') {
@@ -33,7 +33,7 @@ fn each_check_is_in_the_reference_and_has_a_remedy() {
         rows.push(format!("| `{name}` | {} |\n", markdown::member_cell(file, "Check", &variant.attrs)));
     }
     rows.sort();
-    let head = "# Checks\n\nWhat [the doctor](../manual/doctor.md) looks for.\n\
+    let head = "# Checks\n\nThe checks that [the doctor](../manual/doctor.md) runs.\n\
         [Troubleshooting](../manual/troubleshooting.md#problems-that-the-doctor-finds) has the remedies.\n\n\
         | Check | Finds |\n|---|---|\n";
     check_page(&source::path("docs/reference/checks.md"), file, &(head.to_owned() + &rows.concat()));

@@ -12,9 +12,10 @@ use crate::{markdown, source};
 
 const HEAD: &str = "# Settings
 
-The keys of a TOML file, and their variables. [Configuration](../manual/config.md) says how to load both. A duration is
-written as `5s` or `1m 30s`. `UNISONO_TIMING`, `UNISONO_ROLES` and `UNISONO_DISCOVERY` take TOML on one line, such as
-`UNISONO_TIMING='{ settle = \"1s\" }'`. Where a timer has three defaults, they are those of `local`, `lan` and `wan`.
+All TOML keys and their environment variables. [Configuration](../manual/config.md) explains how to load settings. A
+duration is written as `5s` or `1m 30s`. `UNISONO_TIMING`, `UNISONO_ROLES` and `UNISONO_DISCOVERY` take inline TOML,
+such as `UNISONO_TIMING='{ settle = \"1s\" }'`. Where a timing setting lists three defaults, they apply to the `local`,
+`lan` and `wan` presets, in that order.
 ";
 
 /// The table in a TOML file, and the file and the name of its struct.
