@@ -20,15 +20,15 @@
 //! # Failure behaviour
 //!
 //! In a *crash*, one node stops abruptly. In a *network partition*, groups of nodes cannot reach each other, and each
-//! side keeps working. The table assumes default settings.
+//! side keeps working. These outcomes assume default settings.
 //!
 //! | Tool | After a crash | During a partition |
 //! |---|---|---|
 //! | table | Unreplicated writes are lost. | Of two writes to one [`Lww`] row, the later wins. |
 //! | durable table | Unreplicated writes that reached the disk reappear when the node restarts. | It behaves like any table. |
-//! | role, server, plain entity | In-memory state is lost, and in-flight calls fail. | It runs on each side (split brain). |
+//! | role, server, plain entity | In-memory state is lost, and in-flight calls fail. | Each side runs its own instance (split brain). |
 //! | saved entity | No acknowledged change is lost. | The sides write conflicting versions, and both are kept. |
-//! | job, timer | Started work may run again. | It runs on each side. |
+//! | job, timer | Started work may run again. | Each side runs the job or tick. |
 //! | topic | Unsent messages are lost. | Messages do not reach the other side. |
 //! | presence | The crashed node's entries disappear. | Each side sees only its own entries. |
 //! | load signals | The node can be chosen until its crash is detected. | Each side chooses among its own nodes. |
@@ -41,9 +41,9 @@
 //!   dynamic sets of keys.
 //! - **Job or load signals?** A job waits for a free worker, and is retried. If a caller is waiting for the result, let
 //!   [`allocate_spread`](crate::Cluster::allocate_spread) choose a node by CPU, memory and your own signals. Then send
-//!   the request to that node with [`on_node`](crate::Cluster::on_node).
+//!   the request to the chosen node with [`on_node`](crate::Cluster::on_node).
 //! - **Topic or table?** A topic keeps no history. If late subscribers need the data, write it to a table and
-//!   [watch](crate::Table::watch) the table.
+//!   [watch the table](crate::Table::watch).
 //! - **Timer, alarm or job?** For a cron job, use a timer in a singleton role. An alarm wakes one saved entity, for
 //!   example after a timeout. A job is a unit of work that may fail, such as sending an email.
 //!

@@ -36,9 +36,10 @@
 //! task without persistent state, such as a cache, use a [plain entity](#plain-entities).
 //!
 //! **One entity runs per key**, and handles one call at a time. During a network partition, each side runs its own
-//! instance by default. Any node can call an entity; calls wait while the entity starts or moves. An entity's *host* is
-//! a node that has registered its type. Keys are divided into [shards](EntitySpec::shards), which the cluster moves
-//! between hosts. [Idle](EntitySpec::idle) entities are stopped until needed (passivation).
+//! instance by default. Any node can call an entity; calls wait while the entity starts or moves. An entity's *host*,
+//! the node that runs it, must have registered the entity type. Keys are divided into [shards](EntitySpec::shards),
+//! which the cluster moves between hosts. An entity is passivated (stopped until needed) after its
+//! [idle timeout](EntitySpec::idle).
 //!
 //! # Use a database pool or client
 //!
@@ -86,7 +87,7 @@
 //! A caller gets its reply once the new state is *safely replicated*: another member holds a copy, and no member has
 //! reported a failover to another host.
 //!
-//! | Fault | By default | With the [partition policy](EntitySpec::partition) `Majority` |
+//! | Fault | By default | With the `Majority` [partition policy](EntitySpec::partition) |
 //! |---|---|---|
 //! | a node crashes, freezes for any time or leaves; the entity moves; rolling restart | no acknowledged change is lost | as by default |
 //! | several nodes crash at once | their last acknowledged changes may be lost | nothing is lost if they are a minority |
@@ -94,13 +95,14 @@
 //! | all nodes lose power | the [last writes](crate::storage#durability-guarantees) are lost, unless you set [`wait_for_disk`] | as by default |
 //!
 //! Surviving one node's failure without loss requires that the live members reach each other; surviving a power loss
-//! requires [data directories](crate::storage). If [both sides of a partition can have a majority](crate::guide),
-//! `Majority` guarantees no more than the default.
+//! requires [data directories](crate::storage). In the
+//! [cases where both sides of a partition count a majority](crate::guide#role-guarantees), `Majority` guarantees no
+//! more than the default policy.
 //!
 //! - **Calls survive a host failure.** The library retries the call on the next host, and the state changes exactly
-//!   once, apart from the data loss listed above. But your `call` method may run twice, so use an idempotency key for
-//!   side effects such as database writes or email. [`SavedRef::call`] times out after 5 s, including any failover. A
-//!   timed-out call has taken effect either once or not at all.
+//!   once, unless a fault loses acknowledged changes. But your `call` method may run twice, so use an idempotency key
+//!   for side effects such as database writes or email. [`SavedRef::call`] times out after 5 s, including any failover.
+//!   A timed-out call has taken effect either once or not at all.
 //! - **A call's state changes are rolled back if it fails or panics**, or grows the state beyond 62 KiB.
 //! - **A node that sees no other member acknowledges changes without replicating them**, because it cannot distinguish
 //!   a partition from a single-node cluster. Set [`require_copy`](EntitySpec::require_copy) to forbid unreplicated
@@ -151,10 +153,9 @@
 //! # Transactions across two entities
 //!
 //! **A call from one entity to another is not atomic with the caller's state change.** The call can take effect even if
-//! the caller's own changes are rolled back, and is repeated if the caller's host fails. Two entities that call each
-//! other deadlock and time out. An account that debits itself and calls the payee can therefore create money. A job
-//! that simply credits the payee can also create money, because a job
-//! [can run twice](crate::job#when-a-job-runs-twice).
+//! the caller's own changes are rolled back, and is repeated if the caller's host fails. An account that debits itself
+//! and calls the payee can therefore create money. A job that simply credits the payee can also create money, because a
+//! job [can run twice](crate::job#when-a-job-runs-twice). Two entities that call each other deadlock and time out.
 //!
 //! Instead, use the transactional outbox: save the debit atomically with a job whose steps are all idempotent:
 //!
@@ -163,8 +164,8 @@
 //! 3. The payee deletes its record of the job id, so both accounts store only in-flight transfers.
 //!
 //! A frozen worker could resend the credit after the transfer has completed. To prevent a double credit, the job first
-//! gets a single-use ticket from the payee, and then checks that the transfer is still pending. Deleting the record in
-//! step 3 also invalidates the ticket.
+//! gets a single-use ticket from the payee, and then checks that the transfer is still pending. When the payee deletes
+//! its record of the job id, the ticket becomes invalid too.
 //!
 //! The total balance is conserved if no acknowledged change is lost. So configure the accounts and the queue with
 //! `Majority` and [`wait_for_disk`], and set `founding.min_nodes` to a majority of the hosts. Always retry a failed
@@ -187,9 +188,9 @@
 //!
 //! Every acknowledged change therefore survives in the winning or a conflicting version, unless its only replica is
 //! lost. A version may also include changes from unacknowledged calls, or from calls retried on the partition's other
-//! side. A conflict may be reported even though nothing was lost: if the membership changes between a host's last save
-//! and the failover, and that save arrives after the failover. If `resolve` merges such a spurious conflict, a call is
-//! applied twice.
+//! side. A conflict may be reported even though nothing was lost, if the old host's last save arrives after the
+//! failover and the membership changed between that save and the failover. If `resolve` merges such a spurious
+//! conflict, a call is applied twice.
 //!
 //! # Operate saved entities
 //!
@@ -264,12 +265,13 @@
 //!   instance can handle another call, and overwrite all of its successor's updates. Neither `wait_replicated` nor
 //!   `Majority` prevents this overwrite.
 //! - **The host crashes before its write has reached another member.** To make this loss rare, await
-//!   [`wait_replicated`](crate::Cluster::wait_replicated) with `Count(1)` before you reply. `Count(1)` fails on an
-//!   isolated node.
+//!   [`wait_replicated`](crate::Cluster::wait_replicated) with `Count(1)` before you reply. Waiting for `Count(1)`
+//!   fails on an isolated node.
 //! - **The network partitions.** Each side runs the entity, and only one side's row survives the merge. Even with
 //!   `Majority`, the minority side keeps answering calls until it detects the partition.
 //!
-//! If lost updates are unacceptable, [switch to a saved entity](EntityContext#changing-to-a-saved-entity).
+//! If lost updates are unacceptable, migrate to a saved entity, as
+//! [`EntityContext`](EntityContext#changing-to-a-saved-entity) describes.
 //!
 //! [`wait_for_disk`]: EntitySpec::wait_for_disk
 

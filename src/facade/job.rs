@@ -28,20 +28,20 @@
 //!
 //! [`JobOptions`] gives a job a delay or a unique key. [`QueueSpec`] sets the retries (with exponential backoff), the
 //! timeout and the concurrency. Payloads are limited to 60 KiB and stored with field names; for schema evolution give
-//! each new field `#[serde(default)]`. Under overload, `enqueue` applies backpressure: it waits up to 5 s, then fails
-//! with `Full` (load shedding).
+//! each new field `#[serde(default)]`. Under overload, `enqueue` applies backpressure: it waits up to 5 s to be
+//! admitted, or fails with `Full` (load shedding).
 //!
-//! A handler can [give up](JobContext::give_up), which dead-letters the job, or [snooze](JobContext::snooze) the job to
-//! run again later, which does not count as a failure. Use `snooze` for a recurring job: **a job that enqueues its own
-//! unique key does not run again**, because the new job is dropped as a duplicate.
+//! A handler can dead-letter its job with [`JobContext::give_up`], or reschedule it with [`JobContext::snooze`], which
+//! does not count as a failure. Use `snooze` for a recurring job: **a job that enqueues its own unique key does not run
+//! again**, because the new job is dropped as a duplicate.
 //!
 //! # Web nodes and workers
 //!
-//! Each node that registers a queue is the *shard owner* of some of its jobs. A node that also registers the handler is
-//! a *worker*. A worker with spare capacity takes one of the oldest due jobs, from any shard. Register the queue on
-//! your web nodes too, so that they can enqueue while no worker is running. If the queue uses `wait_for_disk` or
-//! `Majority`, make the web nodes [non-voting members](crate::guide#non-voting-members): they then own no shards, and
-//! need no disk.
+//! A queue is sharded across the nodes that register it, and each job is managed by its *shard owner*. A node that also
+//! registers the handler is a *worker*. A worker with spare capacity takes one of the oldest due jobs, from any shard.
+//! Register the queue on your web nodes too, so that they can enqueue while no worker is running. If the queue uses
+//! `wait_for_disk` or `Majority`, make the web nodes [non-voting members](crate::guide#non-voting-members): they then
+//! own no shards, and need no disk.
 //!
 //! ```no_run
 //! # use unisono::{Cluster, job::{JobContext, QueueSpec}, role::RoleResult};
@@ -85,7 +85,7 @@
 //! | priorities | one queue per priority |
 //! | rate limits | a low concurrency, or a saved entity that hands out permits |
 //! | job results | a table or saved entity that the handler writes |
-//! | workflows | a saved entity that [enqueues](crate::entity::SavedContext::enqueue) the next step when a job calls it |
+//! | workflows | a saved entity that each job calls, and that [enqueues the next step](crate::entity::SavedContext::enqueue) |
 //!
 //! # Queue guarantees
 //!
@@ -95,8 +95,8 @@
 //! - **Execution is at-least-once**, and never before the job is due. Jobs run in no guaranteed order.
 //! - **A dead worker's jobs are retried as soon as the worker is declared Down.** On a live worker, a job may run
 //!   indefinitely, even if its shard owner fails.
-//! - **A poison job, which crashes its worker process within 90 s, causes at most four crashes** with the default
-//!   [`max_attempts`](QueueSpec::max_attempts) of 20. The poison job is then dead-lettered.
+//! - **A poison job, which crashes its worker process within 90 s of starting, causes at most four crashes** with the
+//!   default [`max_attempts`](QueueSpec::max_attempts) of 20. The poison job is then dead-lettered.
 //! - **A retry prefers a worker on which the job has not yet failed**, and waits up to 3 s for one.
 //! - **A dead-lettered (permanently failed) job stays stored**, with its error, until you retry or discard it. A crash
 //!   just before the handler starts also counts towards [`max_attempts`](QueueSpec::max_attempts).
@@ -115,7 +115,7 @@
 //! | the network partitions | every due job, on each side, even if the other side cancels it; with `Majority`, only attempts that had started |
 //! | an evicted member rejoins, or a node rejoins too late with its disk after a full-cluster restart | the jobs stored on that node, even if since finished or cancelled |
 //! | all nodes lose power | jobs whose completion is [not yet committed to disk](crate::storage#durability-guarantees), unless the queue uses [`wait_for_disk`](QueueSpec::wait_for_disk) |
-//! | you [restore](crate::Cluster::restore) a backup | all jobs in the backup; newer jobs are removed |
+//! | you [restore a backup](crate::Cluster::restore) | all jobs in the backup; newer jobs are removed |
 //! | while an entity's outbox delivers a job to its queue, either the entity or the queue is unavailable for 25 s longer than the other | the delivered job, even if finished or cancelled |
 //! | the membership changes while the job's shard owner crashes or is Down | a job with a unique key, even if finished or cancelled |
 //!

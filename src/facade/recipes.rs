@@ -11,12 +11,12 @@
 #![doc = include_str!("../../examples/recipes/leader_election.rs")]
 //! ```
 //!
-//! - **If the leader crashes**, another node takes over, and runs the newest slot that is not marked as done. A slot
-//!   can therefore run twice, so the database uses the slot as an idempotency key.
-//! - **In a network partition**, only the side with a majority of the nodes has a leader. Without
+//! - **If the leader crashes**, another node takes over, and runs the latest due *slot* (scheduled time), unless that
+//!   slot is marked as done. A slot can therefore run twice, so the database uses the slot as an idempotency key.
+//! - **In a network partition**, only the side with a majority of the voters has a leader. Without
 //!   [`PartitionPolicy::Majority`], each side has its own leader (split brain).
 //! - **A deposed leader may still write**, because it was frozen or its request was delayed. Once the new leader has
-//!   written, the database rejects that request by its lower [`FencingToken`].
+//!   written, the database rejects the deposed leader's requests, which carry a lower [`FencingToken`].
 //!
 //! # A cache
 //!
@@ -27,27 +27,29 @@
 //! ```
 //!
 //! **Do not invalidate with [`Table::remove`]**, which only removes the writes that its node has already received. A
-//! value that is still in flight survives the removal, on all nodes. Inserting `None` is an ordinary write, so
-//! last-writer-wins lets it replace every earlier value.
+//! write that has not yet replicated to that node can survive the removal, on all nodes. Inserting `None` is an
+//! ordinary write, so last-writer-wins lets it replace every earlier value.
 //!
 //! - **In a network partition**, each side serves its own entries, and misses the other side's invalidations. When the
 //!   partition heals, the write with the later timestamp wins.
 //! - **If a node crashes**, the other nodes keep its entries. An invalidation that the node has not yet replicated is
 //!   lost; to prevent that, await [`Cluster::wait_replicated`] after `invalidate`.
-//! - **A racing fill stays stale until the TTL expires.** A fill races if it reads the old value before the
-//!   invalidation, and inserts that value afterwards. Choose a TTL for which you can tolerate a stale value.
+//! - **A cache fill that races with an invalidation leaves a stale value until the TTL expires.** The race occurs if a
+//!   node loads the old value before the invalidation, and caches it afterwards. Choose a TTL for which you can
+//!   tolerate a stale value.
 //!
 //! # A rate limiter
 //!
-//! This fixed-window limiter allows each client 100 requests in 20 seconds, across all nodes. It decides locally,
-//! without a network round trip.
+//! This fixed-window limiter allows each client 100 requests in 20 seconds, across all nodes. Each node decides
+//! locally, without a network round trip.
 //!
 //! ```
 #![doc = include_str!("../../examples/recipes/rate_limiter.rs")]
 //! ```
 //!
 //! - **The limit is approximate.** A client can exceed the limit by the requests that other nodes have counted and not
-//!   yet replicated. For an exact limit, count in a [saved entity](crate::entity), which costs a call per request.
+//!   yet replicated. For an exact limit, count in a [saved entity](crate::entity) with `Majority`, which costs a call
+//!   per request.
 //! - **In a network partition**, each side enforces the limit separately, so two sides allow up to twice the limit.
 //!   When the partition heals, the counts add up.
 //! - **If a node crashes**, the requests that it has replicated still count until their window expires.

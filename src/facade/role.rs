@@ -112,10 +112,10 @@
 //!
 //! To shard a cache or work by rendezvous hashing, use [`Cluster::rendezvous_ranking`] or [`rendezvous_ranking`].
 //!
-//! `Even` and `Rendezvous` move at most a tenth of all instances at a time, and one instance per role. Hold the guard
-//! from [`RoleContext::starting`] while an instance connects or warms a cache: its move then counts as in progress
-//! until you drop the guard, for at most a minute. Failovers, graceful shutdowns and moves between zones are not
-//! throttled.
+//! `Even` and `Rendezvous` move at most a tenth of all instances at a time, and one instance per role. While an
+//! instance connects or warms a cache, hold the guard from [`RoleContext::starting`]: its move then counts against the
+//! rebalancing limit until you drop the guard, for at most a minute. Failovers, graceful shutdowns and moves between
+//! zones are not throttled.
 //!
 //! # Network partitions
 //!
@@ -147,8 +147,9 @@
 //! | The role moves back to a previously excluded node, and fails within 150 s. | The node gives up immediately. Its exclusion period doubles, up to an hour. |
 //! | The role lacks an instance because nodes are excluded, as when its database is down. | The excluded nodes retry after 10 s. |
 //!
-//! With custom `Restarts`, only the failures-per-window rule applies, with your limits. If a task returns an error
-//! after being asked to stop, its node emits the warning [`Event::RoleCleanupFailed`].
+//! With custom `Restarts`, a node gives up only after more than `max_failures` failures within `window`, and its
+//! exclusion never ends early. If a task returns an error after being asked to stop, its node emits the warning
+//! [`Event::RoleCleanupFailed`].
 //!
 //! # Deployments
 //!
@@ -161,19 +162,21 @@
 //! - **A node starts its instances with the arguments from its own configuration**, if it declares the same role kind.
 //!   So old code never receives new arguments. The instance count and other fields come from the highest revision that
 //!   any member declares.
-//! - **A spec that no member declares is replaced** after ten seconds by a declared spec of the same role.
+//! - **A role spec that is in no member's configuration is replaced** after ten seconds by a configured spec of the
+//!   same role.
 //! - **A role that no member declares stops** after five minutes, and restarts when a node that declares it joins.
 //!
-//! The declarations of Down members count until those members are evicted. The exception is a crashed canary: if no
-//! live member declares a spec or can host it, a majority of voters restores its own spec after ten seconds.
+//! The declarations of Down members count until those members are evicted. A crashed canary deployment is rolled back
+//! sooner: if no live member declares or can host its spec, a majority of voters reverts to their own spec after ten
+//! seconds.
 //!
 //! A node with `declarative_roles` always uses its own arguments, but undeclared specs are replaced or stopped only
 //! once all members have the setting. Role changes made at run time, and entity shards, are not affected.
 //!
 //! ## Rename a role
 //!
-//! A renamed role is a new role, which would run alongside the old role until that stops. To rename a singleton, stop
-//! the old role first. Neither role then runs until the first upgraded node is ready.
+//! A renamed role is a new role, so the old and the new role would run side by side. To rename a singleton, stop the
+//! old role first. Neither role then runs until the first upgraded node is ready.
 //!
 //! | Step | From `biller` to `billing` | Rollback |
 //! |---|---|---|
@@ -200,7 +203,7 @@
 //!   [`Event::CastsDropped`] reports dropped casts. For backpressure, use [`RoleRef::cast_within`], which waits for
 //!   mailbox capacity.
 //! - **The first node initially runs all roles.** Ten seconds after the last membership change, roles are rebalanced
-//!   until the nodes have similar instance counts. [`Balance`] selects other strategies.
+//!   until the nodes have similar instance counts. [`Balance`] selects other rebalancing strategies.
 //! - **Roles share your tokio runtime.** Put blocking code into `spawn_blocking`.
 //!
 //! # Configure and inspect roles
@@ -220,7 +223,7 @@
 //! | see which roles would move if a node left | [`Cluster::what_if`] |
 //!
 //! A role change made at run time overrides the configurations of all nodes. To make the configuration apply again,
-//! raise the role's [revision](field@RoleSpec::revision) there, or call [`Cluster::reset_role`].
+//! raise the role's configured [revision](field@RoleSpec::revision), or call [`Cluster::reset_role`].
 
 #[cfg(doc)]
 use crate::{

@@ -1,6 +1,6 @@
 //! Durable tables and backups: rows that survive a full-cluster shutdown.
 //!
-//! A node with a [data directory](Builder::data_dir) keeps a copy of each [durable](TableConfig::durable) table on
+//! A node with a [data directory](Builder::data_dir) keeps a copy of each [durable table](TableConfig::durable) on
 //! disk. Reads and writes still use memory, so all rows must fit in RAM. Durable tables need Rust 1.90 and the
 //! `storage` feature: `cargo add --path ../unisono --features storage`.
 //!
@@ -20,8 +20,8 @@
 //! # Durability guarantees
 //!
 //! - **When [`Cluster::wait_durable`] returns `Ok`, this node's disk has every durable-table write that the node made
-//!   or received before the call**, including removals. Those writes survive a cluster-wide power loss. To also survive
-//!   the loss of this node's disk, call [`Cluster::wait_replicated`].
+//!   or received before the call**, including removals. Writes on disk survive a cluster-wide power loss. To also
+//!   survive the loss of this node's disk, call [`Cluster::wait_replicated`].
 //! - **Without `wait_durable`, a crash of all nodes loses the most recent writes**: on a healthy disk, about the last
 //!   10 ms, or the last [commit interval](#commit-interval). [`Cluster::leave`] waits until writes are on disk.
 //! - **A disk always holds a consistent point-in-time snapshot.**
@@ -73,7 +73,7 @@
 //! 1. **Stop the nodes** with Ctrl-C or SIGTERM, together or one by one. If a node reports [`Event::StorageFailed`],
 //!    repair its disk first, because its latest writes are only in memory.
 //! 2. **Start all nodes, in any order**, each with its previous data directory and the same cluster name. The nodes
-//!    remember each other's addresses. This step also applies after a power loss.
+//!    remember each other's addresses. Restart the same way after a power loss.
 //! 3. **Wait until [`Cluster::wait_ready`] returns.** All three disks are then merged, and the roles restart.
 //!    Non-durable tables are empty.
 //!
@@ -102,8 +102,8 @@
 //!   written by more than 4,096 exited processes.
 //! - **Stop the node before you take a memory snapshot of its virtual machine.** A node that is rolled back to a memory
 //!   snapshot reuses the sequence numbers of its lost writes. The cluster detects reused sequence numbers, and keeps
-//!   both writes. But a durable row can be deleted if the other write with the same sequence number was overwritten
-//!   before the rolled-back node rejoined.
+//!   both writes. But a durable row with a reused sequence number can be lost, if the other write with that number was
+//!   overwritten before the rolled-back node rejoined.
 //! - **TTLs keep running while all nodes are off.** If the first node starts with its clock ahead, rows expire early.
 //!
 //! # Backups
@@ -124,14 +124,14 @@
 //! gunzip <shop.backup.gz | unisono restore -
 //! ```
 //!
-//! **Restore to undo a mistake.** A restore resets tables to the backup's contents, so their writes since the export
-//! are lost. Stop your writers first: a concurrent write can override the restore, and a concurrent counter increment
-//! brings back everything that its node had added to the counter. A restore does not remove rows that only an offline
-//! node holds, so restore again after that node rejoins.
+//! **To undo a mistake, restore a backup.** A restore resets tables to the backup's contents, so their writes since the
+//! export are lost. Stop your writers first: a concurrent write can override the restore, and a concurrent counter
+//! increment brings back everything that its node had added to the counter. A restore does not remove rows that only an
+//! offline node holds, so restore again after that node rejoins.
 //!
-//! **Import to recover lost rows.** An import keeps rows that are newer than the backup and removes no key, but can
-//! resurrect removed rows. Start all nodes before an import, because an imported row can override a newer row that only
-//! a stopped or evicted node holds.
+//! **To recover lost rows, import a backup.** An import keeps rows that are newer than the backup and removes no key,
+//! but can resurrect removed rows. Start all nodes before an import, because an imported row can override a newer row
+//! that only a stopped or evicted node holds.
 //!
 //! Restore and import verify the whole backup first, so a corrupt backup changes nothing. Rerun an interrupted restore
 //! or import.
@@ -197,17 +197,18 @@
 //! changes and jobs.** If a single node crashes, it loses only the last interval's writes to its local tables, and
 //! those not yet replicated to another member.
 //!
-//! The following are committed without waiting for the commit interval:
+//! A node commits without waiting for the commit interval if:
 //!
-//! - writes that `wait_durable` or `leave` is waiting for;
-//! - fencing tokens, the disk list and other system rows;
-//! - entity types and queues that use `wait_for_disk` (on their witnesses too), or that this node has not registered;
-//! - any backlog that reaches 1,024 rows or 512 KiB.
+//! - `wait_durable` or `leave` is waiting for a write;
+//! - a system row changes, such as a fencing token or the disk list;
+//! - the node, even as a witness, stores a change to an entity type or queue that uses `wait_for_disk`, or that it has
+//!   not registered;
+//! - uncommitted writes reach 1,024 rows or 512 KiB.
 //!
 //! ## Stale disks
 //!
 //! A disk is stale, and its data file is quarantined, if the cluster ran for ten days without it. Full-cluster downtime
-//! does not count towards the ten days. When a node joins with a stale disk, it renames the data file to
+//! does not count towards this ten-day limit. When a node joins with a stale disk, it renames the data file to
 //! `stale-N.redb`, emits [`Event::DataSetAside`], and resyncs from the other members. The node keeps its local
 //! (unreplicated) tables.
 //!
@@ -224,12 +225,12 @@
 //! change, but the cluster name must not. To replace a disk while other nodes run, start the node with an empty data
 //! directory.
 //!
-//! If a crashed node restarts from its data directory under a new name, its old name remains a voter until the
-//! reachable voters form a majority, with both names counted in the total.
+//! If a crashed node restarts from its data directory under a new name, its old name still counts as a Down voter. The
+//! cluster evicts the old name once the reachable voters form a majority despite that extra voter.
 //!
 //! To experiment with a copied data directory, start it with [`detach`](Builder::detach), at an address that no member
-//! has ever used, and without peers or broadcast discovery. **Without these precautions, the copy joins the real
-//! cluster.** The cluster rejects the copy only while the original node is running and reachable.
+//! has ever used, and without peers or broadcast discovery. **A copy that is not isolated in this way joins the real
+//! cluster.** The cluster rejects a copied data directory only while the original node is running and reachable.
 
 #[cfg(doc)]
 use crate::{Builder, cluster::*, configuration::*, engine::Event, patterns::*};

@@ -37,8 +37,8 @@
 //! | [`Merge<C>`](Merge) | your state-based CRDT `C` merges the values; `C` can come from [the `crdts` crate](#the-crate-crdts) |
 //!
 //! **`remove` only removes the writes that this node has seen** (observed-remove, add-wins), even in an `Lww` table. A
-//! concurrent insert survives, even if it precedes the `remove` by the clock, unless the insert is also older than the
-//! removed value. For invalidation, see the recipe for [a cache](crate::recipes#a-cache).
+//! concurrent insert survives if it is newer than the removed value, even if its timestamp precedes the `remove`. For
+//! cache invalidation, see the [recipe](crate::recipes#a-cache).
 //!
 //! ```
 //! # use std::time::Duration;
@@ -127,7 +127,8 @@
 //! - **The function passed to [`Table::index`] must be pure (deterministic)**, or the index keeps removed rows.
 //! - **A removed row can reappear when two clusters merge** that were bootstrapped separately or have evicted each
 //!   other's nodes. If only one cluster still has the row, the merged cluster keeps it. Durable tables remember their
-//!   removals. For non-durable tables, each process remembers the removals it has seen for ten days after an eviction.
+//!   removals. For non-durable tables, each process remembers the removals it has seen until ten days after a member's
+//!   eviction, in case that member rejoins.
 //! - **All nodes must use the same key and value types for a table.** If two nodes use different types, both emit
 //!   [`Event::SchemaDiffers`], and no data is corrupted. For schema evolution, use `Lww<V, Named>`: the [`Named`]
 //!   encoding stores field names. **Changing the encoding requires a [new table](crate::storage#changing-types)**,

@@ -35,8 +35,8 @@
 //! keep a variant extensible, write `Ping {}` instead of `Ping`.
 //!
 //! If the old type collects unknown fields in a flattened map of `serde_json::Value`, every new field must be
-//! representable in JSON. If you add a `Uuid`, `Bytes` or 128-bit integer field, that old type fails to deserialize the
-//! value. Serialize such fields as strings.
+//! representable in JSON. If you add a `Uuid`, `Bytes` or 128-bit integer field, an old type with such a map fails to
+//! deserialize the value, so serialize these fields as strings.
 //!
 //! # Switch from positional to named encoding
 //!
@@ -65,10 +65,10 @@
 //! "Rejected" means that the write or send fails with an error that names the offending field and the remedy. A
 //! rejected write leaves the stored value unchanged.
 //!
-//! The sender cannot check that handler calls and replies, or positionally encoded topic messages, round-trip; these
-//! unchecked messages fail at the receiver instead. **In an unchecked positional message, a variant declared after a
-//! `#[serde(skip)]` variant silently arrives as the next variant.** Declare skipped variants last, or use the named
-//! encoding.
+//! The sender's round-trip check does not cover handler calls and replies, or positionally encoded topic messages;
+//! these unchecked messages fail at the receiver instead. **In an unchecked positional message, a variant declared
+//! after a `#[serde(skip)]` variant silently arrives as the next variant.** Declare skipped variants last, or use the
+//! named encoding.
 //!
 //! # Deserialization failures
 //!
