@@ -50,7 +50,7 @@ pub(crate) fn checked_ms<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u
 /// As [`checked_ms`], for a stamp.
 pub(crate) fn checked_stamp<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Stamp, D::Error> {
     let stamp = Stamp::deserialize(deserializer)?;
-    if stamp.is_valid() { Ok(stamp) } else { Err(serde::de::Error::custom("a stamp after the year 2200")) }
+    if stamp.is_valid() { Ok(stamp) } else { Err(serde::de::Error::custom("a timestamp after the year 2200")) }
 }
 
 /// Monotone time, in nanoseconds since a start that only this process knows.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::replay::replay_from_reader;
 use super::*;
-use crate::engine::{Engine, EngineConfig, Features, Input, Timing};
+use crate::engine::{Engine, EngineConfig, Event, Features, Input, StopReason, Timing};
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::Identity;
 use crate::store::{Compactor, Store, StoreConfig, StoreTransaction, StoreWriteError, StoredTable, TableName};
@@ -188,6 +188,17 @@ fn compaction_replays_and_an_input_that_panics_is_in_the_file() {
     // A replay has no compactor that could panic, so the last step differs, and only that one.
     let result = replay_from_reader(&mut &larry.disk.0.lock().unwrap()[..], &mut |_| {});
     assert!(matches!(&result, Err(ReplayError::Diverged(at)) if at.step as u64 == recording.steps - 1), "{result:?}");
+}
+
+#[test]
+fn the_cause_of_a_failure_in_the_event_log_excludes_the_remedy() {
+    let ring = EventLogBuffer::new(NodeId::new("larry").unwrap(), Box::new(|| 1_500));
+    let why = StopReason::Failed { message: "no paper; call Bob".to_owned() };
+    let event = Event::RoleStopped { role: "gate".to_owned(), why };
+    assert_eq!(ring.log_event(&event), Some(event.to_string()));
+    let entry = ring.snapshot().entries.remove(0);
+    assert_eq!(entry.what, "role gate stopped on this node");
+    assert_eq!(entry.cause.as_deref(), Some("no paper; call Bob"));
 }
 
 #[test]

@@ -89,7 +89,8 @@ impl<'a> Comparison<'a> {
             return Ok(());
         }
         if self.known.len() >= MAX_PROBES {
-            return Err(format!("{}too many fields to check; write the value as `get` shows it", self.place()));
+            let place = self.place();
+            return Err(format!("{place}too many unrecognized fields; write the value as `unisono get` prints it"));
         }
         if self.is_read(name) {
             self.known.insert(shape);

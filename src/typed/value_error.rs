@@ -44,7 +44,7 @@ impl ValueError {
                  a string, or remove the attribute",
                 excerpt(why)
             ),
-            ValueCause::TooDeep => return format!("{}; nest it less, or split it", too_deep_message()),
+            ValueCause::TooDeep => return format!("{}; reduce the nesting, or split the value", too_deep_message()),
             ValueCause::NeedsNames => format!(
                 "`#[serde(tag)]`, `untagged`, `flatten` and types such as `serde_json::Value` require the \
                  self-describing encoding: {how_to_get_names}"

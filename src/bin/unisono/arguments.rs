@@ -104,8 +104,8 @@ pub(crate) enum InspectorCliCommand {
     },
     /// Stop one entity, even if it hangs; the inspector must allow changes
     ///
-    /// A saved entity loses only the call in progress. A plain entity gets its shutdown grace period to clean up, but
-    /// is aborted without cleanup if its current call has run for 3 s. Queued calls restart the entity.
+    /// A saved entity loses only the call in progress. Any other entity gets its shutdown grace period to clean up,
+    /// but is aborted without cleanup if its current call has run for 3 s. Queued calls restart the entity.
     EndEntity {
         /// The entity type
         #[arg(value_name = "TYPE")]

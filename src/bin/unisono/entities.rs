@@ -22,7 +22,7 @@ pub(crate) fn format_type(report: &Value) -> String {
             [key, node, format_activity(it), waiting, calls]
         })
     };
-    let mut text = format!("{} entities run\n", report["entities"]);
+    let mut text = format!("{} entities are running\n", report["entities"]);
     for host in json_array_items(&report["silent"]) {
         text += &format!("{} does not answer: {}\n", format_cell(&host["node"]), format_cell(&host["error"]));
     }
@@ -58,7 +58,11 @@ pub(crate) fn format_entity(report: &Value) -> String {
         lines.push(("alarm", format_alarm(saved)));
         lines.push(("outbox", format!("{} jobs", saved["outbox"])));
         lines.extend(saved["error"].is_string().then(|| ("error", format_cell(&saved["error"]))));
-        let conflicts = format!("{} not settled; kept versions: {}", saved["conflicts"], format_cell(&saved["kept"]));
+        let conflicts = format!(
+            "{} unresolved; retained conflicting versions: {}",
+            saved["conflicts"],
+            format_cell(&saved["kept"])
+        );
         lines.push(("conflicts", conflicts));
     }
     lines.iter().map(|(name, text)| format!("{name:11}{text}\n")).collect()

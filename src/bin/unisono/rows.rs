@@ -74,7 +74,7 @@ fn format_part(entry: &Value, part: &str) -> String {
 /// What a reader must know about a value, if anything.
 fn format_note(entry: &Value) -> Option<String> {
     let left_out = entry["left_out"].as_u64().filter(|count| *count > 0);
-    let left_out = left_out.map(|count| format!("{count} more members are not shown"));
+    let left_out = left_out.map(|count| format!("{count} more elements are not shown"));
     left_out.or_else(|| entry["problem"].is_string().then(|| format_cell(&entry["problem"])))
 }
 

@@ -160,10 +160,12 @@ pub(crate) fn queues_table(list: &Value) -> TextTable {
 pub(crate) fn format_job_state(job: &Value) -> String {
     let field = |name: &str| format_cell(&job[name]);
     match job["state"].as_str() {
-        Some("waiting") => format!("waits; due at {}; attempts so far: {}", format_timestamp(job), field("attempts")),
-        Some("running") => format!("runs on {}, in attempt {}", field("node"), field("attempts")),
-        Some("failed") => format!("has failed for good, in attempt {}: {}", field("attempts"), field("error")),
-        _ => "unknown: it has finished, was discarded, or is not in the queue yet".to_owned(),
+        Some("waiting") => format!("waiting; due at {}; attempts so far: {}", format_timestamp(job), field("attempts")),
+        Some("running") => format!("running on {} (attempt {})", field("node"), field("attempts")),
+        Some("failed") => {
+            format!("failed permanently (dead-lettered) in attempt {}: {}", field("attempts"), field("error"))
+        }
+        _ => "unknown: the job has finished, was discarded, or is not in the queue yet".to_owned(),
     }
 }
 
@@ -190,7 +192,7 @@ pub(crate) fn failed_jobs_table(list: &Value) -> TextTable {
 
 pub(crate) fn format_table_rows(answer: &Value) -> String {
     let rows = TextTable::from_json_fields(["key", "value"], &answer["rows"]);
-    format!("{rows}\n{} of {} rows, as they are encoded", rows.rows.len(), answer["total"])
+    format!("{rows}\n{} of {} rows, shown as encoded bytes", rows.rows.len(), answer["total"])
 }
 
 pub(crate) fn node_loads_table(list: &Value) -> TextTable {

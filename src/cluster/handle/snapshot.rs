@@ -288,9 +288,7 @@ fn format_role_hosts(role: &RoleStatus) -> String {
     match (role.unplaced, role.missing()) {
         (Some(why), _) => hosts.push(format!("nowhere: {why}{meant}")),
         (None, 0) => {}
-        (None, missing) => {
-            hosts.push(format!("no eligible node for {missing} more: {} could host the role", role.candidates))
-        }
+        (None, missing) => hosts.push(format!("{missing} more cannot be placed (eligible nodes: {})", role.candidates)),
     }
     hosts.join(", ")
 }

@@ -69,7 +69,10 @@ fn decode_element_change<K: DeserializeOwned, E: DeserializeOwned>(
     raw: &UndecodedTableChange,
 ) -> Result<Change<K, E>, RowError> {
     let UndecodedTableChange::Elements(RowChange { key, old, new, origin }) = raw else {
-        return Err(RowError::Decode { what: "value", why: "the change is not an element change".to_owned() });
+        return Err(RowError::Decode {
+            what: "value",
+            why: "expected a change to a `Set` or `Bag` element".to_owned(),
+        });
     };
     let decode = |element: &Option<WatchedElements>| element.as_ref().and_then(WatchedElements::decode_one).transpose();
     Ok(Change { key: decode_key(key)?, old: decode(old)?, new: decode(new)?, origin: *origin })

@@ -258,7 +258,7 @@ mod tests {
         let nested = format!("a = {}1{}", "${Y:".repeat(1_000), "}".repeat(1_000));
         for (text, said) in [
             ("a = ${Y}", "write ${Y:-default}"),
-            ("\na = '${X'\nb = { c = 1 }", "line 2: `${` has no `}`"),
+            ("\na = '${X'\nb = { c = 1 }", "line 2: `${` has no closing `}`"),
             ("a = '${X:+b}'", "line 1: ${X}: `:+` is not supported"),
             (&nested, "nested more than 8 levels deep"),
             (&"${X}".repeat(3_000), "2048 KiB"),

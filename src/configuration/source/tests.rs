@@ -46,7 +46,7 @@ fn a_wrong_key_or_type_is_shown_with_its_line() {
         ("[roles]\nname = \"gate\"", "roles", "write `[[roles]]`"),
         ("[[roles]]\nname = \"gate\"\npartition = \"quorum\"", "partition", "{ quorum = 3 }"),
         ("net = ", "net", "net"),
-        ("\u{feff}port = '4870'", "port", "without quotes\ncorrect"),
+        ("\u{feff}port = '4870'", "port", "without quotes\nfix"),
         ("broadcast = 'false'", "broadcast", "without quotes"),
         ("cluster =\u{a0}'shop'", "cluster", "a non-ASCII space, U+00A0"),
         ("cluster = “shop”", "cluster", "a typographic quote"),

@@ -24,7 +24,7 @@ impl fmt::Display for Blocker {
             Self::Member { node, lag } => write!(f, "member {node} {lag}"),
             Self::Disk => f.write_str("the writes have not been committed to disk yet"),
             Self::Settling => {
-                f.write_str("all members agree, but the agreement has not been stable for the settle time yet")
+                f.write_str("all members agree, but the agreement has not been stable for `timing.settle` yet")
             }
             Self::Role { role, lag } => write!(f, "role {role:?} {lag}"),
             Self::Unconfirmed { nodes } => {

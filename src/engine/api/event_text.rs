@@ -12,10 +12,12 @@ use std::time::Duration;
 
 use tracing::Level;
 
+use super::disk::SetAsideReason;
 use super::event::Event;
 use super::reasons::{EvictionReason, StopReason};
 use super::status::Unplaced;
 use crate::id::NodeId;
+use crate::membership::DownCause;
 use crate::roles::RoleOrigin;
 use crate::seal::{KeyId, Mode, NotAuthentic, RekeyReason};
 use crate::util::text::Escaped;
@@ -97,8 +99,12 @@ impl Event {
             Self::Joined { node, .. } => EventText::new(INFO, format!("{node} joined")),
             Self::Suspected { node, .. } => EventText::new(DEBUG, format!("{node} is not responding")),
             Self::Down { node, cause, .. } => {
-                let remedy = "restart the node or check its host and the network, and run `unisono forget NAME` only \
-                              if it is permanently gone";
+                let remedy = if matches!(cause, DownCause::Replaced) {
+                    "unless the node was restarted on purpose, check why its process exited"
+                } else {
+                    "restart the node or check its host and the network, and run `unisono forget NAME` only if it is \
+                     permanently gone"
+                };
                 EventText::new(WARN, format!("{node} went down: {cause}")).with_remedy(remedy)
             }
             Self::Left { node, .. } => EventText::new(INFO, format!("{node} left")),
@@ -202,7 +208,8 @@ impl Event {
                 let problem = format!(
                     "this node has left with {rows} rows that are not known to be replicated to any other node"
                 );
-                let remedy = "write these rows again, and in future keep one node running or make the table durable";
+                let remedy = "write these rows again, and in future keep another member running and reachable until \
+                              the node has left, or use durable tables";
                 EventText::new(WARN, problem).with_remedy(remedy)
             }
 
@@ -222,7 +229,11 @@ impl Event {
             }
             Self::DataSetAside { path, reason } => {
                 let problem = format!("the data file was quarantined as {path:?}, because {reason}");
-                let remedy = "check the disk, and delete that file if no rows are missing";
+                let remedy = if matches!(reason, SetAsideReason::Stale { .. }) {
+                    "delete that file if no rows are missing, or run `unisono doctor` to see how to recover them"
+                } else {
+                    "check the disk, and delete that file if no rows are missing"
+                };
                 EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::DirectoryCopied { node } => {
@@ -640,7 +651,6 @@ pub(crate) fn format_node_name_list(nodes: &[NodeId]) -> String {
 mod tests {
     use super::*;
     use crate::id::ReplicaId;
-    use crate::membership::DownCause;
     use crate::roles::RoleSpec;
 
     const REPLICA: ReplicaId = ReplicaId(0xbee);

@@ -46,17 +46,17 @@ pub struct FoundingConfig {
     /// Whether a lone node that bootstrapped while discovery was pending or failing (an unconfirmed node) becomes ready
     /// anyway after 60 s. Default: false, so that a rollout stops at the first node whose lookups fail.
     pub confirm_alone: bool,
-    /// How long saved entities and jobs [wait for the other nodes' disks](crate::guide#avoiding-divergent-histories) after a
-    /// full-cluster restart, measured from when the latest disk rejoined: 0 to 1 day. Default: 10 s. In production, use
-    /// 5 minutes.
+    /// How long saved entities and jobs [wait for the other nodes' disks](crate::guide#avoiding-divergent-histories)
+    /// after a full-cluster restart, measured from when the latest disk rejoined: 0 to 1 day. Default: 10 s. In
+    /// production, use 5 minutes.
     ///
-    /// Anything with the [`Majority`](crate::role::PartitionPolicy::Majority) partition policy waits indefinitely for a
-    /// majority of the disks.
+    /// Roles, entities and queues with the [`Majority`](crate::role::PartitionPolicy::Majority) partition policy wait
+    /// indefinitely for a majority of the disks.
     #[serde(with = "crate::time::span")]
     pub wait_for_disks: Duration,
-    /// Whether this node is a [non-voting member](crate::guide#non-voting-members), as a web node should be. A
-    /// non-voting member counts toward no majority, and hosts nothing that needs a majority or waits for a disk.
-    /// `non_voting` implies `join_only`. Default: false.
+    /// Whether this node is a [non-voting member](crate::guide#non-voting-members). Enable `non_voting` on stateless
+    /// nodes such as web servers. A non-voting member does not count toward a majority, and hosts nothing that needs a
+    /// majority or waits for a disk. `non_voting` implies `join_only`. Default: false.
     #[doc(alias = "learner")]
     pub non_voting: bool,
 }

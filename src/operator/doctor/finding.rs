@@ -135,7 +135,7 @@ pub enum Check {
     TimerOverdue,
     /// This node has reached its limit of active entities for an entity type.
     EntitiesFull,
-    /// A presence on this node has used at least 90 % of its quota.
+    /// A presence set on this node has used at least 90 % of its quota.
     PresenceFull,
     /// The clocks of most members agree with each other, but differ from cluster time by more than 5 s.
     ClusterTime,

@@ -217,7 +217,7 @@ fn diagnose_round_trips(probe_timeout: Duration, answered: &[ObservedPath<'_>]) 
         named.push(format!("{} ms to {there}", round_trip.as_millis()));
     }
     if late.len() > MAX_NAMED_ROUND_TRIPS {
-        named.push(format!("too long to {} more nodes", late.len() - MAX_NAMED_ROUND_TRIPS));
+        named.push(format!("longer than the probe timeout to {} more nodes", late.len() - MAX_NAMED_ROUND_TRIPS));
     }
     let timeout_of = |preset: Preset| preset.timing().membership.probe_timeout;
     let presets = [(Preset::Local, "local"), (Preset::Lan, "lan"), (Preset::Wan, "wan")];

@@ -41,7 +41,7 @@ fn set_aside_finding(path: &Path, last: Option<&(PathBuf, SetAsideReason)>) -> F
         _ => "it is damaged".to_owned(),
     };
     let remedy = if is_stale {
-        "delete that file, or, if it has rows that the cluster lacks, stop this node, rename the file to rows.redb, \
+        "delete that file if no rows are missing; to recover its rows, stop this node, rename the file to rows.redb, \
          and start with `storage.adopt_stale`"
     } else {
         "check the disk, and delete that file if no rows are missing"

@@ -15,7 +15,7 @@ pub(crate) fn type_change_finding(change: TypeChange) -> Finding {
 pub(crate) fn hidden_rows_finding(rows: HiddenRows) -> Finding {
     let HiddenRows { table, count, stored_as, opened_as } = rows;
     let problem = format!(
-        "the table {table:?} is open with the encoding `{opened_as}`, which hides its rows with the encoding \
+        "the table {table:?} is open with the encoding `{opened_as}`, which hides its rows stored with the encoding \
          `{stored_as}` ({count} in total)"
     );
     let remedy = "open the table with its previous value type, and move the rows to a table with a new name";

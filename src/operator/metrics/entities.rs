@@ -73,11 +73,9 @@ impl Metrics {
         });
         add("unisono_job_workers", "Worker nodes in the cluster that run the queue's jobs.", |it| it.workers as f64);
         add("unisono_jobs_paused", "1 while the queue is paused.", |it| it.is_paused.into());
-        add(
-            "unisono_job_refusals_total",
-            "Requests by this node's worker to start a job that were not granted.",
-            |it| it.refusals as f64,
-        );
+        add("unisono_job_refusals_total", "Rejected requests from this node's worker to start a job.", |it| {
+            it.refusals as f64
+        });
         add("unisono_job_successes_total", "Job attempts that succeeded on this node.", |it| it.successes as f64);
         add("unisono_job_failures_total", "Job attempts that failed on this node.", |it| it.failures as f64);
         add(

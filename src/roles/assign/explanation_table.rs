@@ -30,7 +30,7 @@ impl fmt::Display for RemovalReason {
             Self::Beside { role } => write!(f, "releases the role: anti-affinity with the older role {role}"),
             Self::Evened { to } => write!(f, "hands the role over to {to}, which runs at least two fewer instances"),
             Self::Outranked { to } => write!(f, "hands the role over to {to}, which has a higher rendezvous hash"),
-            Self::Shed { to } => write!(f, "hands the role over to {to}: runs more than its fair share"),
+            Self::Shed { to } => write!(f, "hands the role over to {to}: this node runs more than its fair share"),
             Self::Spread { to } => {
                 write!(f, "hands the role over to {to}: its own zone has more instances of the role")
             }
@@ -80,7 +80,7 @@ impl RankedCandidate {
             return chosen.to_string();
         }
         if self.waits {
-            return "gets the role once a role that it has anti-affinity with has stopped".to_owned();
+            return "gets the role once a conflicting role (anti-affinity) has stopped on this node".to_owned();
         }
         if let Some(given_up) = &self.removal {
             return given_up.to_string();

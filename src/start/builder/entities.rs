@@ -104,8 +104,9 @@ impl Builder {
             }
         };
         if handler.is_some() {
-            self =
-                self.role_kind(worker_kind(&entities.name), |_| async { Err("this kind only marks a worker".into()) });
+            self = self.role_kind(worker_kind(&entities.name), |_| async {
+                Err("this role kind only marks a node as a job worker, and cannot run as a role".into())
+            });
         }
         self = self.saved_type::<JobRecord>(entities, None, rescue_jobs);
         let open = move |cluster: &_, is_durable| open_queue(cluster, &spec, is_durable, handler.clone());

@@ -55,7 +55,7 @@ impl std::fmt::Display for ImportCounts {
         write!(f, "rows imported: {imported}, not newer: {not_newer}, removed: {removed}, expired: {expired}; ")?;
         write!(f, "counters skipped: {skipped_counters}")?;
         if *kept_states > 0 {
-            write!(f, "; skipped states, now in the tables entity:NAME/kept: {kept_states}")?;
+            write!(f, "; skipped entity states, retained as conflicting versions in entity:NAME/kept: {kept_states}")?;
         }
         Ok(())
     }

@@ -98,10 +98,10 @@ view of 1, fingerprint f1
   larry   0000000000000001  127.0.0.1:4871  alive     yes
   moe     0000000000000002  127.0.0.1:4872  down      no
   role    kind   wanted  assigned  running  hosts
-  door    door   2       1         1        larry running, no eligible node for 1 more: 1 could host the role
+  door    door   2       1         1        larry running, 1 more cannot be placed (eligible nodes: 1)
   gate-1  gate   1       1         0        larry draining
-  lamp    lamp   1       0         0        larry failed (no power), nowhere: it failed wherever it was tried
-  siren   siren  1       0         0        nowhere: no member registered this kind; did you mean lamp?
+  lamp    lamp   1       0         0        larry failed (no power), nowhere: it failed on every node that tried to run it
+  siren   siren  1       0         0        nowhere: no member has registered this role kind; did you mean lamp?
   table     form  rows  bytes  digest
   vehicles  lww   1     2      00000000000000ff
   scratch   set   1     2      local
