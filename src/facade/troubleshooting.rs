@@ -102,7 +102,7 @@
 //! | Problem | Remedy | Check |
 //! |---|---|---|
 //! | Two nodes share no protocol version (`NoCommonProtocol`). | Upgrade the older nodes. | `no_common_protocol` |
-//! | A change to a role spec or to `balance` has no effect (`RoleSpecDiffers`, `RoleRemoved`, `BalanceDiffers`). | Use the same value on all nodes. To change a role, raise its `revision`. | `setting_differs` |
+//! | A change to a role spec or to the balancing mode has no effect (`RoleSpecDiffers`, `RoleRemoved`, `BalanceDiffers`). | Use the same value on all nodes. To change a role, raise its `revision`. | `setting_differs` |
 //! | A role removed from the configuration still runs, or a rollback has no effect (`RolesUndeclared`). | Run `unisono reset-role NAME`. Set `declarative_roles` on all nodes. | `role_undeclared` |
 //! | Nodes disagree on an entity type's shard count (`EntityShardsDiffer`). | Correct this node's setting. Changing the count requires a full-cluster shutdown. | `setting_differs` |
 //! | Nodes use different types for a table (`SchemaDiffers`). | Finish or roll back the upgrade. | `schema_differs` |

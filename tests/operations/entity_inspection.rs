@@ -96,11 +96,11 @@ async fn a_saved_entity_that_hangs_is_explained_and_ended_without_a_loss() {
     let waiting = call(10);
     wait_for(&server, "entity cart", |it| it["stuck"][0]["waiting"] == 1).await;
     let shard = format!("key 4711 shard {} node gary state in a call for ", cart.shard().unwrap());
-    let saved = r#"saved {"items":3} alarm 2100-01-01T00:00:00.000Z outbox 0 jobs conflicts 0 not settled"#;
+    let saved = r#"saved {"items":3} alarm 2100-01-01T00:00:00.000Z outbox 0 jobs conflicts 0 unresolved"#;
     for part in [&shard, "waiting 1 messages calls 2 in the last minute", saved] {
         assert_output(server.at(), "entity cart 4711", 0, part).await;
     }
-    assert_output(server.at(), "entity cart", 0, "1 entities run stuck KEY NODE STATE").await;
+    assert_output(server.at(), "entity cart", 0, "1 entities are running stuck KEY NODE STATE").await;
     assert_output(server.at(), "entity", 0, "cart 4/4").await;
 
     let reader = serve(Inspector::new(&larry).token(TOKEN));

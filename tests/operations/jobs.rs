@@ -105,11 +105,12 @@ async fn a_queue_is_paused_and_all_its_failed_jobs_are_retried_or_discarded() {
         jobs.enqueue_with(&(), JobOptions::new().key(id)).await.unwrap();
     }
     have_failed(2).await;
-    assert_output(server.at(), "job mail ann", 0, "has failed for good, in attempt 1: no such address").await;
+    assert_output(server.at(), "job mail ann", 0, "failed permanently (dead-lettered) in attempt 1: no such address")
+        .await;
     assert_output(server.at(), "pause mail", 0, "paused").await;
     assert_output(server.at(), "jobs", 0, "1, paused").await;
     assert_output(server.at(), "retry mail --all-failed", 0, "scheduled for retry: 2").await;
-    assert_output(server.at(), "job mail ann", 0, "waits; due at 20").await;
+    assert_output(server.at(), "job mail ann", 0, "waiting; due at 20").await;
     assert_output(server.at(), "resume mail", 0, "resumed").await;
     have_failed(2).await;
     assert_output(server.at(), "discard mail", 2, "required").await;

@@ -287,7 +287,7 @@ async fn pages_hold_each_key_once_and_a_search_finds_all() {
         let found = json(server.at(), &format!("tables {table} --search 69")).await;
         assert_eq!(keys(&found), Vec::from_iter((0..700).filter(|key| key.to_string().contains("69"))));
     }
-    assert_output(server.at(), "tables sets --search 0 --limit 1", 0, "600 more members are not shown").await;
+    assert_output(server.at(), "tables sets --search 0 --limit 1", 0, "600 more elements are not shown").await;
     assert_eq!(value_of(server.at(), "sets 0").await.as_array().unwrap().len(), 700);
 }
 

@@ -50,7 +50,7 @@ fn a_choice_among_interfaces_names_the_others_unless_one_was_asked_for() {
     let links = interfaces(&[("docker0", "10.0.0.1", true), ("eth0", "10.1.0.7", true), ("lo", "127.0.0.1", true)]);
     let pick = |name| pick_own_address(&"0.0.0.0/0".parse().unwrap(), name, &links, &InterfaceRoutes::default());
     let text = pick(None).unwrap().1.unwrap().to_string();
-    assert!(text.contains("takes 10.1.0.7 (eth0) rather than 10.0.0.1 (docker0); set `bind`"), "{text}");
+    assert!(text.contains("uses 10.1.0.7 (eth0) rather than 10.0.0.1 (docker0); set `bind`"), "{text}");
     assert_eq!(pick(Some("docker0")), Some(([10, 0, 0, 1].into(), None)));
 }
 

@@ -111,7 +111,7 @@ fn rows_under_another_encoding_of_an_open_table_are_a_note_until_they_are_gone()
         let findings = upgraded.doctor().await.unwrap();
         let [note] = &findings[..] else { panic!("{findings:?}") };
         assert_eq!((note.check, note.severity), (Check::SchemaDiffers, Severity::Note));
-        assert!(note.problem.ends_with("`named`, which hides its rows with the encoding `lww` (100 in total)"));
+        assert!(note.problem.ends_with("`named`, which hides its rows stored with the encoding `lww` (100 in total)"));
 
         // The remedy, on a further node.
         let mover = start(&cluster, "n3").await;

@@ -52,7 +52,7 @@ fn instances_come_and_go_with_the_suitable_nodes_and_none_is_reported_missing() 
         cluster.assert_converged().await;
         assert_eq!(hosts(&cluster), NAMES);
         assert_eq!(wanted_and_running(&observer).await, (3, 3));
-        assert!(!observer.snapshot().to_string().contains("no eligible node"));
+        assert!(!observer.snapshot().to_string().contains("more cannot be placed"));
         let explained = observer.explain("shipper").await.unwrap().to_string();
         assert!(explained.contains("one on every node asked for, 3 can run, 3 assigned"), "{explained}");
         let first = observer.roles()[0].hosts[0].started;

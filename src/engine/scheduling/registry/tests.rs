@@ -219,7 +219,7 @@ fn differences_are_described_in_words() {
     let declared = gate_spec(1, 0).arguments("north");
     assert_eq!(
         describe_spec_differences(&gate_spec(2, 1), &declared),
-        "revision 1 instead of 0, count 2 instead of 1, other arguments"
+        "revision 1 instead of 0, count 2 instead of 1, different arguments"
     );
     assert_eq!(describe_spec_differences(&declared, &declared), "");
 }
