@@ -134,8 +134,7 @@ fn kinds_of_discovery() -> String {
     text
 }
 
-#[test]
-fn the_reference_has_each_setting_and_variable() {
+fn page() -> String {
     let mut variables = variables();
     assert_eq!(variables["recorder.file"], "UNISONO_RECORD");
     let mut page = format!("{HEAD}\n{COLUMNS}");
@@ -149,12 +148,17 @@ fn the_reference_has_each_setting_and_variable() {
     }
     page += &kinds_of_discovery();
     assert!(variables.is_empty(), "no setting was found for {variables:?}");
-    check_page(&source::path("docs/reference/settings.md"), "the fields of `Settings`", &page);
+    page
+}
+
+#[test]
+fn the_reference_has_each_setting_and_variable() {
+    check_page(&source::path("docs/reference/settings.md"), "the fields of `Settings`", &page());
 }
 
 #[test]
 fn the_listed_values_are_accepted() {
-    let page = source::read("docs/reference/settings.md");
+    let page = page();
     let mut table = "";
     let mut required = "";
     let mut count = 0;
