@@ -68,7 +68,7 @@
 //! | Something is wrong. What now? | [`troubleshooting`] |
 //! | What does a term mean? | [`glossary`] |
 //!
-//! Each subject has its own page:
+//! Each subject has a page:
 //!
 //! | Module | Subject |
 //! |---|---|

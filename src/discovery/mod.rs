@@ -1,7 +1,6 @@
 //! Peer discovery for networks where UDP broadcast is unavailable.
 //!
-//! A discovery strategy looks for peer addresses for as long as the node runs. This example reads peer addresses from a
-//! file:
+//! A discovery strategy looks for peer addresses while the node runs. This example reads peer addresses from a file:
 //!
 //! ```
 //! use unisono::{Cluster, discovery::File};
@@ -27,7 +26,7 @@
 //! `docs/operations.md` has a complete configuration file, and `docs/kubernetes.md` explains the Helm chart.
 //!
 //! A wrong address is harmless, and a failing strategy disconnects no member: the node logs the failure and retries.
-//! But a new node waits for each [`Lookup`]'s first result before it bootstraps a cluster; see
+//! Before bootstrapping a cluster, a new node waits for each discovery [`Lookup`]'s first result; see
 //! [`FoundingConfig`](crate::config::FoundingConfig).
 
 // Input: an external source, such as a list, a subnet or a name server. Output: addresses at which a member *may*

@@ -1,8 +1,8 @@
 //! Node configuration: in code, from a TOML file, or from environment variables.
 //!
 //! With the defaults, nodes on one host discover each other. For several hosts, set [`Config::net`] to their subnet.
-//! [`Settings`] holds every setting; `docs/reference/settings.md` in the repository lists the settings and their
-//! environment variables.
+//! [`Settings`] holds every setting; `docs/reference/settings.md` in the repository lists each with its environment
+//! variable.
 //!
 //! ```
 //! use unisono::{Cluster, config::Settings};
@@ -29,18 +29,17 @@
 //! # Caveats
 //!
 //! - **No file or environment variable is loaded implicitly.** Load settings with [`Settings::from_toml_file`] and
-//!   [`Settings::with_env`]. If you load a [`Config`] instead of `Settings`, the `[founding]` and `[storage]` sections
-//!   are rejected.
+//!   [`Settings::with_env`]. Unlike `Settings`, [`Config`] rejects a file with a `[founding]` or `[storage]` section.
 //! - **Later configuration sources override earlier ones.** Call [`Builder::settings`] first, because it replaces all
 //!   earlier settings.
-//! - **A misspelt key in a file is an error**, but a misspelt environment variable is only logged. Install your
-//!   `tracing` subscriber before you load settings.
-//! - **A duration without a unit is in milliseconds.** `unisono doctor --config FILE` reports durations that may lack
-//!   their unit.
-//! - **All nodes need the same `cluster` and `port`** for broadcast discovery. All nodes should also use the same
-//!   timing [`Preset`].
-//! - **A running node can change** its timing settings ([`Cluster::set_timing`]), its discovery settings
-//!   ([`Cluster::set_discovery`]) and its roles ([`Cluster::add_role`]).
+//! - **A misspelt key in a file is an error**, but a misspelt environment variable is only logged, so install your
+//!   `tracing` subscriber before loading settings.
+//! - **A duration without a unit is in milliseconds**, and `unisono doctor --config FILE` flags durations that may
+//!   be missing a unit.
+//! - **All nodes need the same `cluster` and `port`** for broadcast discovery, and should use the same timing
+//!   [`Preset`].
+//! - **A running node can change** its timing settings ([`Cluster::set_timing`]), discovery settings
+//!   ([`Cluster::set_discovery`]) and roles ([`Cluster::add_role`]).
 
 #[cfg(doc)]
 use crate::{

@@ -19,9 +19,9 @@
 //! # }
 //! ```
 //!
-//! The doctor checks membership and roles cluster-wide. Settings, disks, data types, timers, entities and presence are
-//! checked only on the local node, and only that node's network paths are probed. So run the doctor on the node that
-//! has the problem. [`troubleshooting`](crate::troubleshooting) lists the remedies.
+//! The doctor checks membership and roles cluster-wide. Run the doctor on the affected node: it checks only its own
+//! node's settings, disks, data types, timers, entities, presence and network paths.
+//! [`troubleshooting`](crate::troubleshooting) lists the remedies.
 
 pub use crate::cluster::RoundTripError;
 pub use crate::operator::doctor::{Check, Finding, Severity};

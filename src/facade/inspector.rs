@@ -14,8 +14,8 @@
 //! # }
 //! ```
 //!
-//! The inspector shows the cluster as its node sees it. The inspector also retains the last 1,000 events, and recent
-//! role moves and load changes. By default, the inspector is read-only and hides table contents.
+//! The inspector shows the cluster as its node sees it, and retains the last 1,000 events plus recent role moves and
+//! load changes. By default, the inspector is read-only and hides table contents.
 //!
 //! # Who can do what
 //!
@@ -30,11 +30,11 @@
 //! Without a token, every program on the host can use all enabled endpoints. A token is required to listen on a
 //! non-loopback address, or to mount the [router](Inspector::router) in your own web server.
 //!
-//! **Behind a reverse proxy, set a token even on loopback.** nginx rewrites the `Host` header, so the inspector treats
+//! **Behind a reverse proxy, set a token even on loopback:** nginx rewrites the `Host` header, so the inspector treats
 //! every proxied request as local. `docs/service.md` has an nginx configuration.
 //!
 //! Tokens are sent unencrypted, so use a TLS proxy on untrusted networks. Give Prometheus only the metrics token, so
-//! that someone who reads the scrape configuration cannot change rows or drain a node.
+//! that readers of the scrape configuration cannot change rows or drain a node.
 //!
 //! # Routes
 //!
@@ -42,7 +42,7 @@
 //! |---|---|
 //! | `/` | the web UI |
 //! | `/alive` | liveness probe: 200 if the node's event loop responds within 5 s, otherwise 503 |
-//! | `/ready` | readiness probe: 200 once the node has finished its initial sync or bootstrapped a cluster; 503 before that, while it [may have missed a running cluster](crate::Status::unconfirmed), and during shutdown |
+//! | `/ready` | readiness probe: 200 once the node has finished its initial sync or bootstrapped a cluster; 503 before that, while [incomplete discovery may be hiding an existing cluster](crate::Status::unconfirmed), and during shutdown |
 //! | `/metrics` | Prometheus [metrics](crate::metrics) |
 //! | `/api/…` | the JSON API; [`Inspector`] lists its routes |
 //!
@@ -53,11 +53,10 @@
 //! The inspector shows a table as JSON if the table is marked [readable](crate::Table::readable), and as encoded bytes
 //! otherwise. `unisono set` takes keys and values as JSON; strings need no quotes.
 //!
-//! - **`unisono set` rejects a value that does not match the table's type**, such as a value with an unknown field. A
-//!   node knows only the fields compiled into it, so during a rolling upgrade, send `unisono set` to a node that runs
-//!   the newer version.
-//! - **JSON cannot represent every value**, for example `Some(None)`. `unisono get` flags values that JSON cannot
-//!   represent, and `unisono set` refuses to edit them.
+//! - **`unisono set` rejects a value that does not match the table's type**, such as a value with an unknown field.
+//!   During a rolling upgrade, send `unisono set` to an upgraded node, because older nodes do not know new fields.
+//! - **`unisono get` flags values that JSON cannot represent**, such as `Some(None)`, and `unisono set` refuses to edit
+//!   them.
 //! - **The [event log](crate::Cluster::story) records each change made through the inspector**, without the value.
 //!   `unisono record` prints the event log.
 

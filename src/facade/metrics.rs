@@ -19,10 +19,9 @@
 //! # }
 //! ```
 //!
-//! Each metric has a [help text](Metric::help) that says what it means. The `unisono_storage_*` metrics need a data
-//! directory. No metric label contains a member name. Up to 1,000 roles or tables get their own label value, and the
-//! rest are aggregated as `(other)`. All shards of an entity type, such as `cart`, are reported as one role,
-//! `entity:cart`.
+//! Each metric has a [help text](Metric::help). The `unisono_storage_*` metrics exist only with a data directory. No
+//! metric label contains a member name. Label cardinality is capped at 1,000 roles or tables; the rest are aggregated
+//! as `(other)`. All shards of an entity type, such as `cart`, are reported as one role, `entity:cart`.
 //!
 //! In the repository, `docs/operations.md` says which metrics to alert on, and `examples/kubernetes/monitoring` has
 //! alert rules and a dashboard.

@@ -9,7 +9,7 @@
 //! # Beethoven
 //!
 //! The program below starts two nodes in one process, with a complete configuration and a server that reports its load.
-//! The comments name each part's equivalent in [Beethoven](https://github.com/jimurrito/Beethoven).
+//! The example's code comments name the equivalents in [Beethoven](https://github.com/jimurrito/Beethoven).
 //!
 //! ```
 //! use std::time::Duration;
@@ -99,16 +99,16 @@
 //!
 //! | In Beethoven | In unisono | What differs |
 //! |---|---|---|
-//! | `cluster_net`, `cluster_net_mask` | [`net`](crate::Config::net) | A node sends a broadcast instead of trying each address. |
-//! | `listener_port` | [`port`](crate::Config::port) | The port is UDP. Each node also has an [`own_port`](crate::Config::own_port) for all other traffic. |
-//! | `common_random_backoff` | [`alone_after_least`](crate::config::TimingConfig::alone_after_least), `alone_after_most` | The two settings bound how long a new node searches for peers before it bootstraps a cluster; they are not a backoff between attempts. |
+//! | `cluster_net`, `cluster_net_mask` | [`net`](crate::Config::net) | A node finds peers by UDP broadcast instead of scanning the subnet. |
+//! | `listener_port` | [`port`](crate::Config::port) | `port` is for UDP discovery; all other traffic uses each node's [`own_port`](crate::Config::own_port). |
+//! | `common_random_backoff` | [`alone_after_least`](crate::config::TimingConfig::alone_after_least), `alone_after_most` | The settings bound how long a new node searches for peers before bootstrapping a cluster; they are not a retry backoff. |
 //! | `use_az_net` | `Cluster::leave_when_taken` (feature `clouds`) | The node leaves before Azure, AWS or Google Cloud preempts its spot instance. You must still set `net`. |
-//! | `roles` | [roles](crate::role) | A role names a *kind* instead of a module. You register the code for each kind on the builder. |
+//! | `roles` | [roles](crate::role) | Instead of a module, a role names a *role kind*: code that you register on the builder. |
 //! | `DistrServer` | [`DistrServer`](crate::server) | The server's [table](crate::table) has typed keys and values. Unlike Mnesia, it has no distributed transactions: concurrent writes are merged. |
-//! | `create_action`, `entry_point` | [`created`](crate::DistrServer::created), [`init`](crate::DistrServer::init) | Both methods are optional. |
+//! | `create_action`, `entry_point` | [`created`](crate::DistrServer::created), [`init`](crate::DistrServer::init) | Both server initialization callbacks are optional. |
 //! | `subscribe?: true` | [`ServerConfig::changes`](crate::server::ServerConfig::changes) | Table changes arrive in `handle_change`. |
-//! | `signal` | [`signals!`](crate::signals!) | The macro generates a struct with methods for each signal. |
-//! | `allocate`, `allocation_list` | [the same names](crate::load) | `allocate_spread` spreads a burst of requests over all nodes but the busiest. |
+//! | `signal` | [`signals!`](crate::signals!) | The macro generates a struct with methods to update each load signal. |
+//! | `allocate`, `allocation_list` | [the same names](crate::load) | Both rank nodes by load. For bursts, `allocate_spread` picks the less busy of two random nodes. |
 //!
 //! # libcluster and peerage
 //!
@@ -143,7 +143,7 @@
 //! | `Horde.Registry` | [`role`](crate::Cluster::role), [`lookup`](crate::Cluster::lookup) | You call a role by its name, without registering it. |
 //! | `UniformQuorumDistribution` | [`Majority`](crate::role::PartitionPolicy::Majority) | The quorum requirement is set per role. |
 //! | `process_redistribution` | [`balance`](crate::Config::balance) | By default, running roles are rebalanced onto new nodes. `off` corresponds to `:passive`. |
-//! | `members: :auto` | no setting | Every node that has registered a role kind can run roles of that kind. |
+//! | `members: :auto` | no setting | Every node automatically qualifies for the role kinds that it registers. |
 //!
 //! # Akka
 //!

@@ -2,8 +2,8 @@
 //!
 //! With the feature `opentelemetry`, a message sent within a span carries the W3C trace context. Add the
 //! **tracing-opentelemetry 0.34** layer (with opentelemetry 0.33) to your subscriber; other versions do not work. Leave
-//! the layer's `with_context_activation` option enabled, and let the layer receive `INFO` spans of the target
-//! `unisono`, as `examples/support/traces.rs` does.
+//! the OpenTelemetry layer's `with_context_activation` option enabled, and do not filter out `INFO` spans of the target
+//! `unisono`; see `examples/support/traces.rs`.
 //!
 //! To send the traces of the `shop` example to Jaeger:
 //!
@@ -73,8 +73,8 @@
 //!
 //! - Timer ticks, alarms, and messages through a [`LocalServer`] do not propagate the trace context.
 //! - Baggage is not propagated, and `tracestate` is truncated to 512 bytes.
-//! - If a trace context is malformed or makes its message too large, the message is delivered without the context. When
-//!   a saved entity enqueues a job, however, the job's trace context counts towards the entity's state size limit.
+//! - If a trace context is malformed or makes its message too large, the message is delivered without the context. The
+//!   trace context of a job that a saved entity enqueues counts towards the entity's state size limit.
 
 #[cfg(doc)]
 use crate::{entity::EntityMailbox, role::Mailbox, server::LocalServer, topic::Subscription};

@@ -1,7 +1,7 @@
 //! Troubleshooting: symptoms and their remedies.
 //!
-//! **Do not restart all nodes.** Tables that are not [durable](crate::storage) exist only in memory. Run these
-//! commands first:
+//! **Do not restart all nodes:** tables that are not [durable](crate::storage) exist only in memory. Run these commands
+//! first:
 //!
 //! ```sh
 //! unisono doctor                  # each problem with its remedy
@@ -32,8 +32,8 @@
 //! | Rows were removed by mistake. | Restore a backup with [`Cluster::restore`](crate::Cluster::restore). Preview it with `unisono restore FILE --dry-run`. |
 //! | A node rejects its data directory. | The [`StorageError`](crate::error::StorageError) names the remedy. Each node needs its own writable directory, from the same cluster and in a format that its release supports. |
 //! | Rows are lost after a full-cluster restart. | Make the table durable, and give each node a data directory. |
-//! | Rows are stale after a full-cluster restart. | Start the remaining nodes. `founding.min_nodes` makes the cluster wait for them. |
-//! | Memory usage grows. | Check `unisono tables`. If rows accumulate, set a TTL or a quota. If tombstones accumulate, restart the Down member or run `unisono forget NODE`. |
+//! | Rows are stale after a full-cluster restart. | Start the remaining nodes. Set `founding.min_nodes` so that startup waits for them. |
+//! | Memory usage grows. | Check `unisono tables`. If rows accumulate, set a TTL or a quota. If tombstones accumulate, restart any Down member or run `unisono forget NODE`. |
 //! | `wait_durable` times out. | Use a faster disk, or write less. |
 //! | A subscriber misses messages. | Consume faster, raise the subscription's capacity, or use `publish_within` for backpressure. |
 //! | A distributed trace breaks at a call. | Look for duplicate OpenTelemetry crates with `cargo tree -d`; [`traces`](crate::traces) lists the required versions. |
@@ -41,9 +41,9 @@
 //!
 //! # Problems that the doctor finds
 //!
-//! `unisono doctor` reports each problem below for as long as it persists. A name in parentheses is the
-//! [`Event`](crate::Event) or metric that also signals the problem. The last column is the name of the
-//! [`Check`](crate::doctor::Check) in the output of `unisono doctor --json`.
+//! `unisono doctor` reports each problem below while it persists. A name in parentheses is the [`Event`](crate::Event)
+//! or metric that also signals the problem. The last column names the [`Check`](crate::doctor::Check) in the output of
+//! `unisono doctor --json`.
 //!
 //! ## Network and members
 //!
@@ -51,18 +51,18 @@
 //! |---|---|---|
 //! | A member appears dead (`Down`). | If it refuses connections, start its process. Otherwise check its host and the network. | `unreachable` |
 //! | Two nodes cannot reach each other (`LinkBroken`, `Unanswered`). | Allow TCP and 1,200-byte UDP datagrams in both directions. | `udp_blocked`, `tcp_blocked`, `path_mtu`, `unreachable` |
-//! | A node responds, but joining through it fails (`CannotJoin`). | Open the TCP port, or correct `advertise`. | `advertise`, `tcp_blocked` |
-//! | Discovery did not respond at startup (`Unconfirmed`). | Fix the discovery lookup. Stop no other node until this node's `/ready` returns 200. | `unconfirmed` |
+//! | A seed node responds, but joining it fails (`CannotJoin`). | Open the TCP port, or correct the `advertise` address. | `advertise`, `tcp_blocked` |
+//! | Discovery did not respond at startup, so this node may have missed a running cluster (`Unconfirmed`). | Fix the discovery lookup. Stop no other node until this node's `/ready` returns 200. | `unconfirmed` |
 //! | Discovery found no node (`FoundedAfterEmptyLookup`). | Unless this is the first node, correct the DNS name or selector. Test it with `unisono discover --config FILE`. | `empty_lookup` |
 //! | The node listens on loopback, but its peers do not (`LoopbackOnly`). | Set `net` to the peers' subnet. | `subnet` |
 //! | Two processes share a node name (`NameTaken`). | Give each a unique `node` setting. | `duplicate_name` |
 //! | A process uses a different cluster key (`NotAuthentic`, `KeyRefused`). | If it belongs to this cluster, give it this cluster's key. | `other_key` |
-//! | The key file is invalid (`KeyFileIgnored`). | Fix it before the next restart. | `key_file` |
+//! | The cluster key file is invalid (`KeyFileIgnored`). | Fix it before the next restart. | `key_file` |
 //! | The host lost its IP address (`AddressLost`). | Check its network interface. | `subnet` |
 //! | Round-trip times exceed the probe timeout. | Use the `wan` preset on all nodes. | `round_trip` |
-//! | This node was repeatedly declared dead (`Unready`). | Check its load and its network link. | `unready` |
-//! | An application is blocked, so calls time out (`Stalled`). | Move blocking code into `spawn_blocking`, or add CPU. | `stalled` |
-//! | Two members' tables do not converge (`table_difference_seconds`). | Allow TCP in both directions, and check that the bandwidth suffices for the write rate. | `tables_differ` |
+//! | This node is flapping: peers repeatedly declared it dead (`Unready`). | Check its load and its network link. | `unready` |
+//! | A member's async runtime is blocked, so calls time out (`Stalled`). | Move blocking code into `spawn_blocking`, or add CPU. | `stalled` |
+//! | Two members' tables do not converge (`table_difference_seconds`). | Allow TCP in both directions, and ensure enough bandwidth for the write rate. | `tables_differ` |
 //! | A member's clock is ahead (`ClockAhead`). | Run NTP on its host. | `clock` |
 //! | Cluster time differs from most members' clocks (`clock_offset_seconds`). | Wait a minute: cluster time corrects itself. | `cluster_time` |
 //!
@@ -70,44 +70,44 @@
 //!
 //! | Problem | Remedy | Check |
 //! |---|---|---|
-//! | No node can run a role (`RoleUnplaced`). | Register its role kind, or give a node the required labels. If your code dropped an entity type, run `unisono remove-entity-type NAME`. | `role_unplaced` |
+//! | No node can run a role (`RoleUnplaced`). | Register its role kind, or give a node the required labels. For an entity type deleted from your code, run `unisono remove-entity-type NAME`. | `role_unplaced` |
 //! | A role has too few or too many instances (`RoleGap`, `RoleOverlap`). | `unisono explain ROLE` shows why. | `role_count` |
-//! | A role keeps failing (`RoleGaveUp`). | Read its error. Returning `Ok` before a stop request also counts as a failure. | `role_fails` |
+//! | A role keeps failing (`RoleGaveUp`). | Read its error. A role that returns `Ok` without being asked to stop also counts as failed. | `role_fails` |
 //! | A role hangs during startup (`RoleStartSlow`). | Find what it is waiting for, or set `role_start_deadline`. | `role_start_slow` |
 //! | Quorum is lost because nodes are missing (`MajorityLost`, `EvictedStillCount`). | Start them, or run `unisono forget` for permanently lost nodes. | `majority_lost`, `evicted_still_count` |
 //! | Diskless or non-voting nodes count towards the quorum (`VotersWithoutDisk`, `NonVotersVote`). | Upgrade all nodes, and set `founding.non_voting` on diskless nodes. | `unwanted_voters` |
 //! | A timer is overdue (`timer_overdue_seconds`). | Look for a tick handler that hangs or never calls `done`. | `timer_overdue` |
 //! | A node has reached its entity limit (`entities_active`). | Raise `max_active`, or add nodes. | `entities_full` |
 //! | An entity hangs (`EntityStartSlow`). | Run `unisono end-entity TYPE KEY`. Look for entities that call each other, and set timeouts and `start_deadline`. | `entities_hang` |
-//! | A saved entity is missing updates after a conflict (`EntityConflicts`). | Reapply the updates from the [conflicting version](crate::entity), then discard that version with `dismiss_kept_version`. | `kept_versions` |
-//! | An entity's alarm fails, or a queue rejects its outbox job (`EntityRetries`). | Fix the cause that the event names. | `entities_retry` |
+//! | A saved entity is missing updates after a write conflict (`EntityConflicts`). | Reapply the updates from the [conflicting version](crate::entity), then discard that version with `dismiss_kept_version`. | `kept_versions` |
+//! | An entity's alarm handler fails, or a queue rejects a job from the entity's transactional outbox (`EntityRetries`). | Fix the cause that the event names. | `entities_retry` |
 //! | A job is dead-lettered (`JobFailed`). | Read its error with `unisono jobs QUEUE`, then `retry` or `discard` it. | `jobs_failed` |
-//! | Workers keep crashing on suspected poison jobs. | Find out why the workers crash. If no job is the cause, raise `max_attempts`. | `jobs_suspect` |
+//! | Workers keep crashing on suspected poison jobs. | Investigate the crashes. If no job is the cause, raise `max_attempts`. | `jobs_suspect` |
 //! | A queue has jobs but no worker. | Start a node with the queue's handler and required labels. | `no_worker` |
-//! | An overloaded mailbox is rejecting calls (load shedding). | Spread the calls over more keys or instances, or make callers back off. | `mailbox_overload` |
+//! | An overloaded mailbox is rejecting calls (load shedding). | Spread the calls over more entities or role instances, or make callers back off. | `mailbox_overload` |
 //!
 //! ## Disks and memory
 //!
 //! | Problem | Remedy | Check |
 //! |---|---|---|
-//! | After a full-cluster restart, calls wait for absent nodes' data (`DisksAwaited`). | Start the listed nodes. For a lost node, run `unisono forget`, or start a replacement with its name and an empty disk. | `disks_awaited` |
-//! | After a full-cluster restart, a node rejoined without its previous data volume (`DiskReplaced`). | If the volume still exists, restart the node with it, and check for conflicting entity versions. | `disk_replaced` |
-//! | A disk is full or failing (`StorageFailed`, `HostDiskFails`). | Free space, or repair the disk. To free space, clear a table or remove a contiguous key range. Keep the node running: it retries automatically. | `disk_fails` |
-//! | A corrupt or stale data file was quarantined (`DataSetAside`). | Check the disk. If no rows are missing, delete the file. Otherwise [import a backup, or adopt the stale file](crate::storage). | `data_set_aside` |
+//! | After a full-cluster restart, calls block until nodes with persisted data rejoin (`DisksAwaited`). | Start the listed nodes. For a lost node, run `unisono forget`, or start a replacement with its name and an empty disk. | `disks_awaited` |
+//! | After a full-cluster restart, a node rejoined without its previous data volume (`DiskReplaced`). | If the volume still exists, restart the node with it, and check saved entities for write conflicts. | `disk_replaced` |
+//! | A disk is full or failing (`StorageFailed`, `HostDiskFails`). | Repair the disk, or free space: clear a table or remove a contiguous key range. Keep the node running: it retries automatically. | `disk_fails` |
+//! | A corrupt or stale data file was quarantined (`DataSetAside`). | Check the disk. If no rows are missing, delete the file. Otherwise [import a backup, or load the stale file with `adopt_stale`](crate::storage). | `data_set_aside` |
 //! | The container has too little memory for a restart. | Raise its memory limit. Startup needs up to twice the memory that the rows occupy. | `memory_limit` |
-//! | A presence collection is near its quota (`presence_bytes`). | Drop the `Tracked` guards of disconnected clients, or raise the quota. | `presence_full` |
+//! | A presence set is near its size quota (`presence_bytes`). | Drop disconnected clients' presence entries (`Tracked` guards), or raise the quota. | `presence_full` |
 //!
 //! ## Upgrades
 //!
 //! | Problem | Remedy | Check |
 //! |---|---|---|
 //! | Two nodes share no protocol version (`NoCommonProtocol`). | Upgrade the older nodes. | `no_common_protocol` |
-//! | A change to a role spec or to the balancing mode has no effect (`RoleSpecDiffers`, `RoleRemoved`, `BalanceDiffers`). | Use the same value on all nodes. To change a role, raise its `revision`. | `setting_differs` |
-//! | A role removed from the configuration still runs, or a rollback has no effect (`RolesUndeclared`). | Run `unisono reset-role NAME`. Set `declarative_roles` on all nodes. | `role_undeclared` |
+//! | Changing a role's configuration or the balancing mode has no effect (`RoleSpecDiffers`, `RoleRemoved`, `BalanceDiffers`). | Use the same value on all nodes. To change a role, raise its `revision`. | `setting_differs` |
+//! | A role removed from the configuration still runs, or ignores a configuration rollback (`RolesUndeclared`). | Run `unisono reset-role NAME`. Set `declarative_roles` on all nodes. | `role_undeclared` |
 //! | Nodes disagree on an entity type's shard count (`EntityShardsDiffer`). | Correct this node's setting. Changing the count requires a full-cluster shutdown. | `setting_differs` |
 //! | Nodes use different types for a table (`SchemaDiffers`). | Finish or roll back the upgrade. | `schema_differs` |
 //! | Messages or presence entries fail to deserialize (`NotUnderstood`). | Finish or roll back the upgrade. In future, use the [self-describing encoding](crate::versions). | `undecodable_messages` |
-//! | A table's stored types differ from the program's (`StoredTypesDiffer`). | Roll back the upgrade promptly, then [migrate](crate::storage) the rows. | `stored_types_differ` |
+//! | A table's schema on disk differs from the program's (`StoredTypesDiffer`). | Roll back the upgrade promptly, then [migrate](crate::storage) the rows. | `stored_types_differ` |
 //! | Stored rows fail to deserialize (`Table::skipped`). | Migrate or remove them. | `undecodable_rows` |
 //!
 //! ## Settings and the host
@@ -116,12 +116,12 @@
 //! |---|---|---|
 //! | An invalid setting prevents startup. | Correct the setting that the finding names. | `config` |
 //! | Broadcasts reach no other node. | Open the cluster's UDP port, or set up [discovery](crate::discovery). | `broadcast` |
-//! | A process uses a different cluster name. | If it belongs to this cluster, correct its cluster name. | `other_cluster` |
-//! | Discovery finds hosts, but not their port. | Set `own_port` on all nodes, or the discovery strategy's `port`. | `port_unknown` |
+//! | A process uses a different cluster name. | If it belongs to this cluster, correct the name. | `other_cluster` |
+//! | Discovery finds hosts, but not their port. | Pin each node's port with `own_port`, or set the discovery strategy's `port`. | `port_unknown` |
 //! | Discovery lookups keep failing. | `unisono discover --config FILE` prints the error. | `discovery_stale` |
 //! | Kubernetes rejects the service account. | Mount its token, and grant the RBAC rule that the finding names. | `rbac` |
 //! | The AWS metadata service returns no token. | Raise the instance's metadata hop limit to 2. | `hop_limit` |
-//! | A node with a cluster key accepts unencrypted traffic. | Switch to the `require` mode once all nodes have the key. | `plain_traffic` |
+//! | A node with a cluster key accepts unencrypted traffic. | Set the encryption mode to `require` once all nodes have the key. | `plain_traffic` |
 //! | A node has durable tables but no data directory. | Set `storage.data_dir`. | `no_data_dir` |
 //! | Disk commits are lagging. | Use a faster disk, or write less. | `disk_lags` |
 //! | Some checks did not complete. | Rerun the doctor, on another node too. | `incomplete` |
@@ -133,7 +133,7 @@
 //! | Metric | Remedy |
 //! |---|---|
 //! | `unisono_agreed` stays 0: the members disagree on membership or roles. | `unisono top` shows the lagging member. |
-//! | `unisono_health_score` or `unisono_suspicions_refuted_total` rises. | Give the node more CPU, and check its network link. |
+//! | `unisono_health_score` (0 is healthy) or `unisono_suspicions_refuted_total` (false failure suspicions) rises. | Give the node more CPU, and check its network link. |
 //! | `unisono_probe_rtt_seconds` approaches the probe timeout (0.07 s with the `lan` preset). | Use the `wan` preset. |
 //! | `unisono_streams_total` shows failed connections. | Open the TCP port. |
 //! | `unisono_repair_sessions_total` or `unisono_topic_retransmissions_total` rises faster than usual. | Look for UDP packet loss and dropped TCP connections. |
@@ -142,17 +142,17 @@
 //! | `unisono_timer_missed_total` rises without an outage. | Ticks take longer than the timer's period: speed them up, or lengthen the period. |
 //! | `unisono_entity_starts_total` rises fast. | Raise `idle`, the passivation timeout. |
 //! | `unisono_entities_starting` stays at `max_starting`. | Raise `max_starting`, or add nodes. |
-//! | `unisono_entity_repeated_calls_total` rises fast. | Look for broken network links. |
+//! | `unisono_entity_repeated_calls_total` (deduplicated retries) rises fast. | Look for broken network links. |
 //! | `unisono_calls_total` shows timeouts. | Look for a stalled member. |
-//! | `unisono_topic_copies_total` shows messages rejected by a send queue. | Restart the Down member, or use `publish_within` for backpressure. |
-//! | `unisono_topic_subscribers` or `unisono_presence_tracked` keeps growing. | Drop the subscriptions and `Tracked` guards of disconnected clients. |
-//! | `unisono_table_tombstones` or `unisono_presence_hidden` keeps growing. | Restart the Down member, or run `unisono forget NODE`. |
+//! | `unisono_topic_copies_total` shows messages rejected by the send queue to a peer. | Restart that peer if it is Down, or use `publish_within` for backpressure. |
+//! | `unisono_topic_subscribers` or `unisono_presence_tracked` keeps growing. | Drop disconnected clients' subscriptions and presence entries (`Tracked` guards). |
+//! | `unisono_table_tombstones` or `unisono_presence_hidden` keeps growing. | A Down member blocks garbage collection: restart it, or run `unisono forget NODE`. |
 //! | `unisono_table_conflicts_total` rises. | Use a `Counter`, a `Set`, or a single writer. |
 //! | `unisono_storage_file_bytes` exceeds the free disk space. | Enlarge the disk: the data file may double in size. |
 //!
 //! # Warnings about past events
 //!
-//! The warnings below describe one-time events, not ongoing conditions, so `unisono doctor` does not report them.
+//! `unisono doctor` reports only ongoing conditions, not the one-time events below.
 //!
 //! | What happened | Remedy |
 //! |---|---|
@@ -163,13 +163,13 @@
 //! | A graceful shutdown stopped a role before its replacement was up (`HandoverTimedOut`). | Set `leave_timeout` to more than twice the role's startup time. |
 //! | An evicted member rejoined, so finished jobs may run again (`JobsMayRepeat`). | Check the side effects of non-idempotent jobs. |
 //! | Casts (one-way messages) were dropped (`CastsDropped`). | If a queue was full, use `cast_within`. If loss is unacceptable, use calls. |
-//! | A running machine may have been cloned (`ReplicaChanged`, `Rekeyed`). | Clone a machine before its node starts, never while it runs. |
+//! | A running VM may have been cloned (`ReplicaChanged`, `Rekeyed`). | Clone a VM only before its node starts. |
 //! | A role's task failed and is being restarted (`RoleStopped`). | Read the error in the event. |
 //! | Cluster time jumped (`TimeCorrected`, `TimerRewound`). | Check the hosts' clocks. |
 //! | A node stopped because its data directory is a copy of a live member's (`DirectoryCopied`). | Empty the copied directory, or set `storage.detach`. |
-//! | A node bootstrapped a cluster while its network link was down (`FoundedWithoutCarrier`). | If other hosts are running, set `founding.min_nodes` to a majority of the voters. |
-//! | The cluster timed out waiting for absent nodes' data (`DisksGivenUp`). | When those nodes rejoin, check for conflicts and repeated jobs. Raise `wait_for_disks`. |
-//! | A node was slow to persist a new member in its list of nodes with disks (`DiskListLags`). | Check the load on its disk. |
+//! | A node bootstrapped a cluster while its network link was down (`FoundedWithoutCarrier`). | If other hosts are running, prevent split brain: set `founding.min_nodes` to a majority of the voters. |
+//! | A restarted cluster timed out waiting for nodes with persisted data (`DisksGivenUp`). | When they rejoin, check for entity conflicts and repeated jobs. Raise `wait_for_disks`. |
+//! | A node was slow to record that a new member stores data, so a full-cluster restart might not have waited for that member (`DiskListLags`). | Check the node's disk load. |
 //!
-//! If no symptom on this page matches, run `unisono record`, which prints recent events with their causes. The
-//! [`recorder`](crate::recorder) can also record a whole run for replay.
+//! If no symptom above matches, run `unisono record`, which prints recent events with their causes. The
+//! [`recorder`](crate::recorder) can record all of a node's inputs for replay.

@@ -14,9 +14,9 @@
 //! - [`TestCluster`] tests your application, with its own roles and `Cluster` handles. The `TestCluster` documentation
 //!   is a tutorial.
 //! - [`LoopbackCluster`] starts real nodes, for an application that needs sockets or threads.
-//! - [`Simulation`] drives individual nodes step by step.
-//! - [`Trial`] injects faults derived from a random seed, removes them, and asserts that the cluster recovers. A
-//!   `Trial` checks invariants throughout the run. `examples/simulate` runs thousands of trials.
+//! - [`Simulation`] lets a test advance simulated nodes step by step.
+//! - [`Trial`] injects faults derived from a random seed, removes them, and asserts that the cluster recovers, checking
+//!   invariants throughout. `examples/simulate` runs thousands of randomized fault-injection trials.
 //!
 //! ```
 //! use std::time::Duration;
