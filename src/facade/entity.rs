@@ -95,9 +95,8 @@
 //! | all nodes lose power | the [last writes](crate::storage#durability-guarantees) are lost, unless you set [`wait_for_disk`] | as by default |
 //!
 //! Surviving one node's failure without loss requires that the live members reach each other; surviving a power loss
-//! requires [data directories](crate::storage). In the
-//! [cases where both sides of a partition count a majority](crate::guide#role-guarantees), `Majority` guarantees no
-//! more than the default policy.
+//! requires [data directories](crate::storage). `Majority` cannot prevent split brain if
+//! [each side of a partition believes it has a majority](crate::guide#role-guarantees).
 //!
 //! - **Calls survive a host failure.** The library retries the call on the next host, and the state changes exactly
 //!   once, unless a fault loses acknowledged changes. But your `call` method may run twice, so use an idempotency key
@@ -112,7 +111,7 @@
 //! - **An entity whose state fails to deserialize rejects calls**, and is never reset. For schema evolution, give each
 //!   new field `#[serde(default)]`.
 //! - **After a full-cluster restart, calls wait for the other nodes to rejoin with their disks**, by default for 10 s.
-//!   Entity states on a disk that rejoins later are treated as conflicts.
+//!   Entity states on a disk that misses the rejoin deadline are treated as conflicts.
 //! - **A deleted entity can reappear** when a member rejoins that was unreachable long enough to be evicted (by
 //!   default, an hour).
 //!
@@ -152,24 +151,25 @@
 //!
 //! # Transactions across two entities
 //!
-//! **A call from one entity to another is not atomic with the caller's state change.** The call can take effect even if
-//! the caller's own changes are rolled back, and is repeated if the caller's host fails. An account that debits itself
-//! and calls the payee can therefore create money. A job that simply credits the payee can also create money, because a
-//! job [can run twice](crate::job#when-a-job-runs-twice). Two entities that call each other deadlock and time out.
+//! **A call from one entity to another is not atomic with the caller's state change.** A call to another entity can
+//! take effect even if the caller's changes are rolled back, and is repeated if the caller's host fails. So an account
+//! that debits itself and calls the payee can cause a double or unfunded credit. A job that simply credits the payee
+//! [can run twice](crate::job#when-a-job-runs-twice), and so pay twice. Two entities that call each other deadlock and
+//! time out.
 //!
 //! Instead, use the transactional outbox: save the debit atomically with a job whose steps are all idempotent:
 //!
-//! 1. The payee accepts or rejects the credit, and records its answer under the job id.
+//! 1. The payee accepts or rejects the credit, and records its answer with the job id as idempotency key.
 //! 2. The payer settles the transfer, and refunds itself if the payee rejected the credit.
 //! 3. The payee deletes its record of the job id, so both accounts store only in-flight transfers.
 //!
-//! A frozen worker could resend the credit after the transfer has completed. To prevent a double credit, the job first
-//! gets a single-use ticket from the payee, and then checks that the transfer is still pending. When the payee deletes
-//! its record of the job id, the ticket becomes invalid too.
+//! A frozen job worker could resume and credit the payee again after the transfer has completed. To prevent a double
+//! credit, the job first gets a single-use token (*ticket*) from the payee, valid until the payee deletes the job id,
+//! and then checks that the transfer is still pending.
 //!
-//! The total balance is conserved if no acknowledged change is lost. So configure the accounts and the queue with
-//! `Majority` and [`wait_for_disk`], and set `founding.min_nodes` to a majority of the hosts. Always retry a failed
-//! transfer job; never discard it. Take or restore a backup only while no transfer is in flight. The `transfers`
+//! Transfers preserve the sum of all balances if no acknowledged change is lost, so configure the accounts and the
+//! queue with `Majority` and [`wait_for_disk`], and set `founding.min_nodes` to a majority of the hosts. Always retry a
+//! failed transfer job; never discard it. Take or restore a backup only while no transfer is in flight. The `transfers`
 //! example runs this code:
 //!
 //! ```
@@ -182,15 +182,15 @@
 //!
 //! An entity that was changed on both sides of a partition has two versions afterwards. Implement
 //! [`SavedEntity::resolve`] to merge the versions. Without `resolve`, the version with the highest
-//! [fencing token](crate::role::FencingToken) wins, unless an isolated node created that version from `Default`. The
-//! losing state is stored as a [conflicting version](crate::Cluster::kept_versions), which the doctor reports until you
-//! remove it.
+//! [fencing token](crate::role::FencingToken) wins, unless an isolated node created that version from scratch
+//! (`Default`). The losing state is stored as a [conflicting version](crate::Cluster::kept_versions), which the doctor
+//! reports until you remove it.
 //!
 //! Every acknowledged change therefore survives in the winning or a conflicting version, unless its only replica is
-//! lost. A version may also include changes from unacknowledged calls, or from calls retried on the partition's other
-//! side. A conflict may be reported even though nothing was lost, if the old host's last save arrives after the
-//! failover and the membership changed between that save and the failover. If `resolve` merges such a spurious
-//! conflict, a call is applied twice.
+//! lost. Either version of a conflicted entity may also include changes from unacknowledged calls, or from calls
+//! retried on the partition's other side. A conflict may be reported even though nothing was lost, if a host saves an
+//! entity, the membership changes, and the entity fails over before that save has replicated. If both versions already
+//! include the same call, merging them in `resolve` applies that call twice.
 //!
 //! # Operate saved entities
 //!
@@ -198,8 +198,8 @@
 //! [`saved_states`](crate::Cluster::saved_states) read the local replica without starting any entity. The local replica
 //! may be slightly stale, or include changes that are not yet safely replicated.
 //!
-//! Send these commands to the inspector of a node that has registered the entity type. For `set` and `remove`, the
-//! inspector must allow changes.
+//! Point the CLI at the inspector of a node that has registered the entity type. `unisono set` and `unisono remove`
+//! need the inspector's `allow_changes` setting.
 //!
 //! ```sh
 //! unisono entity account                               # also lists failing alarms, with their keys and errors
@@ -261,14 +261,13 @@
 //! loss. Roles and servers also risk lost updates. An [`Lww`](crate::Lww) row is last-writer-wins, even if the last
 //! writer worked from stale state. Updates get lost in three ways:
 //!
-//! - **The host freezes** for a few seconds, and another node takes over. When the frozen host resumes, the old
-//!   instance can handle another call, and overwrite all of its successor's updates. Neither `wait_replicated` nor
-//!   `Majority` prevents this overwrite.
-//! - **The host crashes before its write has reached another member.** To make this loss rare, await
-//!   [`wait_replicated`](crate::Cluster::wait_replicated) with `Count(1)` before you reply. Waiting for `Count(1)`
-//!   fails on an isolated node.
-//! - **The network partitions.** Each side runs the entity, and only one side's row survives the merge. Even with
-//!   `Majority`, the minority side keeps answering calls until it detects the partition.
+//! - **The host freezes** for a few seconds, and the entity fails over. When the frozen host resumes, the old instance
+//!   can handle another call and overwrite all of its successor's updates, even with `wait_replicated` and `Majority`.
+//! - **The host crashes before its write is replicated.** To lose fewer writes in crashes, await
+//!   [`wait_replicated`](crate::Cluster::wait_replicated) with `Count(1)` (one other member) before you reply; that
+//!   wait fails on an isolated node.
+//! - **The network partitions**: each side runs the entity, and only one side's row survives when the partition heals.
+//!   Even with `Majority`, the minority side keeps answering calls until it detects the partition.
 //!
 //! If lost updates are unacceptable, migrate to a saved entity, as
 //! [`EntityContext`](EntityContext#changing-to-a-saved-entity) describes.

@@ -28,8 +28,8 @@
 //!
 //! [`JobOptions`] gives a job a delay or a unique key. [`QueueSpec`] sets the retries (with exponential backoff), the
 //! timeout and the concurrency. Payloads are limited to 60 KiB and stored with field names; for schema evolution give
-//! each new field `#[serde(default)]`. Under overload, `enqueue` applies backpressure: it waits up to 5 s to be
-//! admitted, or fails with `Full` (load shedding).
+//! each new field `#[serde(default)]`. Under overload, `enqueue` waits up to 5 s (backpressure), or fails with `Full`
+//! (load shedding).
 //!
 //! A handler can dead-letter its job with [`JobContext::give_up`], or reschedule it with [`JobContext::snooze`], which
 //! does not count as a failure. Use `snooze` for a recurring job: **a job that enqueues its own unique key does not run
@@ -95,14 +95,14 @@
 //! - **Execution is at-least-once**, and never before the job is due. Jobs run in no guaranteed order.
 //! - **A dead worker's jobs are retried as soon as the worker is declared Down.** On a live worker, a job may run
 //!   indefinitely, even if its shard owner fails.
-//! - **A poison job, which crashes its worker process within 90 s of starting, causes at most four crashes** with the
-//!   default [`max_attempts`](QueueSpec::max_attempts) of 20. The poison job is then dead-lettered.
+//! - **A poison job, which crashes its worker process within 90 s of starting, is dead-lettered after at most four
+//!   crashes**, given the default [`max_attempts`](QueueSpec::max_attempts) of 20.
 //! - **A retry prefers a worker on which the job has not yet failed**, and waits up to 3 s for one.
 //! - **A dead-lettered (permanently failed) job stays stored**, with its error, until you retry or discard it. A crash
 //!   just before the handler starts also counts towards [`max_attempts`](QueueSpec::max_attempts).
-//! - **Once [`cancel`](Jobs::cancel) has found a job, no new attempt starts**, except after the
-//!   [faults that rerun a job](#when-a-job-runs-twice). A running attempt is aborted when its worker learns of the
-//!   cancellation.
+//! - **Once [`cancel`](Jobs::cancel) has removed or aborted a job, no new attempt starts**, unless a
+//!   [fault such as a partition](#when-a-job-runs-twice) revives the job. A running attempt is aborted when its worker
+//!   learns of the cancellation.
 //!
 //! # When a job runs twice
 //!
@@ -112,17 +112,17 @@
 //! |---|---|
 //! | the worker shuts down gracefully | attempts that exceed the shutdown grace period, or whose outcome cannot be saved within it |
 //! | the worker crashes, or freezes until it is declared Down | attempts that had started; a frozen attempt also continues when its process resumes |
-//! | the network partitions | every due job, on each side, even if the other side cancels it; with `Majority`, only attempts that had started |
-//! | an evicted member rejoins, or a node rejoins too late with its disk after a full-cluster restart | the jobs stored on that node, even if since finished or cancelled |
+//! | the network partitions | each side runs every due job, even if the other side cancels it; with `Majority`, only attempts that had started before the partition run again |
+//! | an evicted member rejoins, or a node rejoins after a full-cluster restart's `wait_for_disks` timeout | the jobs stored on that node, even if since finished or cancelled |
 //! | all nodes lose power | jobs whose completion is [not yet committed to disk](crate::storage#durability-guarantees), unless the queue uses [`wait_for_disk`](QueueSpec::wait_for_disk) |
 //! | you [restore a backup](crate::Cluster::restore) | all jobs in the backup; newer jobs are removed |
-//! | while an entity's outbox delivers a job to its queue, either the entity or the queue is unavailable for 25 s longer than the other | the delivered job, even if finished or cancelled |
-//! | the membership changes while the job's shard owner crashes or is Down | a job with a unique key, even if finished or cancelled |
+//! | an outage interrupts delivery from an entity's outbox to a queue, and one is unavailable 25 s longer than the other | the job, even if finished or cancelled, because deduplication has expired |
+//! | the membership changes while the job's shard owner crashes or is Down | a job enqueued with a unique (deduplication) key, even if finished or cancelled |
 //!
 //! # Operate a queue
 //!
-//! Send these commands to the inspector of a node that has registered the queue. If the inspector allows changes, its
-//! web page also has buttons to pause a queue, and to retry or discard jobs. From code, use [`Jobs`].
+//! Point the CLI at the inspector of a node that has registered the queue. If the inspector allows changes, its web
+//! page can also pause a queue, and retry or discard jobs. From code, use [`Jobs`].
 //!
 //! ```sh
 //! unisono jobs                         # each queue, with its workers and job counts

@@ -121,8 +121,8 @@
 //!
 //! # Caveats
 //!
-//! - **Two servers that share a table do not coordinate their writes.** Each server updates its own node's replica, so
-//!   one update can overwrite another. If several nodes increment one number, use a [`Counter`].
+//! - **Two servers that share a table do not coordinate their writes**: each updates its local replica, so one update
+//!   can overwrite another. If several nodes increment one number, use a [`Counter`].
 //! - **A server can lose acknowledged updates.** After a graceful handover (the role moves, or its node leaves), the
 //!   next instance [continues from the last write](crate::guide#role-guarantees). But a crash, a frozen host or a
 //!   network partition can lose the most recent writes. In contrast, a [saved entity](crate::entity) replies only after

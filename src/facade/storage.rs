@@ -25,8 +25,8 @@
 //! - **Without `wait_durable`, a crash of all nodes loses the most recent writes**: on a healthy disk, about the last
 //!   10 ms, or the last [commit interval](#commit-interval). [`Cluster::leave`] waits until writes are on disk.
 //! - **A disk always holds a consistent point-in-time snapshot.**
-//! - **After a restart, the tables contain the merged data of all disks.** Removed rows stay removed, the later of two
-//!   values wins, and no counter increment is counted twice.
+//! - **After a restart, the tables contain the merged data of all disks.** When disks merge, removed rows stay removed,
+//!   the later write wins, and no counter increment is counted twice.
 //!
 //! The disk also stores [saved entities](crate::entity), [jobs](crate::job), fencing tokens, and roles that were
 //! changed at run time. A table's quota and TTL settings are not stored, so pass them at every start.
@@ -74,10 +74,10 @@
 //!    repair its disk first, because its latest writes are only in memory.
 //! 2. **Start all nodes, in any order**, each with its previous data directory and the same cluster name. The nodes
 //!    remember each other's addresses. Restart the same way after a power loss.
-//! 3. **Wait until [`Cluster::wait_ready`] returns.** All three disks are then merged, and the roles restart.
+//! 3. **Wait until [`Cluster::wait_ready`] returns**: all nodes' stored data is then merged, and the roles restart.
 //!    Non-durable tables are empty.
 //!
-//! Three settings prevent the first node from serving stale or missing data:
+//! Three settings prevent the first restarted node from serving stale or missing data:
 //!
 //! | Setting | Effect | Without the setting |
 //! |---|---|---|
@@ -86,11 +86,11 @@
 //! | [`join_only`](crate::config::FoundingConfig::join_only) | The node never bootstraps a cluster. Set `join_only` on nodes with an empty disk, except at the cluster's very first start. Make diskless nodes [non-voting](crate::guide#non-voting-members), which implies `join_only`. | A node without stored data can bootstrap alone with empty tables, and then runs [`DistrServer::created`] again. |
 //!
 //! Roles, entities and jobs with the [`Majority`](crate::role::PartitionPolicy::Majority) policy wait, without a
-//! timeout, until a majority of the disks has rejoined. If all nodes shut down gracefully together, `Majority` waits
-//! for every disk.
+//! timeout, until a majority of the disks has rejoined. After a simultaneous graceful shutdown of all nodes, `Majority`
+//! workloads wait until every node rejoins with its disk.
 //!
-//! **If a node is permanently lost**, start a replacement with the same name and an empty data directory.
-//! Alternatively, lower `min_nodes`, and call [`Cluster::forget`] with the lost node's name.
+//! **If a node is permanently lost**, start a replacement with the same name and an empty data directory. To continue
+//! without a replacement, lower `min_nodes`, and call [`Cluster::forget`] with the lost node's name.
 //!
 //! # Caveats
 //!
@@ -100,17 +100,18 @@
 //! - **A removed row may reappear briefly while a node with an outdated disk joins.** A removed row can reappear
 //!   permanently if it was written before its table was durable on all disks, or if the durable tables hold rows
 //!   written by more than 4,096 exited processes.
-//! - **Stop the node before you take a memory snapshot of its virtual machine.** A node that is rolled back to a memory
-//!   snapshot reuses the sequence numbers of its lost writes. The cluster detects reused sequence numbers, and keeps
-//!   both writes. But a durable row with a reused sequence number can be lost, if the other write with that number was
-//!   overwritten before the rolled-back node rejoined.
-//! - **TTLs keep running while all nodes are off.** If the first node starts with its clock ahead, rows expire early.
+//! - **Stop the node before you take a memory snapshot of its virtual machine.** A node restored from a VM memory
+//!   snapshot reuses write sequence numbers; the cluster detects two writes with the same number, and keeps both. But
+//!   if a VM rollback gives two writes the same sequence number, and one is overwritten before the node rejoins, the
+//!   other can be lost, even in a durable table.
+//! - **TTLs keep running while all nodes are off.** If the first node to restart has a clock that is ahead, rows expire
+//!   early.
 //!
 //! # Backups
 //!
 //! Backups need no data directory. From code, call [`Cluster::export`], [`Cluster::restore`] or [`Cluster::import`].
-//! From a terminal, use the `unisono` CLI, which talks to the inspector of a running node. The inspector needs
-//! `show_rows` for an export, and `allow_changes` for a restore or import.
+//! The `unisono` CLI uses a running node's inspector. Enable the inspector's `show_rows` setting for an export, and
+//! `allow_changes` for a restore or import.
 //!
 //! ```sh
 //! cargo install --path ../unisono --features cli
@@ -126,8 +127,8 @@
 //!
 //! **To undo a mistake, restore a backup.** A restore resets tables to the backup's contents, so their writes since the
 //! export are lost. Stop your writers first: a concurrent write can override the restore, and a concurrent counter
-//! increment brings back everything that its node had added to the counter. A restore does not remove rows that only an
-//! offline node holds, so restore again after that node rejoins.
+//! increment brings back its node's entire pre-restore count. A restore does not remove rows that only an offline node
+//! holds, so restore again after that node rejoins.
 //!
 //! **To recover lost rows, import a backup.** An import keeps rows that are newer than the backup and removes no key,
 //! but can resurrect removed rows. Start all nodes before an import, because an imported row can override a newer row
@@ -178,9 +179,9 @@
 //!
 //! # Operate the disks
 //!
-//! Keep at least as much disk space free as the data file `rows.redb` occupies. The data file shrinks automatically
-//! after rows are removed. [`Cluster::storage`] returns the disk's status, and
-//! [troubleshooting](crate::troubleshooting) has remedies for these problems:
+//! Keep free disk space of at least the size of the data file `rows.redb`. The data file shrinks automatically after
+//! rows are removed. [`Cluster::storage`] returns the disk's status, and [troubleshooting](crate::troubleshooting) has
+//! remedies for these problems:
 //!
 //! | Problem | What the node does |
 //! |---|---|
@@ -194,30 +195,29 @@
 //! By default, a node commits to disk 5 ms after each change, and each commit rewrites whole pages. To greatly reduce
 //! write amplification under steady load, set [`commit_interval`](StorageConfig::commit_interval), up to 1 s. **If all
 //! processes are killed or lose power, the writes of the last commit interval are lost, including acknowledged entity
-//! changes and jobs.** If a single node crashes, it loses only the last interval's writes to its local tables, and
-//! those not yet replicated to another member.
+//! changes and jobs.** A single node's crash loses only the last interval's unreplicated writes, including those to
+//! local tables.
 //!
 //! A node commits without waiting for the commit interval if:
 //!
 //! - `wait_durable` or `leave` is waiting for a write;
-//! - a system row changes, such as a fencing token or the disk list;
-//! - the node, even as a witness, stores a change to an entity type or queue that uses `wait_for_disk`, or that it has
-//!   not registered;
+//! - internal metadata changes, such as a fencing token or the list of the cluster's disks;
+//! - the node stores (even as a replica) a saved entity or job whose type uses `wait_for_disk` or is not registered on
+//!   that node;
 //! - uncommitted writes reach 1,024 rows or 512 KiB.
 //!
 //! ## Stale disks
 //!
 //! A disk is stale, and its data file is quarantined, if the cluster ran for ten days without it. Full-cluster downtime
-//! does not count towards this ten-day limit. When a node joins with a stale disk, it renames the data file to
-//! `stale-N.redb`, emits [`Event::DataSetAside`], and resyncs from the other members. The node keeps its local
-//! (unreplicated) tables.
+//! does not make a disk stale. When a node joins with a stale disk, it renames the data file to `stale-N.redb`, emits
+//! [`Event::DataSetAside`], and resyncs from the other members. Local (unreplicated) tables survive the quarantine.
 //!
 //! If you need rows that only the stale file holds:
 //!
-//! 1. Keep another node running, or take a backup.
+//! 1. To preserve the current rows, keep another node running, or take a backup.
 //! 2. Stop the node. Move `rows.redb` away, and rename `stale-N.redb` to `rows.redb`.
-//! 3. Start the node once with [`adopt_stale`](Builder::adopt_stale). Removed rows may reappear, and counter increments
-//!    may be counted twice.
+//! 3. Start the node once with [`adopt_stale`](Builder::adopt_stale), which merges the stale file, but may resurrect
+//!    removed rows and double-count counter increments.
 //!
 //! ## Move or copy a directory
 //!
@@ -225,12 +225,12 @@
 //! change, but the cluster name must not. To replace a disk while other nodes run, start the node with an empty data
 //! directory.
 //!
-//! If a crashed node restarts from its data directory under a new name, its old name still counts as a Down voter. The
-//! cluster evicts the old name once the reachable voters form a majority despite that extra voter.
+//! If a crashed node restarts from its data directory under a new name, its old name remains a Down voter, and is
+//! evicted once the reachable voters are a majority of all voters, including the old name.
 //!
-//! To experiment with a copied data directory, start it with [`detach`](Builder::detach), at an address that no member
-//! has ever used, and without peers or broadcast discovery. **A copy that is not isolated in this way joins the real
-//! cluster.** The cluster rejects a copied data directory only while the original node is running and reachable.
+//! To experiment with a copied data directory, start a node on it with [`detach`](Builder::detach), at an address that
+//! no member has ever used, and without peers or broadcast discovery; **otherwise that node joins the real cluster.**
+//! The cluster rejects a copied data directory only while the original node is running and reachable.
 
 #[cfg(doc)]
 use crate::{Builder, cluster::*, configuration::*, engine::Event, patterns::*};

@@ -36,9 +36,9 @@
 //! | [`MultiValue<V>`](MultiValue) | all values are kept, until a write that has seen them replaces them |
 //! | [`Merge<C>`](Merge) | your state-based CRDT `C` merges the values; `C` can come from [the `crdts` crate](#the-crate-crdts) |
 //!
-//! **`remove` only removes the writes that this node has seen** (observed-remove, add-wins), even in an `Lww` table. A
-//! concurrent insert survives if it is newer than the removed value, even if its timestamp precedes the `remove`. For
-//! cache invalidation, see the [recipe](crate::recipes#a-cache).
+//! **`remove` only removes the writes that this node has seen** (observed-remove, add-wins), even in an `Lww` table. An
+//! insert concurrent with a `remove` survives if it is newer than the removed value, even if the `remove` happened
+//! later. For cache invalidation, see the [recipe](crate::recipes#a-cache).
 //!
 //! ```
 //! # use std::time::Duration;
@@ -99,8 +99,8 @@
 //!
 //! Types marked \* need the `crdts-all` feature.
 //!
-//! **Do not use `Map<_, MVReg>`.** In `crdts` 7.3.2, merging a `Map<_, MVReg>` can resurrect an overwritten value. Use
-//! `Table<(K, Field), MultiValue<V>>` instead.
+//! **Use `Table<(K, Field), MultiValue<V>>` instead of `Map<_, MVReg>`**, whose merge can resurrect an overwritten
+//! value in `crdts` 7.3.2.
 //!
 //! # Read, watch and wait
 //!
@@ -118,26 +118,24 @@
 //!
 //! # Caveats
 //!
-//! - **Tables live only in memory, unless they are [durable](crate::storage).** A full-cluster shutdown loses all rows
-//!   of non-durable tables.
+//! - **Unless [durable](crate::storage), a table lives only in memory**, and a full-cluster shutdown loses its rows.
 //! - **Writes fail until the node is ready.** Call [`Cluster::wait_ready`] first.
 //! - **[`Table::update`] is atomic only on the local node.** If several nodes increment one number, use a [`Counter`].
 //! - **Multi-row writes do not replicate atomically.** Another node may briefly see only some rows of a
 //!   [`Table::insert_many`].
 //! - **The function passed to [`Table::index`] must be pure (deterministic)**, or the index keeps removed rows.
 //! - **A removed row can reappear when two clusters merge** that were bootstrapped separately or have evicted each
-//!   other's nodes. If only one cluster still has the row, the merged cluster keeps it. Durable tables remember their
-//!   removals. For non-durable tables, each process remembers the removals it has seen until ten days after a member's
-//!   eviction, in case that member rejoins.
+//!   other's nodes. A row that only one of two merging clusters still holds is kept. Durable tables record removals, to
+//!   keep removed rows from reappearing. For non-durable tables, each process remembers removed rows for ten days after
+//!   a member's eviction, so that the member cannot resurrect them by rejoining.
 //! - **All nodes must use the same key and value types for a table.** If two nodes use different types, both emit
 //!   [`Event::SchemaDiffers`], and no data is corrupted. For schema evolution, use `Lww<V, Named>`: the [`Named`]
 //!   encoding stores field names. **Changing the encoding requires a [new table](crate::storage#changing-types)**,
 //!   because `Lww<V>` rows are invisible to `Lww<V, Named>`.
-//! - **Keys, and the elements of a [`Set`] or a [`Bag`], are compared by their serialized bytes.** A `HashSet` or
-//!   `HashMap` serializes in no fixed order, so lookups miss a key or element that contains one. Writing such a key or
-//!   element logs a warning. Use a `BTreeSet` or `BTreeMap` instead.
-//! - **A slow watcher misses changes, and receives [`Lagged`] with the number missed.** After `Lagged`, reread the
-//!   table.
+//! - **Keys, and the elements of a [`Set`] or a [`Bag`], are compared by their serialized bytes.** In keys and
+//!   elements, use `BTreeSet` or `BTreeMap`: a `HashSet` or `HashMap` serializes in no fixed order, so lookups miss,
+//!   and writes log a warning.
+//! - **A slow watcher misses changes, receives [`Lagged`] with the number missed**, and should then reread the table.
 
 #[cfg(doc)]
 use crate::{

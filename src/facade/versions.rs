@@ -11,7 +11,7 @@
 //! | presence entries | [`cluster.presence::<G, V>(name)?.named()`](Presence::named) |
 //! | calls to a handler | [`cluster.on_node(node).named()`](NodeRef::named) or [`cluster.on_all_nodes().named()`](AllNodes::named) |
 //! | a role's handover state | [`hand_over_named`](RoleContext::hand_over_named) and [`handed_over_as`](RoleContext::handed_over_as) |
-//! | table rows | [`Lww<T, Named>`](Named), **in a [new table](crate::storage#changing-types)**, or existing rows become invisible |
+//! | table rows | [`Lww<T, Named>`](Named), **in a [new table](crate::storage#changing-types)**, because existing positional rows would become invisible |
 //! | saved entities and jobs | nothing: they always use it |
 //!
 //! Keys and presence groups always use the positional encoding. The named encoding is MessagePack with field names, and
@@ -28,15 +28,14 @@
 //! | rename a field or variant | add the new name as a serde `alias` | rename it, with the old name as `alias` |
 //! | add a variant | add the variant | start sending it |
 //!
-//! Do not rename a field in a single deployment. After a rollback, the old program may store a value with both field
-//! names, which the new program can no longer deserialize.
+//! Do not rename a field in a single deployment. If you roll back a single-deployment rename, the old program may store
+//! a value with both the old and new field names, which the new program cannot deserialize.
 //!
 //! You cannot add a field to a tuple, to a type with `deny_unknown_fields`, or to an enum variant without braces. To
 //! keep a variant extensible, write `Ping {}` instead of `Ping`.
 //!
-//! If the old type collects unknown fields in a flattened map of `serde_json::Value`, every new field must be
-//! representable in JSON. If you add a `Uuid`, `Bytes` or 128-bit integer field, an old type with such a map fails to
-//! deserialize the value, so serialize these fields as strings.
+//! If the old type collects unknown fields in a flattened map of `serde_json::Value`, it fails to deserialize new
+//! fields that JSON cannot represent, so serialize new `Uuid`, `Bytes` and 128-bit integer fields as strings.
 //!
 //! # Switch from positional to named encoding
 //!
@@ -55,7 +54,7 @@
 //! | a `u128` or `i128` under `tag`, `untagged` or `flatten` | rejected | rejected |
 //! | structs, enums, lists, maps and options nested more than 256 levels deep | rejected | rejected |
 //! | a value that its own `Deserialize` rejects | rejected | rejected |
-//! | `Some(None)`, `Some(())` | round-trips | rejected in a message; becomes `None`, with a warning, in a row, a state or a job |
+//! | `Some(None)`, `Some(())` | round-trips | rejected in a message; becomes `None`, with a warning, in a row, saved entity or job |
 //! | `Some(Value::Null)` | rejected | becomes `None`, with a warning |
 //! | ambiguous variants of an untagged enum, such as `Name(String)` before `Ip(IpAddr)` | rejected | becomes the first matching variant, or is rejected |
 //! | the scope id of a `SocketAddrV6` | is dropped | may be dropped |
@@ -65,10 +64,10 @@
 //! "Rejected" means that the write or send fails with an error that names the offending field and the remedy. A
 //! rejected write leaves the stored value unchanged.
 //!
-//! The sender's round-trip check does not cover handler calls and replies, or positionally encoded topic messages;
-//! these unchecked messages fail at the receiver instead. **In an unchecked positional message, a variant declared
-//! after a `#[serde(skip)]` variant silently arrives as the next variant.** Declare skipped variants last, or use the
-//! named encoding.
+//! Senders do not verify that handler calls and replies, or positionally encoded topic messages, can be deserialized;
+//! bad values fail at the receiver instead. **In positionally encoded handler and topic messages, a variant declared
+//! after a `#[serde(skip)]` variant silently arrives as the next variant.** Declare `#[serde(skip)]` variants last, or
+//! use the named encoding.
 //!
 //! # Deserialization failures
 //!
