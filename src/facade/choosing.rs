@@ -39,9 +39,9 @@
 //!   merges concurrent writes. Use a saved entity if updates to one key must be serialized.
 //! - **Role or entity?** A role is a task that you name in advance, such as a queue consumer. Entities suit large,
 //!   dynamic sets of keys.
-//! - **Job or load signals?** A job waits for a free worker, and is retried. If a caller is waiting for the result, let
-//!   [`allocate_spread`](crate::Cluster::allocate_spread) choose a node by CPU, memory and your own signals. Then send
-//!   the request to the chosen node with [`on_node`](crate::Cluster::on_node).
+//! - **Job or load-balanced call?** A job waits for a free worker, and is retried. If a caller is waiting for the
+//!   result, let [`allocate_spread`](crate::Cluster::allocate_spread) choose a node by CPU, memory and your own
+//!   signals, and call that node with [`on_node`](crate::Cluster::on_node).
 //! - **Topic or table?** A topic keeps no history. If late subscribers need the data, write it to a table and
 //!   [watch the table](crate::Table::watch).
 //! - **Timer, alarm or job?** For a cron job, use a timer in a singleton role. An alarm wakes one saved entity, for

@@ -28,12 +28,12 @@
 //! runtime is blocked for [`stall_timeout`](crate::Config::stall_timeout), the roles fail over to other nodes. If your
 //! runtime is dropped, the node stops. A single-threaded runtime runs only within `block_on`.
 //!
-//! Mailboxes consume tokio's cooperative budget, as tokio's channels do, so a busy role yields to other tasks. Watches
-//! and subscriptions consume no cooperative budget: in a loop that may fall behind, await
+//! Like tokio's channels, mailboxes take part in cooperative scheduling, so a busy role yields to other tasks. Table
+//! watches and topic subscriptions never yield while items are ready: in a loop that may fall behind, await
 //! `tokio::task::coop::consume_budget()` after each item.
 //!
-//! Table reads and writes, casts, replies and `publish` need no runtime. These operations never wait for the network
-//! and never log, so even a logger or a thread-local's destructor may use them.
+//! Table reads and writes, casts, replies and `publish` need no runtime, never wait for the network and never log, so
+//! even a logger or a thread-local's destructor may use them.
 //!
 //! Async methods work on any tokio runtime with timers enabled; **`call` and `leave` panic without timers**. Worker
 //! threads with their own runtimes, as in actix-web, can therefore share one node. From another executor, spawn the
@@ -55,11 +55,10 @@
 //! - [`Builder::spin`](crate::Builder::spin) makes the node's thread busy-poll briefly before it sleeps. Spinning
 //!   lowers the latency of back-to-back calls, and costs more CPU.
 //! - With [`own_thread`](crate::Config::own_thread) off, the node runs on your runtime. Sharing your runtime makes
-//!   calls faster, but if your runtime blocks, the other nodes declare this node Down.
-//! - A very low-priority thread can delay other threads' calls (priority inversion). A cast or a write briefly holds an
-//!   internal lock. On busy cores, the lock holder can be preempted, and other threads wait until it runs again
-//!   (`docs/performance.md` has the measurement). If latency matters, have low-priority threads pass their casts and
-//!   writes to a normal-priority thread.
+//!   calls faster, but if it blocks, the other nodes declare this node Down.
+//! - A very low-priority thread can delay other threads' calls (priority inversion): a cast or a write briefly holds an
+//!   internal lock, and on busy cores its holder can be preempted (`docs/performance.md` has the measurement). If
+//!   latency matters, have low-priority threads pass their casts and writes to a normal-priority thread.
 //!
 //! # Callbacks and locks
 //!
@@ -70,18 +69,18 @@
 //! - Hold the lock only briefly. If the node is blocked for about a second, the other nodes suspect it has failed.
 //! - **Do not use a table or `Cluster::now` while holding the lock**, because that deadlocks. For example, an index
 //!   function must not log if your logger writes to a table.
-//! - Do not hold the lock across an await. While your task is suspended, entities, servers and timers may use tables on
-//!   the same thread, and deadlock.
+//! - Do not hold the lock across an await: an entity, server or timer may meanwhile use a table on the same thread, and
+//!   deadlock.
 //!
 //! # Logging
 //!
 //! A node logs each event through `tracing`, in a span named `unisono`. The node uses the subscriber of the thread that
-//! starts it, or else the global subscriber. Install the subscriber before starting the node, or the log lines lack the
-//! span. The subscriber runs on the node's thread, so it must not block for long.
+//! starts it, or else the global subscriber. Install the subscriber before starting the node, or log lines lack the
+//! `unisono` span. The subscriber runs on the node's thread, so it must not block for long.
 //!
-//! A node survives panics in the subscriber. The `tracing_subscriber::fmt` subscriber panics if standard error is a
-//! closed pipe or a file on a full disk, and then keeps the unwritten lines in memory. `log_internal_errors(false)`
-//! prevents the subscriber's panic, in your own tasks too.
+//! A node survives panics in the `tracing` subscriber. The `tracing_subscriber::fmt` subscriber panics if standard
+//! error is a closed pipe or a file on a full disk, and then keeps the unwritten lines in memory.
+//! `log_internal_errors(false)` prevents the subscriber's panic, in your own tasks too.
 //!
 //! # Signals and shutdown
 //!
@@ -94,7 +93,7 @@
 //! manager notices.
 //!
 //! Await [`leave`](crate::Cluster::leave) before the runtime shuts down. If axum serves a subscription as server-sent
-//! events, **axum's graceful shutdown waits until the node stops**. So call `leave` as soon as the shutdown signal
+//! events, **axum's graceful shutdown waits until the node stops**, so call `leave` as soon as the shutdown signal
 //! arrives:
 //!
 //! ```no_run

@@ -22,35 +22,35 @@
 //! # Caveats
 //!
 //! - **A failed call may still have executed.** Check [`MessageError::is_safe_to_retry`] before you retry a call.
-//! - **Calls are at-most-once, except calls to [saved entities](crate::entity).** The library retries a saved entity's
-//!   call after a failover: the state changes once, but the call's code may run twice, so make its side effects
-//!   idempotent.
+//! - **Calls are at-most-once, except calls to [saved entities](crate::entity).** A call to a saved entity is retried
+//!   after a failover: the state changes once, but the call's code may run twice, so make its side effects idempotent.
 //! - **[`WaitError::Timeout`] says what the node was still waiting for**, such as a member, a table or a role. Log the
-//!   error, or match on its [`Blocker`] to see the unmet condition.
-//! - **A node that has left the cluster cannot rejoin.** After `leave`, the node's handles return errors that say it
-//!   has left. Start a new node to join the cluster again.
+//!   error, or match on its [`Blocker`], the unmet condition.
+//! - **A node that has left the cluster cannot rejoin**; start a new node instead. After `leave`, the node's handles
+//!   return errors that say it has left.
 //!
 //! # Overload
 //!
-//! **Load shedding.** The mailbox of a role, server, entity or handler sheds load once callers keep abandoning calls
-//! that have already started. While shedding, the mailbox returns a `Full` error for calls that would miss their
-//! deadline. A traffic burst or a stall alone causes no shedding. Casts are never shed, and shedding never reorders
-//! messages. If calls take at most a tenth of their timeout, goodput stays at 90 % of capacity or more. The doctor
-//! reports sustained overload.
+//! **Load shedding.** The mailbox of a role, server, entity or handler sheds load once callers keep timing out on calls
+//! that it is already processing. While shedding, the mailbox returns a `Full` error for calls that would miss their
+//! deadline. A transient traffic burst or stall alone causes no load shedding. Casts are never shed, and shedding never
+//! reorders messages. Under overload, if processing a call takes at most 10 % of its timeout, goodput stays at 90 % of
+//! capacity or more. The doctor reports sustained overload.
 //!
-//! **Outer timeouts.** If callers wrap their calls in `tokio::time::timeout`, the mailbox infers that outer timeout
-//! from their cancellations. The mailbox can infer an outer timeout only if the callers use the same duration. The
-//! inferred timeout may also shed calls from other callers that use the same call timeout. Prefer `call_within`, which
-//! sends each call's deadline to the mailbox. Handlers do not infer a caller's `tokio::time::timeout`.
+//! **Outer timeouts.** If callers wrap their calls in `tokio::time::timeout` with the same duration, the mailbox infers
+//! that deadline from their cancellations, and sheds calls that would miss it. Callers without a `tokio::time::timeout`
+//! wrapper may then have calls shed too, if they use the same call timeout as the callers with one. Prefer
+//! `call_within`, which sends each call's deadline to the mailbox. Load shedding for handlers (`Cluster::add_handler`)
+//! ignores a caller's `tokio::time::timeout`.
 //!
 //! **Backpressure.** Once `enqueue` calls to a job queue keep timing out, the calling node limits how many are in
-//! flight to that queue. Calls over this concurrency limit wait up to 5 s to be sent, or fail with `Full`; their own
-//! timeout starts when they are sent. If callers use `tokio::time::timeout`, the newest waiting calls are sent first.
-//! The concurrency limit is lifted when no call has hit it for 10 s.
+//! flight to that queue. `enqueue` calls over the concurrency limit wait locally for up to 5 s, and fail with `Full` if
+//! still unsent; a call's timeout starts when it is sent. If callers use `tokio::time::timeout`, waiting `enqueue`
+//! calls are sent newest first (LIFO). The `enqueue` concurrency limit is lifted when no call has hit it for 10 s.
 //!
-//! **Retries.** A retry loop without a delay does not block its thread: a full server or handler returns `Full` after
-//! 10 ms, and other call errors consume tokio's cooperative budget. Use a backoff anyway: it saves CPU, and in tests,
-//! virtual time advances only while all tasks sleep.
+//! **Retries.** A retry loop without a delay cannot starve other tasks: an overloaded server or handler delays `Full`
+//! by 10 ms, and other call errors periodically yield to tokio's scheduler. Retry with a backoff anyway: it saves CPU,
+//! and in tests, virtual time advances only while all tasks sleep.
 
 #[cfg(doc)]
 use crate::{

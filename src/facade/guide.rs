@@ -7,7 +7,7 @@
 //!
 //! The partition policy [`Majority`](PartitionPolicy::Majority) trades availability for consistency: a role, entity
 //! type or queue with this policy runs only on the side that has a majority of the voters. Tables stay writable on
-//! every side.
+//! every side of a partition.
 //!
 //! # Checklist
 //!
@@ -20,12 +20,12 @@
 //!    [data directories](crate::storage). Keep an [export](Cluster::export) as a backup.
 //! 5. **Use a [`FencingToken`] in each role for which a duplicate instance is harmful.**
 //! 6. **Give each growing table a [TTL](TableConfig::ttl) or a [quota](TableConfig::quota)**, because every node holds
-//!    every table in memory. `docs/limits.md` in the repository lists the limits.
+//!    every table in memory. The repository's `docs/limits.md` lists size limits.
 //! 7. **Start the service after NTP has set the clock.** Clocks decide which write wins, and when rows expire.
 //! 8. **Put blocking code into `spawn_blocking`.** A node whose [runtime](crate::embedding) is blocked for 30 s loses
 //!    its roles.
-//! 9. **Install a `tracing` subscriber, and serve the inspector** (feature `inspector`).
-//!    [Troubleshooting](crate::troubleshooting) needs logs and the inspector.
+//! 9. **Install a `tracing` subscriber, and serve the inspector** (feature `inspector`):
+//!    [troubleshooting](crate::troubleshooting) needs both.
 //! 10. **Use the [self-describing encoding](crate::versions) for rows and messages from the start**, to allow schema
 //!     evolution. Upgrade one node at a time, and wait until [each is ready](Cluster::is_ready).
 //! 11. **Set [`declarative_roles`](crate::role#deployments)**, so that a deployment can drop a role or be rolled back.
@@ -38,12 +38,12 @@
 //!   and [`Cluster::wait_durable`] for the [local disk](crate::storage).
 //! - **Of two concurrent writes to an [`Lww`] (last-writer-wins) row, one is lost.** [`Table::update`] and
 //!   [`Table::insert_many`] are atomic only on the local node.
-//! - **A removed [`Counter`] can reappear.** If another node increments the counter concurrently, it reappears with
-//!   everything that node ever added. Other value types that keep one share per writing node can also reappear.
-//! - **A removed row can reappear when an evicted node rejoins without having restarted.** The row stays removed if the
-//!   evicted node rejoins within ten days, and a process that saw the removal is still running. The cluster *evicts* a
-//!   member that has been Down for [an hour](TimingConfig::evict_after), or sooner if another process takes its name or
-//!   250,000 tombstones accumulate.
+//! - **A removed [`Counter`] can reappear**: a concurrent increment on another node restores everything that node ever
+//!   added. After removal, other CRDT values that keep one share per writing node can also reappear.
+//! - **A removed row can reappear when an evicted node rejoins without having restarted.** A removed row stays removed
+//!   if the evicted node rejoins within ten days, and a process that saw the removal is still running. The cluster
+//!   *evicts* a member that has been Down for [an hour](TimingConfig::evict_after), or sooner if another process takes
+//!   its name or 250,000 tombstones accumulate.
 //! - **A role does not guarantee mutual exclusion.** By default, each side of a partition runs the role. Even without a
 //!   partition, an extra instance may run until the members agree on placement, or during a
 //!   [`MakeBeforeBreak`](Handover::MakeBeforeBreak) handover.
@@ -52,66 +52,67 @@
 //! - **A saved entity can have conflicting versions after a partition**, unless its type uses `Majority`.
 //! - **A role, server or plain entity can lose acknowledged updates**, even with `wait_replicated` and `Majority`. If
 //!   lost updates are unacceptable, use a [saved entity](crate::entity).
-//! - **A job, an alarm or a timer tick can run twice.** Make their handlers idempotent.
-//! - **An overloaded mailbox rejects calls.** See [load shedding and backpressure](crate::error#overload).
+//! - **A job, an alarm or a timer tick can run twice**, so make its handler idempotent.
+//! - **An overloaded mailbox rejects calls** ([load shedding](crate::error#overload)).
 //!
 //! # Role guarantees
 //!
-//! - **Roles do not block each other, except in rebalancing.** A role starts, stops and fails over even while other
-//!   roles change or keep failing. Rebalancing waits while any instance awaits placement, or a tenth of all instances
-//!   are moving. A removed role stops as soon as its host learns of the removal.
-//! - **A new instance sees the previous instance's writes.** After a crash, the new instance sees the writes that
-//!   reached another member. With [`MakeBeforeBreak`](Handover::MakeBeforeBreak), the new instance sees the writes made
-//!   before the handover began. If the previous instance's writes do not arrive within 3 s (12 s with `wan`), the new
-//!   instance starts anyway, and its node reports [`Event::HandoverIncomplete`].
+//! - **A role starts, stops and fails over even while other roles change or keep failing.** Only rebalancing waits for
+//!   other roles: it pauses while any instance awaits a node, or 10 % of all instances are moving. A removed role stops
+//!   as soon as its host learns of the removal.
+//! - **A new instance sees the previous instance's table writes.** After a crash, the new instance sees the writes that
+//!   reached another member. In an overlapping handover ([`MakeBeforeBreak`](Handover::MakeBeforeBreak)), the new
+//!   instance sees the writes made before the handover began. If the previous instance's writes do not arrive within
+//!   3 s (12 s with `wan`), the new instance starts anyway, and its node reports [`Event::HandoverIncomplete`].
 //! - **The minority side of a partition stops its [`Majority`](PartitionPolicy::Majority) roles.** Until the minority
-//!   has detected the partition and stopped the tasks, both sides may run a `Majority` role.
-//! - **No timeout turns a minority into a majority.** The minority keeps counting unreachable nodes as voters until
-//!   they rejoin, other processes take their names, or you call [`Cluster::forget`].
+//!   has detected the partition and stopped its instances, both sides may run a `Majority` role.
+//! - **A partition's minority side never gains quorum by waiting**: unreachable nodes still count as voters until they
+//!   rejoin, other processes take their names, or you call [`Cluster::forget`].
 //! - **With `Majority`, set [`founding.min_nodes`](FoundingConfig::min_nodes) to a majority of the voters.** Without
-//!   `min_nodes`, a host that boots without its network or a data directory bootstraps a separate cluster, in which it
-//!   is the majority.
+//!   `min_nodes`, a host that boots with no network and no data directory bootstraps a one-node cluster, and runs
+//!   `Majority` roles there.
 //!
-//! Each side of a partition computes its majority from the nodes that it knows. So both sides can have a majority
-//! (split brain) if you add nodes to the minority, call `forget` there for nodes that are still running, or restart all
-//! minority nodes at once without disks. Split brain is also possible if the majority evicts the minority, and the
-//! partition then shifts so that some majority nodes join the minority.
+//! Each side of a partition computes quorum from its own member list. Both sides of a partition can have a majority
+//! (split brain) if you add nodes to the minority, make the minority `forget` running nodes, or restart all minority
+//! nodes at once without disks. Split brain is also possible if a partition's majority side evicts the minority, and
+//! some majority nodes then end up on the minority's side.
 //!
 //! # Non-voting members
 //!
-//! By default every member is a voter, so if three web nodes crash, three healthy entity hosts lose their quorum and
-//! stop their `Majority` entities. Set [`founding.non_voting`](FoundingConfig::non_voting) on ephemeral nodes. A
-//! non-voter holds the tables, makes calls, runs ordinary roles and executes jobs. A non-voter can run the same program
-//! as the voters, without a disk. These rules apply as soon as it joins:
+//! By default every member is a voter, so if three web nodes of a six-node cluster crash, the other three lose quorum
+//! and stop their `Majority` entities. Set [`founding.non_voting`](FoundingConfig::non_voting) on ephemeral nodes. A
+//! non-voter holds the tables, makes calls, runs ordinary roles and executes jobs. A non-voter can run the voters'
+//! program, without a disk. Once a non-voter joins, these restrictions apply:
 //!
 //! - A non-voter counts towards no majority or quorum, and acknowledges no writes of `Majority` entities.
 //! - A non-voter hosts no `Majority` role, and no shard of an entity type with `Majority` or `wait_for_disk`.
 //! - A non-voter never bootstraps a cluster, and a restarting cluster does not wait for its disk. Stopping the last
-//!   voter counts as a full-cluster shutdown.
+//!   voter counts as a full-cluster shutdown, even if non-voters keep running.
 //!
 //! # Avoiding divergent histories
 //!
-//! After a full-cluster restart, any node's disk may hold the newest state. A node that resumed from an older disk
-//! would start a second, conflicting history. So each data directory lists the other nodes' disks (the *disk list*),
-//! and saved entities and jobs wait for those disks. The node that shut down last does not have to wait. Tables and
-//! [`Cluster::is_ready`] do not wait for missing disks, so you can start the nodes one by one.
+//! After a full-cluster restart, any node's disk may hold the newest state. Resuming from a stale disk would fork the
+//! cluster's history. So each data directory lists the other nodes' disks (the *disk list*), and saved entities and
+//! jobs wait until those nodes rejoin. The node that shut down last has the newest state, and resumes without waiting.
+//! Tables and [`Cluster::is_ready`] do not wait for absent nodes, so you can start the nodes one by one.
 //!
 //! If your cluster's history must never diverge:
 //!
 //! 1. **Give each host a data directory, and set `Majority` and [`wait_for_disk`](EntitySpec::wait_for_disk)** on
-//!    entity types and queues. `Majority` waits indefinitely for a quorum: more than half of the listed disks. Empty
-//!    disks and the disks of nodes that had left gracefully do not count towards this quorum. So after a simultaneous
-//!    graceful shutdown of all nodes, `Majority` waits for every disk.
-//! 2. **Raise [`founding.wait_for_disks`](FoundingConfig::wait_for_disks) from 10 s to five minutes.** After
-//!    `wait_for_disks` expires, the cluster proceeds without the missing disks. Entity states that exist only on a disk
-//!    that rejoins later become [conflicts](crate::entity#conflicts).
+//!    entity types and queues. After a full-cluster restart, `Majority` entities and queues wait indefinitely until a
+//!    majority of nodes rejoin with their disks. Nodes that have an empty disk, or had left gracefully, do not count
+//!    towards the restart quorum. So after all nodes shut down gracefully at once, `Majority` entities and queues wait
+//!    for every node to rejoin.
+//! 2. **Raise [`founding.wait_for_disks`](FoundingConfig::wait_for_disks) from 10 s to five minutes**: after this
+//!    timeout, a restarting cluster proceeds without the absent nodes' data. If a node rejoins after the timeout,
+//!    entity states that only its disk holds become [conflicting versions](crate::entity#conflicts).
 //! 3. **Make each diskless node a [non-voting member](#non-voting-members).**
 //! 4. **Set [`founding.join_only`](FoundingConfig::join_only) on a host with an empty disk**, except for the initial
-//!    bootstrap. Without `join_only`, the host bootstraps a new cluster if it finds none. If a host with an empty disk
-//!    reuses the name of a node whose disk is missing, the cluster stops waiting for that disk, and all members report
+//!    bootstrap, or the host bootstraps a new cluster if it finds none. If a host with an empty disk reuses an absent
+//!    node's name, the restarting cluster stops waiting for that node's data, and all members report
 //!    [`Event::DiskReplaced`].
 //! 5. **Set `founding.min_nodes` to a majority of the hosts**, so that a host that has silently lost its disk cannot
-//!    bootstrap a cluster alone. No node is then ready until `min_nodes` hosts are running.
+//!    bootstrap a cluster alone. After a cold start, no node is ready until `min_nodes` hosts are running.
 
 #[cfg(doc)]
 use crate::{

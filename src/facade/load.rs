@@ -71,9 +71,9 @@
 //! CPU and memory usage are measured against the cgroup limits. [`MonitorConfig`] sets the sampling interval, or
 //! disables sampling.
 //!
-//! Role placement uses the same score, but ignores CPU and memory usage up to 80 %. For placement, 85 % usage adds as
-//! much to the score as five roles, and 95 % as much as 600 roles. So without custom signals, nodes below 80 % usage
-//! get equal numbers of roles.
+//! Role placement uses the load score, but ignores CPU and memory usage up to 80 %. For role placement, 85 % CPU or
+//! memory usage weighs as much as running five extra roles, and 95 % as 600. Without custom signals, nodes below 80 %
+//! CPU and memory usage get equal numbers of roles.
 //!
 //! # Caveats
 //!
@@ -81,7 +81,7 @@
 //!   `allocate` sends a whole burst of requests to the same node. For many requests, use [`Cluster::allocate_spread`],
 //!   which picks the less busy of two random nodes (power of two choices). `allocate_spread` never picks the busiest
 //!   node, so with only two nodes it behaves like `allocate`.
-//! - **Small load changes are not published.** A score component must change by about 25 % to be published.
+//! - **A node republishes a load signal only when its contribution to the score changes by about 25 %.**
 //! - **A new node has a score of 0**, so it is chosen first.
 //! - **A node that is leaving, or whose application hangs, is chosen last**, whatever its score.
 

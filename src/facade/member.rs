@@ -1,8 +1,8 @@
 //! Cluster membership: which nodes belong to the cluster, and how failures are detected.
 //!
-//! Each process that joins the cluster is a *member*. The *view* is the list of currently active members. A node enters
-//! the view after its initial sync of all tables. A node drops out of the view when it leaves, or when it is *Down*:
-//! the other members consider it dead.
+//! Each process that joins the cluster is a *member*. The *view* lists the currently active members. A node enters the
+//! view after its initial sync of all tables. A node drops out of the view when it leaves, or when it is *Down*: the
+//! other members consider it dead.
 //!
 //! ```
 //! # use std::time::Duration;
@@ -22,8 +22,8 @@
 //! ```
 //!
 //! On one subnet, nodes discover each other by broadcast. Across subnets, configure seed nodes ([`Config::peers`]) or a
-//! strategy from [`discovery`]. With seed nodes or a strategy, the first node searches for 3 to 5 seconds before it
-//! bootstraps a cluster; see [`FoundingConfig`].
+//! strategy from [`discovery`]. With seed nodes or a discovery strategy, the first node searches for peers for 3 to 5
+//! seconds before it bootstraps a cluster; see [`FoundingConfig`].
 //!
 //! [`Cluster::members`] lists all known members, and [`Cluster::events`] reports membership changes. Act on
 //! [`Down`](Event::Down) and not on [`Suspected`](Event::Suspected), because most suspected members turn out to be
@@ -35,22 +35,22 @@
 //!   exits. `leave` shuts down gracefully: it hands the node's roles and rows over to the other nodes.
 //! - **A killed process is detected within milliseconds, but an unresponsive host only after about two seconds.**
 //!   [`Preset`] adapts the failure detection time to your network. Failure detection takes longer while a large cluster
-//!   is overloaded; see [`Cluster::members`]. Fast detection relies on a TCP connection being refused immediately. So
-//!   detecting a killed process takes seconds behind a proxy that accepts every connection, such as a sidecar, behind a
-//!   firewall that drops TCP resets, and on Windows.
+//!   is overloaded; see [`Cluster::members`]. Fast crash detection relies on the dead process's port refusing TCP
+//!   connections immediately. So detecting a killed process takes seconds behind a proxy that accepts every connection,
+//!   such as a sidecar, behind a firewall that drops TCP resets, and on Windows.
 //! - **A node name belongs to one process at a time.** A restarted node keeps its name ([`NodeId`]), but gets a new
 //!   [`ReplicaId`]. If a live member already has the name, the new process gets [`WaitError::NameTaken`].
-//! - **A Down member is remembered for an hour.** While a member is Down, the other nodes keep a tombstone for each
-//!   removed row. After an hour, the cluster *evicts* the Down member. [`Cluster::forget`] evicts a member sooner; use
-//!   it for a node that is permanently gone.
+//! - **The cluster *evicts* a member that has been Down for an hour.** While a member is Down, the other nodes keep a
+//!   tombstone for each removed row. [`Cluster::forget`] evicts a member sooner; use it for a node that is permanently
+//!   gone.
 //! - **Clusters with different names ignore each other**, even on the same subnet.
 //!
 //! # Convergence
 //!
 //! A cluster *has converged* when all members in the view see the same members, hold the same tables, and run the roles
-//! assigned to them. Under continuous writes, the tables may never be equal on all nodes. So **[`Cluster::converged`]
-//! can return while tables still differ**: after a second of continuous writes, it only requires every member to hold
-//! all writes made before the call.
+//! assigned to them. Under continuous writes, replicas may never be identical. So **[`Cluster::converged`] can return
+//! while tables still differ**: after a second of continuous writes, it only requires every member to hold all writes
+//! made before the call.
 //!
 //! | Before you | Wait for |
 //! |---|---|

@@ -26,17 +26,16 @@
 #![doc = include_str!("../../examples/recipes/cache.rs")]
 //! ```
 //!
-//! **Do not invalidate with [`Table::remove`]**, which only removes the writes that its node has already received. A
-//! write that has not yet replicated to that node can survive the removal, on all nodes. Inserting `None` is an
-//! ordinary write, so last-writer-wins lets it replace every earlier value.
+//! **Do not invalidate with [`Table::remove`]**, which only removes the writes that its node has already received: a
+//! write that is still replicating can survive on all nodes. Inserting `None` is an ordinary write, so last-writer-wins
+//! lets it replace every earlier value.
 //!
 //! - **In a network partition**, each side serves its own entries, and misses the other side's invalidations. When the
 //!   partition heals, the write with the later timestamp wins.
 //! - **If a node crashes**, the other nodes keep its entries. An invalidation that the node has not yet replicated is
 //!   lost; to prevent that, await [`Cluster::wait_replicated`] after `invalidate`.
-//! - **A cache fill that races with an invalidation leaves a stale value until the TTL expires.** The race occurs if a
-//!   node loads the old value before the invalidation, and caches it afterwards. Choose a TTL for which you can
-//!   tolerate a stale value.
+//! - **A cache fill that races with an invalidation leaves a stale value until the TTL expires**: a node loads the old
+//!   value before the invalidation, and caches it afterwards. Choose a TTL for which you can tolerate a stale value.
 //!
 //! # A rate limiter
 //!
@@ -47,17 +46,17 @@
 #![doc = include_str!("../../examples/recipes/rate_limiter.rs")]
 //! ```
 //!
-//! - **The limit is approximate.** A client can exceed the limit by the requests that other nodes have counted and not
-//!   yet replicated. For an exact limit, count in a [saved entity](crate::entity) with `Majority`, which costs a call
-//!   per request.
+//! - **The limit is approximate.** A client can exceed the limit, because other nodes' counts arrive with replication
+//!   lag. For an exact limit, count in a [saved entity](crate::entity) with `Majority`, which costs a call per request.
 //! - **In a network partition**, each side enforces the limit separately, so two sides allow up to twice the limit.
-//!   When the partition heals, the counts add up.
+//!   When the partition heals, both sides' counts are summed.
 //! - **If a node crashes**, the requests that it has replicated still count until their window expires.
 //!
 //! # Table idioms
 //!
 //! Tables have no methods for retain, insert-if-absent or a prefix scan, because each takes one line. None of these
-//! lines is atomic across nodes: if two nodes insert an absent key concurrently, both succeed and the later write wins.
+//! idioms is atomic across nodes: if two nodes insert an absent key concurrently, both succeed and the later write
+//! wins.
 //!
 //! ```
 //! # #[tokio::main(flavor = "current_thread")]

@@ -2,9 +2,8 @@
 //!
 //! A *role* is a task that the cluster keeps running. A role's *kind* names the function that it runs, and each running
 //! copy is an *instance*. The cluster places an instance on the least busy node that has registered the kind. When a
-//! node crashes or leaves, its roles fail over to other nodes. The guide has the exact
-//! [guarantees](crate::guide#role-guarantees). For leader election, use a singleton role, as in
-//! [this recipe](crate::recipes#leader-election).
+//! node crashes or leaves, its roles fail over to other nodes. See the [role guarantees](crate::guide#role-guarantees).
+//! For leader election, use a singleton role, as in [this recipe](crate::recipes#leader-election).
 //!
 //! ```
 //! # use std::time::Duration;
@@ -106,16 +105,16 @@
 //! | [`Balance`] | An instance starts on | Advantage | Drawback |
 //! |---|---|---|---|
 //! | `Even`, the default | the least busy node | Instance counts are even, and new instances avoid nodes that are [short of CPU or memory](crate::load). | Placement depends on the order of starts and crashes. |
-//! | `Sticky` | the least busy node | Fewer moves: a node gives up instances only above 1.25 times the mean count, rounded up. | Counts are less even, and moves start immediately, even while nodes join or leave. |
+//! | `Sticky` | the least busy node | Fewer moves: instances move off a node only if it runs over 1.25 times the per-node average, rounded up. | Instance counts are less even, and moves start immediately, even while nodes join or leave. |
 //! | `Off` | the least busy node | Running instances are never rebalanced. | The first node keeps every role that it started. |
 //! | `Rendezvous` | the node with the highest hash of role name and node name | The same node names give the same placement. | Counts are even only on average, and load is ignored. |
 //!
-//! To shard a cache or work by rendezvous hashing, use [`Cluster::rendezvous_ranking`] or [`rendezvous_ranking`].
+//! To shard data or work by rendezvous hashing, use [`Cluster::rendezvous_ranking`] or [`rendezvous_ranking`].
 //!
-//! `Even` and `Rendezvous` move at most a tenth of all instances at a time, and one instance per role. While an
-//! instance connects or warms a cache, hold the guard from [`RoleContext::starting`]: its move then counts against the
-//! rebalancing limit until you drop the guard, for at most a minute. Failovers, graceful shutdowns and moves between
-//! zones are not throttled.
+//! `Even` and `Rendezvous` rebalancing is throttled: at most 10 % of all instances, and one per role, move at a time.
+//! While an instance connects or warms a cache, hold the guard from [`RoleContext::starting`]: the throttle counts the
+//! instance as still moving until you drop the guard, for at most a minute. Failovers, graceful shutdowns and moves
+//! between zones are not throttled.
 //!
 //! # Network partitions
 //!
@@ -131,80 +130,83 @@
 //! instances stop, normally the newest.
 //!
 //! After a full-cluster restart, a `Majority` role also
-//! [waits for a quorum of data directories](crate::guide#avoiding-divergent-histories). With `Majority`, set
-//! [`founding.min_nodes`](crate::config::FoundingConfig::min_nodes) to a majority of the voters, or a host that boots
-//! without its network also runs the role.
+//! [waits until a majority of nodes rejoin with their disks](crate::guide#avoiding-divergent-histories). With
+//! `Majority`, set [`founding.min_nodes`](crate::config::FoundingConfig::min_nodes) to a majority of the voters, or a
+//! host that boots without a network runs a duplicate instance.
 //!
 //! # Failures
 //!
-//! A failed task restarts on its node with exponential backoff. A node that gives up on a role is *excluded* from
-//! hosting it for a minute, and another node takes over. With the default restart policy ([`Restarts`]):
+//! A failed task restarts on its node with exponential backoff. After repeated failures, the node gives up: it is
+//! *excluded* from hosting the role for a minute, and another node takes over. The default restart policy
+//! ([`Restarts`]) has these rules:
 //!
 //! | What happens | Result |
 //! |---|---|
-//! | The task fails six times within a minute. | The node gives up on the role. |
-//! | The task fails six times in a row, each time within 150 s of starting, as with connect timeouts. | The node gives up on the role if another node can host it. |
-//! | The role moves back to a previously excluded node, and fails within 150 s. | The node gives up immediately. Its exclusion period doubles, up to an hour. |
-//! | The role lacks an instance because nodes are excluded, as when its database is down. | The excluded nodes retry after 10 s. |
+//! | The task fails six times within a minute. | The node stops restarting the task. |
+//! | The task fails six times in a row, each time within 150 s of starting, as with connect timeouts. | The role fails over, if another node can host it. |
+//! | The role returns to a node where it kept failing, and fails within 150 s. | The node does not retry, and is barred from the role for twice as long as last time, up to an hour. |
+//! | An instance cannot run because the remaining eligible nodes have given up on the role, as in a database outage. | Those nodes retry after 10 s. |
 //!
-//! With custom `Restarts`, a node gives up only after more than `max_failures` failures within `window`, and its
-//! exclusion never ends early. If a task returns an error after being asked to stop, its node emits the warning
-//! [`Event::RoleCleanupFailed`].
+//! With a custom restart policy, a node stops restarting a role only after more than `max_failures` failures within
+//! `window`, and then always waits the full `exclusion` period. If a task returns an error after being asked to stop,
+//! its node emits the warning [`Event::RoleCleanupFailed`].
 //!
 //! # Deployments
 //!
-//! By default, the cluster keeps a role spec after the nodes that declared it are gone. So a role that you delete from
-//! your configuration keeps running, and a rollback does not undo a higher [revision](field@RoleSpec::revision). The
-//! log and the doctor report such leftover specs, and `unisono reset-role NAME` clears them.
+//! By default, the cluster keeps a role's definition (its *spec*) after the nodes that configured it are gone. So a
+//! role that you delete from your configuration keeps running, and the definition with the highest
+//! [revision](field@RoleSpec::revision) survives a rollback. The log and the doctor report roles whose definition is in
+//! no member's configuration, and `unisono reset-role NAME` clears them.
 //!
-//! With [`Builder::declarative_roles`], the members' configurations are the source of truth:
+//! With [`Builder::declarative_roles`], the members' configurations are the source of truth for roles:
 //!
-//! - **A node starts its instances with the arguments from its own configuration**, if it declares the same role kind.
-//!   So old code never receives new arguments. The instance count and other fields come from the highest revision that
-//!   any member declares.
-//! - **A role spec that is in no member's configuration is replaced** after ten seconds by a configured spec of the
-//!   same role.
+//! - **A node starts its instances with the arguments from its own configuration**, if it declares the same role kind,
+//!   so old code never receives a newer version's arguments. A role's other settings, such as its instance count, come
+//!   from the configuration with the highest `revision`.
+//! - **A role definition that no member's configuration contains is replaced** after ten seconds by a member's
+//!   definition of that role.
 //! - **A role that no member declares stops** after five minutes, and restarts when a node that declares it joins.
 //!
-//! The declarations of Down members count until those members are evicted. A crashed canary deployment is rolled back
-//! sooner: if no live member declares or can host its spec, a majority of voters reverts to their own spec after ten
-//! seconds.
+//! A Down member's configuration keeps its roles defined until the member is evicted. If a canary node crashes and no
+//! live member declares or can host its version of a role, the live members revert to their own version after ten
+//! seconds, provided they have quorum.
 //!
-//! A node with `declarative_roles` always uses its own arguments, but undeclared specs are replaced or stopped only
-//! once all members have the setting. Role changes made at run time, and entity shards, are not affected.
+//! Obsolete roles are replaced or stopped only once all members set `declarative_roles`, but each node that sets it
+//! uses its own role arguments immediately. `declarative_roles` affects neither entity shards nor role changes made at
+//! run time.
 //!
 //! ## Rename a role
 //!
-//! A renamed role is a new role, so the old and the new role would run side by side. To rename a singleton, stop the
-//! old role first. Neither role then runs until the first upgraded node is ready.
+//! A renamed role is a new role, and would run alongside the old one. To rename a singleton, stop the old role first,
+//! which causes downtime until the first upgraded node is ready.
 //!
 //! | Step | From `biller` to `billing` | Rollback |
 //! |---|---|---|
 //! | 1 | `unisono remove-role biller` | `unisono remove-role billing` |
-//! | 2 | Wait for the role's `stop_grace`. | Wait for the role's `stop_grace`. |
-//! | 3 | `unisono reset-role billing`, in case a rollback has removed it | `unisono reset-role biller` |
+//! | 2 | Wait for the shutdown grace period (`stop_grace`). | Wait likewise. |
+//! | 3 | `unisono reset-role billing`, to undo any earlier `remove-role billing` | `unisono reset-role biller` |
 //! | 4 | Deploy the new version. | Deploy the old version. |
 //!
 //! # Caveats
 //!
 //! - **A role is not a lock.** If two instances would harm a resource, such as a database, send the fencing token from
-//!   [`RoleContext::token`] with each request. Have the resource reject any token lower than the highest it has seen.
-//!   The documentation of [`FencingToken`] shows a safe read-modify-write, and what a rejected instance must do.
+//!   [`RoleContext::token`] with each request, and have the resource reject any token below the highest it has seen.
+//!   [`FencingToken`] documents a safe read-modify-write, and what to do when a token is rejected.
 //! - **A task that returns without being asked to stop has failed**, even if it returns `Ok(())`. The cluster restarts
 //!   the task after a backoff, and on another node after several failures. In the task, await [`RoleContext::stopped`],
 //!   or read the mailbox until it returns `None`.
-//! - **In a handover, the old instance stops before the new one starts**, so there is a short gap. The new node first
-//!   fetches the rows that the old node wrote. With [`Handover::MakeBeforeBreak`], the two instances briefly overlap
-//!   instead. `MakeBeforeBreak` needs a [`leave_timeout`](crate::Config::leave_timeout) above twice the role's startup
-//!   time, or a graceful shutdown causes a gap and the warning [`Event::HandoverTimedOut`].
-//! - **An overloaded mailbox rejects some calls with `Full`, so that it can answer the rest in time.** See
-//!   [load shedding](crate::error#overload).
+//! - **In a handover, the old instance stops before the new one starts**, so there is a short gap. A role's new node
+//!   first fetches the rows that its old node wrote. With [`Handover::MakeBeforeBreak`], the old and new instances
+//!   briefly overlap. `MakeBeforeBreak` needs a [`leave_timeout`](crate::Config::leave_timeout) above twice the role's
+//!   startup time, or a graceful shutdown causes downtime and the warning [`Event::HandoverTimedOut`].
+//! - **An overloaded mailbox rejects some calls with `Full`, so that it can answer the rest in time**
+//!   ([load shedding](crate::error#overload)).
 //! - **A cast can be lost even if it returned `Ok`**, for example when a remote mailbox is full.
 //!   [`Event::CastsDropped`] reports dropped casts. For backpressure, use [`RoleRef::cast_within`], which waits for
 //!   mailbox capacity.
 //! - **The first node initially runs all roles.** Ten seconds after the last membership change, roles are rebalanced
 //!   until the nodes have similar instance counts. [`Balance`] selects other rebalancing strategies.
-//! - **Roles share your tokio runtime.** Put blocking code into `spawn_blocking`.
+//! - **Roles share your tokio runtime**, so put blocking code into `spawn_blocking`.
 //!
 //! # Configure and inspect roles
 //!
@@ -222,8 +224,8 @@
 //! | see where roles run, and why | [`Cluster::roles`], [`Cluster::lookup`], [`Cluster::explain`] |
 //! | see which roles would move if a node left | [`Cluster::what_if`] |
 //!
-//! A role change made at run time overrides the configurations of all nodes. To make the configuration apply again,
-//! raise the role's configured [revision](field@RoleSpec::revision), or call [`Cluster::reset_role`].
+//! A role change made at run time overrides the configurations of all nodes. To undo a run-time change, raise the
+//! role's configured [revision](field@RoleSpec::revision), or call [`Cluster::reset_role`].
 
 #[cfg(doc)]
 use crate::{

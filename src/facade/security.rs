@@ -19,7 +19,7 @@
 //! goes down, and no write is lost.
 //!
 //! 1. Add the new key as the first line of each node's key file, in any node order.
-//! 2. Wait until `unisono members` shows two keys under `HOLDS KEYS` for all other members.
+//! 2. Wait until `unisono members` shows two keys in the `HOLDS KEYS` column for all other members.
 //! 3. Remove the old key from all key files. Any node that lacks the new key is now locked out, even if it was offline
 //!    during rotation.
 //!
@@ -62,13 +62,13 @@
 //! # Caveats
 //!
 //! - **A node with a wrong or missing key bootstraps a separate cluster**, and runs its roles there (split brain). Both
-//!   resulting clusters report the key mismatch ([`Event::NotAuthentic`], [`Event::KeyRefused`]). If `peers` or a
-//!   discovery lookup names a member, the node without the right key waits 30 s before bootstrapping, and
+//!   sides report a cluster key mismatch ([`Event::NotAuthentic`], [`Event::KeyRefused`]). If a node finds a member
+//!   through `peers` or discovery but lacks its key, the node waits 30 s before bootstrapping, and
 //!   [`Cluster::wait_ready`] fails with the reason.
 //! - **A leaked key decrypts recorded UDP traffic**, which carries rows. TCP traffic has forward secrecy.
 //! - **Addresses, packet sizes, timing and key ids are visible** on the network.
-//! - **Do not clone or restore a memory snapshot of a running node.** A cloned node reuses nonces for a while, so an
-//!   attacker can read and forge some datagrams.
+//! - **Do not clone or restore a memory snapshot of a running node.** A cloned node temporarily reuses encryption
+//!   nonces, so an attacker can read and forge some datagrams.
 
 #[cfg(doc)]
 use crate::{Builder, cluster::*, configuration::*, engine::*, patterns::*};

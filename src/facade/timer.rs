@@ -30,24 +30,24 @@
 //! # Guarantees
 //!
 //! - **The latest due slot runs at least once**, as long as the role runs and some node still holds the timer's state.
-//!   The slot's tick is redelivered until you call [`Tick::done`], or until a newer slot is due.
+//!   A slot's tick is redelivered until you call [`Tick::done`], or until a newer slot is due.
 //! - **Missed slots are skipped**, for example after an outage. [`Tick::missed`] counts the skipped slots.
 //! - **No tick fires early**, measured in cluster time ([`Cluster::now`]). The ticks of one role instance never
 //!   overlap.
 //! - **A timer continues when its role [moves](crate::guide#role-guarantees) to another node.** A tick that completes
 //!   within the role's shutdown grace period is not repeated.
 //! - **A timer survives a full-cluster restart** if the role's nodes have a [data directory](crate::storage). Without
-//!   data directories, the timer starts over with the next slot.
+//!   data directories, a restarted cluster forgets the timer's progress, and waits for the next scheduled time.
 //!
 //! # When a slot runs twice
 //!
 //! - The node crashes or freezes before its `Tick::done` has replicated to another node.
 //! - Two instances run at once, during a network partition or with [`MakeBeforeBreak`](Handover::MakeBeforeBreak).
-//! - After a full-cluster shutdown, the first node to restart had not persisted the last `Tick::done`.
+//! - The whole cluster restarts, and the first node to start lacks the last `Tick::done` on its disk.
 //! - Cluster time is [corrected backwards](crate::Event::TimerRewound).
 //!
-//! If a duplicate run is harmful, use [`Tick::slot`] as an idempotency key, for example in a unique database column.
-//! `Tick::slot` is identical on all nodes.
+//! If a duplicate run is harmful, use [`Tick::slot`] as an idempotency key, for example in a unique database column; it
+//! is identical on all nodes.
 //!
 //! # Several instances
 //!

@@ -28,11 +28,11 @@
 //! # Guarantees
 //!
 //! - **Delivery is at-most-once, and ordered per publishing node.** There is no ordering across nodes or across topics.
-//! - **Every lost message is reported**, once [`Subscription::ready`] has returned. The subscriber receives a
-//!   [`Missed`] notification before any later message from the same node, and even if no message follows.
+//! - **Every lost message is reported**, once [`Subscription::ready`] has returned. After a loss, the subscriber
+//!   receives a [`Missed`] notification before that publishing node's next message, even if none follows.
 //! - **A broken TCP connection loses no messages**, as long as neither node considers the other Down.
-//! - **Messages published before [`Cluster::leave`] are delivered.** A leaving node waits up to two seconds for its
-//!   messages to be delivered. If delivery takes longer than two seconds, the subscribers receive `Missed`.
+//! - **Messages published before [`Cluster::leave`] are delivered.** A leaving node waits up to two seconds for
+//!   delivery; after that, subscribers receive a `Missed` notification.
 //!
 //! # Caveats
 //!
@@ -40,8 +40,8 @@
 //!   node was Down.
 //! - **[`Topic::publish`] does not wait for a slow subscriber.** When the unread messages exceed the subscriber's
 //!   [capacity](Subscription::with_capacity), the oldest are dropped. [`Topic::publish_within`] applies backpressure:
-//!   it waits for slow subscribers. Messages sent with `publish_within` are dropped only if `publish` overflows the
-//!   same subscriber's buffer.
+//!   it waits for slow subscribers. Messages sent with `publish_within` are dropped only if plain `publish` calls
+//!   overflow the subscriber's buffer.
 //! - **[`Missed::Unknown`] does not prove that messages were lost.** When a member goes Down, the subscribers of all
 //!   topics receive `Missed::Unknown`, because that member may just have published something.
 //! - **Once a node calls `leave`, the delivery guarantees no longer cover its publishers and subscribers.** Messages
