@@ -112,7 +112,7 @@ mod tests {
         line.figures.insert(Side::Floor, Figure::new(3.0));
         line.figures.insert(Side::Etcd, Figure::new(f64::INFINITY));
         let svg = draw(&[line]);
-        assert!(svg.contains("floor: 3; unisono: 6"), "{svg}");
+        assert!(svg.contains("plain sockets: 3; unisono: 6"), "{svg}");
         assert!(!svg.contains("etcd"), "{svg}");
     }
 }

@@ -148,7 +148,7 @@ mod tests {
             assert!(terminal.contains(word), "{terminal}");
             assert!(!page.contains(word), "{page}");
         }
-        assert!(page.ends_with("| `slow` | calls | 6 | 3 |  |  | 2 × floor |\n\n- a note\n"), "{page}");
+        assert!(page.ends_with("| `slow` | calls | 6 | 3 |  |  | 2 × plain sockets |\n\n- a note\n"), "{page}");
     }
 
     #[test]

@@ -26,7 +26,7 @@ pub fn all() -> Vec<Scenario> {
             .beside(&others)
             .beside(&[NoThread, Spinning])
             .rounds(5)
-            .row("calls, 64 in flight", Unit::PerSecond, &[Aim::at_least(0.5).times(Valkey)]),
+            .row("role calls, 64 in flight", Unit::PerSecond, &[Aim::at_least(0.5).times(Valkey)]),
         Scenario::new("call-batch", |lab, side| many_at_once(lab, side, "call-in-batches")).beside(&others).row(
             "calls, in batches of 64 from one task",
             Unit::PerSecond,
@@ -38,13 +38,13 @@ pub fn all() -> Vec<Scenario> {
             &[],
         ),
         Scenario::new("call-starved", beside_a_caster).rounds(1).row(
-            "worst call latency in a minute on busy cores, while a nice-19 thread sends casts",
+            "worst call latency in a minute on busy cores, while a low-priority thread sends casts",
             Unit::Nanoseconds,
-            &[Aim::at_most(2.0).times_reference("without that thread")],
+            &[Aim::at_most(2.0).times_reference("the latency without that thread")],
         ),
         Scenario::new("call-named", with_names)
-            .row("call with eight fields, self-describing", Unit::Nanoseconds, &[named_aim])
-            .row("time per self-describing call, 64 in flight", Unit::Nanoseconds, &[named_aim]),
+            .row("call with eight fields, self-describing encoding", Unit::Nanoseconds, &[named_aim])
+            .row("time per call with self-describing encoding, 64 in flight", Unit::Nanoseconds, &[named_aim]),
     ]
 }
 

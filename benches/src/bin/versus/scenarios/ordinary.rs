@@ -10,9 +10,9 @@ use crate::sides::Side::{self, Valkey};
 pub fn all() -> Vec<Scenario> {
     vec![
         Scenario::new("ordinary-rows", beside_resting_rows).rounds(1).row(
-            "CPU time of a simulated node at 50 writes per second, with 500,000 idle rows",
+            "CPU time of a simulated node at 50 writes per second, with 500,000 unchanging rows",
             Unit::ProcessorShare,
-            &[Aim::at_most(1.5).times_reference("no idle rows")],
+            &[Aim::at_most(1.5).times_reference("the time without those rows")],
         ),
         Scenario::new("ordinary-bytes", traffic).beside(&[Valkey]).rounds(1).row(
             "bytes sent per write and peer, at 10 writes per second",
@@ -22,7 +22,7 @@ pub fn all() -> Vec<Scenario> {
         Scenario::new("ordinary-disk", |lab, side| disk(lab, side, "ordinary"))
             .rounds(1)
             .row(
-                "disk writes per node, at 18 rows, 3 saved-entity calls, 3 alarms and 3 jobs per second",
+                "disk writes per node, at 18 row writes, 3 saved-entity calls, 3 alarms and 3 jobs per second",
                 Unit::BytesPerSecond,
                 &[Aim::at_most(235_000.0)],
             )

@@ -13,7 +13,7 @@ pub fn all() -> Vec<Scenario> {
         let name = |what| format!("{} roles: {what}", grouped(roles));
         Scenario::new(format!("roles-{roles}"), move |lab, side| start_and_kill(lab, side, lab.size(roles)))
             .row(name("start of 3 nodes, until converged"), Unit::Nanoseconds, &[])
-            .row(name("SIGKILL, until each has answered a call"), Unit::Nanoseconds, &[])
+            .row(name("failover, from a node's SIGKILL until all have answered a call"), Unit::Nanoseconds, &[])
             .row(name("`Cluster::roles`"), Unit::Nanoseconds, &[])
     };
     vec![scenario(20), scenario(1_000), scenario(10_000).rounds(1)]

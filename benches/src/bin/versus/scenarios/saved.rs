@@ -16,7 +16,7 @@ pub fn all() -> Vec<Scenario> {
             .row(
                 "call to a saved entity on another node",
                 Unit::Nanoseconds,
-                &[Aim::at_most(1.7).times_reference("a plain entity")],
+                &[Aim::at_most(1.7).times_reference("an in-memory entity")],
             )
             .row(
                 "calls of one saved entity, 64 in flight",

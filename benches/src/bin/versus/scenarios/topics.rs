@@ -15,7 +15,7 @@ pub fn all() -> Vec<Scenario> {
             &[Aim::at_most(1.0).times(Valkey)],
         ),
         Scenario::new("topic-rate", rate).beside(&[Valkey, Nats, Ractor]).row(
-            "messages delivered",
+            "topic messages delivered",
             Unit::PerSecond,
             &[Aim::at_least(1.0).times(Valkey)],
         ),

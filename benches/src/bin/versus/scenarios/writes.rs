@@ -13,7 +13,7 @@ use crate::sides::Side::{self, Chitchat, Etcd, Floor, Keyed, NoThread, Valkey};
 pub fn all() -> Vec<Scenario> {
     let visible = |nodes: u64, aims: &[Aim]| {
         let scenario = Scenario::new(format!("visible-{nodes}"), move |lab, side| visibility(lab, side, nodes));
-        scenario.row(format!("write visible on {nodes} nodes"), Unit::Nanoseconds, aims)
+        scenario.row(format!("time until a write reaches {nodes} nodes"), Unit::Nanoseconds, aims)
     };
     let beside = |rate: u64| {
         let name = format!("write visible on 3 nodes, beside {} other writes a second", grouped(rate));

@@ -60,10 +60,10 @@ impl Side {
         match self {
             Self::Unisono => ("unisono", "unisono"),
             Self::NoThread => ("no-thread", "without a dedicated thread"),
-            Self::Spinning => ("spinning", "with `spin`"),
+            Self::Spinning => ("spinning", "with busy-polling"),
             Self::Keyed => ("keyed", "encrypted"),
             Self::Baseline => ("baseline", "baseline"),
-            Self::Floor => ("floor", "floor"),
+            Self::Floor => ("floor", "plain sockets"),
             Self::Chitchat => ("chitchat", "chitchat"),
             Self::Valkey => ("valkey", "Valkey"),
             Self::Etcd => ("etcd", "etcd"),
