@@ -106,7 +106,8 @@ pub struct Config {
     #[serde(deserialize_with = "role_specs")]
     pub roles: Vec<RoleSpec>,
     /// Whether running roles are rebalanced so that nodes host similar numbers of instances. One value applies to the
-    /// whole cluster: if nodes disagree, the least aggressive [`Balance`] value wins. Default: [`Balance::Even`].
+    /// whole cluster: if nodes disagree, the [`Balance`] value that moves the fewest roles wins. Default:
+    /// [`Balance::Even`].
     pub balance: Balance,
     /// This node's labels, such as `zone = "a"`. Roles can require a label or be spread across its values. The
     /// environment variable has the form `UNISONO_LABELS=zone=a,disk=ssd`. A node has at most 64 labels, with names and
@@ -123,19 +124,19 @@ pub struct Config {
     /// How long [`Cluster::leave`](crate::Cluster::leave) tries to hand over this node's roles and unreplicated rows,
     /// 1 ms to 1 day. Default: 5 s.
     ///
-    /// Roles get half of the timeout to move. Roles that have not moved by then are asked to stop, and restart
-    /// elsewhere after this node has left. **The timeout excludes the tasks' shutdown grace periods**, so it may be
-    /// shorter than any `stop_grace`: only [`Cluster::leave_within`](crate::Cluster::leave_within) cuts a grace period
-    /// short.
+    /// Roles that have not moved after half of the timeout are asked to stop, and restart elsewhere after this node has
+    /// left. **The timeout excludes the tasks' shutdown grace periods**, so it may be shorter than any `stop_grace`:
+    /// only [`Cluster::leave_within`](crate::Cluster::leave_within) cuts a grace period short.
     #[serde(with = "crate::time::span")]
     pub leave_timeout: Duration,
     /// Whether the node runs on a dedicated thread instead of the application's runtime. Default: true.
     ///
-    /// With a dedicated thread, the node answers probes even if the application blocks all runtime workers for several
-    /// seconds, so it is not declared Down. Roles, handlers and discovery strategies run on the runtime that started
-    /// the node. If tokio's clock is paused, as in tests, the node always runs on that runtime too.
+    /// With a dedicated thread, the node answers failure detection probes even if the application blocks all runtime
+    /// workers for several seconds, so it is not declared Down. Roles, handlers and discovery strategies run on the
+    /// runtime that started the node. If tokio's clock is paused, as in tests, the node always runs on that runtime
+    /// too.
     ///
-    /// The dedicated thread costs each message and row one thread switch on the sender and one on the receiver. Disable
+    /// The dedicated thread adds a context switch per message and row on both the sender and the receiver. Disable
     /// `own_thread` for the lowest latency if the application never blocks its runtime. See
     /// [`embedding`](crate::embedding).
     pub own_thread: bool,
@@ -144,8 +145,8 @@ pub struct Config {
     /// Without `own_thread`, `stall_timeout` has no effect: the node is blocked too, and is declared Down.
     #[serde(with = "crate::time::span")]
     pub stall_timeout: Duration,
-    /// Whether and how often the node samples its host's CPU and memory usage, and their weights in work allocation.
-    /// Default: every 30 s.
+    /// Whether and how often the node samples its host's CPU and memory usage, and how much each counts towards the
+    /// node's load. Default: every 30 s.
     #[serde(deserialize_with = "super::monitor::table_or_bool")]
     pub monitor: MonitorConfig,
     /// This node's cluster keys, which encrypt and authenticate traffic. Default: none, so any process that reaches the

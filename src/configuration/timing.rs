@@ -38,12 +38,12 @@ use crate::engine::Timing;
 pub struct TimingConfig {
     /// The SWIM probe interval, which is also the deadline for a probe including indirect probes. Default: 150 ms
     /// (`local`), 200 ms (`lan`) or 2 s (`wan`). Range: twice `probe_timeout` to 30 days. A shorter period detects
-    /// unresponsive hosts sooner, at two datagrams per node per period.
+    /// unresponsive hosts sooner; each node sends two datagrams per period.
     #[serde(with = "crate::time::span::option")]
     pub probe_period: Option<Duration>,
     /// How long to wait for a direct probe's ack before requesting indirect probes, 1 ms to 30 days. Default: 50, 70 or
     /// 800 ms. Use the p99 round-trip time. A shorter timeout causes unnecessary indirect probes; a longer one leaves
-    /// them too little of `probe_period`.
+    /// them too little time before `probe_period` ends.
     #[serde(with = "crate::time::span::option")]
     pub probe_timeout: Option<Duration>,
     /// How long a suspected member has to refute the suspicion before it is declared Down. Default: 500 ms, 1.4 s or
@@ -56,7 +56,8 @@ pub struct TimingConfig {
     /// in about log(members) rounds.
     #[serde(with = "crate::time::span::option")]
     pub gossip_interval: Option<Duration>,
-    /// How often this node announces itself to a Down member to heal network partitions, 1 ms to 30 days. Default: 1 s.
+    /// How often this node tries to contact a Down member, to reconnect after a network partition, 1 ms to 30 days.
+    /// Default: 1 s.
     #[serde(with = "crate::time::span::option")]
     pub announce_down: Option<Duration>,
     /// How often the member list is exchanged with a member whose list differs, 1 ms to 30 days. Default: 10 s.
@@ -79,18 +80,18 @@ pub struct TimingConfig {
     #[serde(with = "crate::time::span::option")]
     #[doc(alias = "min_bootstrap_delay")]
     pub alone_after_least: Option<Duration>,
-    /// The maximum of the random bootstrap delay. Default: 300 ms, 300 ms or 2 s. Range: `alone_after_least` to
-    /// 30 days.
+    /// The upper bound of the random time that a new node searches for a cluster before bootstrapping one. Default:
+    /// 300 ms, 300 ms or 2 s. Range: `alone_after_least` to 30 days.
     #[serde(with = "crate::time::span::option")]
     #[doc(alias = "max_bootstrap_delay")]
     pub alone_after_most: Option<Duration>,
-    /// How long the members must agree before the cluster counts as converged, 1 ms to 30 days. Default: 20, 100 or
-    /// 500 ms. `settle` must exceed the time that a datagram takes to reach all members; otherwise roles move just
-    /// before the view changes. Every role move is delayed by `settle`.
+    /// How long the members' views must agree before the cluster counts as converged, 1 ms to 30 days. Default: 20, 100
+    /// or 500 ms. `settle` must exceed the time that a datagram takes to reach all members; otherwise roles move based
+    /// on an outdated view. Every role move is delayed by `settle`.
     #[serde(with = "crate::time::span::option")]
     pub settle: Option<Duration>,
-    /// How long to wait for the members to agree before roles that run nowhere are started anyway. Default: 10 s.
-    /// Range: twice `settle` to 30 days.
+    /// How long to wait for the members' views to agree before starting roles that have no running instance anyway.
+    /// Default: 10 s. Range: twice `settle` to 30 days.
     #[serde(with = "crate::time::span::option")]
     pub agreement_timeout: Option<Duration>,
     /// The interval between anti-entropy digests while no data changes. Default: 1 s, 1 s or 2 s. Range: `digest_busy`
@@ -103,9 +104,9 @@ pub struct TimingConfig {
     /// sent only every 600 ms as long as the digests match.
     #[serde(with = "crate::time::span::option")]
     pub digest_busy: Option<Duration>,
-    /// How long to wait for a write that is missing from its author's sequence before requesting a retransmission, 1 ms
-    /// to 30 days. Default: 50, 50 or 200 ms, or three round trips if that is longer. Anti-entropy repair follows after
-    /// a second `gap_timeout`.
+    /// How long to wait for a missing write (a gap in a node's sequence numbers) before requesting a retransmission,
+    /// 1 ms to 30 days. Default: 50, 50 or 200 ms, or three round trips if that is longer. Anti-entropy repair follows
+    /// after a second `gap_timeout`.
     #[serde(with = "crate::time::span::option")]
     pub gap_timeout: Option<Duration>,
     /// How long a member stays Down before it is evicted from the roster. Default: 1 hour. Range: twice `suspicion` to

@@ -24,11 +24,11 @@ pub struct StorageConfig {
     ///
     /// With a stale directory, removed rows may reappear and counters may double-count.
     pub adopt_stale: bool,
-    /// Whether to discard the member addresses and the disk list stored in the data directory. Default: false.
+    /// Whether to discard the data directory's record of the other members' addresses and disks. Default: false.
     ///
     /// To run a copy of a data directory in isolation, set `detach`, configure no peers, and disable broadcast.
     pub detach: bool,
-    /// How long application writes are batched after one disk commit before the next, 0 to 1 s. Default: 0.
+    /// The minimum interval between disk commits of application writes, 0 to 1 s. Default: 0.
     ///
     /// A longer interval writes far fewer bytes. But if all processes are killed, the last interval's writes are lost,
     /// including acknowledged entity saves and jobs; see [Commit interval](crate::storage#commit-interval).

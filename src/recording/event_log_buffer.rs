@@ -180,7 +180,7 @@ impl EventLogBuffer {
                 let rings = LOGS_TO_DUMP_ON_PANIC.lock().ignore_poison().clone();
                 for ring in rings.iter().filter_map(Weak::upgrade) {
                     // Nothing is logged: the panic may come from the logger.
-                    let _ = ring.log_panic_and_dump("a thread of this process failed", &panic.to_string());
+                    let _ = ring.log_panic_and_dump("a thread of this process panicked", &panic.to_string());
                 }
                 former(panic);
             }));

@@ -22,8 +22,8 @@ pub enum SampleError {
     },
     /// Infinite.
     #[error(
-        "{signal}: an infinite sample would exclude this node from allocation; use the largest meaningful finite value \
-         instead",
+        "{signal}: an infinite sample would exclude this node from load-based work allocation; use the largest \
+         meaningful finite value instead",
         signal = Escaped(.signal)
     )]
     Infinite {

@@ -260,8 +260,8 @@ fn a_node_without_a_carrier_warns_unless_min_nodes_holds_it_back() {
         for node in ["anna", "cora"] {
             hosts.stage.wait_settled("it runs alone", TIMEOUT, &[node], 1).await?;
         }
-        let warning =
-            "while network interface cable had no carrier; if the cluster has other hosts, set `founding.min_nodes`";
+        let warning = "while network interface cable had no carrier (its link was down); if the cluster has other \
+                       hosts, set `founding.min_nodes`";
         assert!(hosts.logs.contains_text("anna", warning));
         assert!(!hosts.logs.contains_text("cora", "carrier"));
         assert!(!hosts.logs.contains_text("bela", "carrier") && hosts.stage.observed()["bela"].gates.is_empty());

@@ -103,7 +103,7 @@ fn without_the_setting_on_all_nodes_a_stale_spec_stays_and_is_reported_until_it_
         assert_eq!(finding(&web).await, None, "the released node may declare them");
         old.leave().await.unwrap();
         cluster.advance(15 * SECOND).await;
-        let warning = "no member declares the role spec that is still in effect for biller, mailer; \
+        let warning = "no member's configuration declares the role spec that is still in effect for biller, mailer; \
                        run `unisono reset-role NAME`, or set";
         assert_eq!(web.story().to_string().matches(warning).count(), 1);
         cluster.advance(6 * LONG).await;

@@ -59,7 +59,7 @@ pub(crate) enum InspectorCliCommand {
     WhatIf(WhatIfArgs),
     /// List all tables, or one table's rows
     Tables {
-        /// The table whose rows to list; the inspector must allow showing rows
+        /// The table whose rows to list; requires `Inspector::show_rows`
         name: Option<String>,
         /// Maximum number of rows, up to 10000
         #[arg(long, default_value_t = 100, requires = "name")]
@@ -71,12 +71,12 @@ pub(crate) enum InspectorCliCommand {
         #[arg(long, value_name = "CURSOR", requires = "name")]
         from: Option<String>,
     },
-    /// Print one row with its author, timestamp and expiry; the inspector must allow showing rows
+    /// Print one row with its author, timestamp and expiry; requires `Inspector::show_rows`
     Get(RowKeyArgs),
-    /// Write one row, using the table's key and value types; the inspector must allow changes
+    /// Write one row, using the table's key and value types; requires `Inspector::allow_changes`
     ///
-    /// The value replaces the whole row. The previous value is printed if the inspector allows showing rows. For a
-    /// counter, pass the new total. For a `Set` or `Bag`, pass an array of all elements.
+    /// The value replaces the whole row. The previous value is printed if `Inspector::show_rows` is enabled. To set a
+    /// counter, pass its new total. To set a `Set` or `Bag` row, pass a JSON array of all its elements.
     #[command(
         after_help = "Examples:\n  unisono set settings city München\n  unisono set cars 'B-AB 123' '{\"space\": 417}'"
     )]
@@ -87,13 +87,13 @@ pub(crate) enum InspectorCliCommand {
         #[arg(allow_hyphen_values = true)]
         value: String,
     },
-    /// Remove one row; the inspector must allow changes
+    /// Remove one row; requires `Inspector::allow_changes`
     ///
-    /// The removed value is printed if the inspector allows showing rows.
+    /// The removed value is printed if `Inspector::show_rows` is enabled.
     Remove(RowKeyArgs),
     /// List entity types, list a type's busiest and stuck entities, or show one entity
     ///
-    /// This command never starts an entity. To list keys or show saved state, the inspector must allow showing rows.
+    /// This command never starts an entity. Listing entity keys or showing saved state requires `Inspector::show_rows`.
     Entity {
         /// The entity type
         #[arg(value_name = "TYPE")]
@@ -102,10 +102,11 @@ pub(crate) enum InspectorCliCommand {
         #[arg(allow_negative_numbers = true)]
         key: Option<String>,
     },
-    /// Stop one entity, even if it hangs; the inspector must allow changes
+    /// Stop one entity, even if it hangs; requires `Inspector::allow_changes`
     ///
-    /// A saved entity loses only the call in progress. Any other entity gets its shutdown grace period to clean up,
-    /// but is aborted without cleanup if its current call has run for 3 s. Queued calls restart the entity.
+    /// Stopping a saved entity loses only its call in progress. An entity without saved state gets its shutdown grace
+    /// period to clean up, but is aborted without cleanup if its current call has run for 3 s. Calls that are still
+    /// queued restart the stopped entity.
     EndEntity {
         /// The entity type
         #[arg(value_name = "TYPE")]
@@ -116,13 +117,13 @@ pub(crate) enum InspectorCliCommand {
     },
     /// List the job queues, or one queue's dead-lettered jobs
     Jobs {
-        /// The queue whose dead-lettered jobs to list; the inspector must allow showing rows
+        /// The queue whose dead-lettered jobs to list; requires `Inspector::show_rows`
         queue: Option<String>,
         /// Maximum number of jobs, up to 1000
         #[arg(long, default_value_t = 100, requires = "queue")]
         limit: usize,
     },
-    /// Show whether a job is waiting, running or dead-lettered; the inspector must allow showing rows
+    /// Show whether a job is waiting, running or dead-lettered; requires `Inspector::show_rows`
     Job {
         /// The queue name
         queue: String,
@@ -130,28 +131,28 @@ pub(crate) enum InspectorCliCommand {
         #[arg(allow_negative_numbers = true)]
         id: String,
     },
-    /// Pause a queue, so that workers start no new jobs; the inspector must allow changes
+    /// Pause a queue, so that workers start no new jobs; requires `Inspector::allow_changes`
     Pause {
         /// The queue name
         queue: String,
     },
-    /// Resume a paused queue; the inspector must allow changes
+    /// Resume a paused queue; requires `Inspector::allow_changes`
     Resume {
         /// The queue name
         queue: String,
     },
-    /// Retry a dead-lettered job with its attempts reset; the inspector must allow changes
+    /// Retry a dead-lettered job with its attempts reset; requires `Inspector::allow_changes`
     Retry(JobArgs),
-    /// Remove a job, aborting it if it is running; the inspector must allow changes
+    /// Remove a job, aborting it if it is running; requires `Inspector::allow_changes`
     Discard(JobArgs),
-    /// Remove the shards of an entity type that no member registers any more; the inspector must allow changes
+    /// Remove the shards of an entity type that no member registers any more; requires `Inspector::allow_changes`
     ///
-    /// Saved entity state is kept. A node that registers the type recreates its shards.
+    /// Saved entity state is kept. The shards are recreated if a node registers the entity type again.
     RemoveEntityType {
         /// The entity type; for a job queue, use jobs:QUEUE
         name: String,
     },
-    /// Reset a role to the current members' configurations; the inspector must allow changes
+    /// Reset a role to the spec that the current members' configurations declare; requires `Inspector::allow_changes`
     ///
     /// The role stops if no member's configuration declares it. A reset also undoes runtime changes to the role.
     ResetRole {
@@ -164,7 +165,7 @@ pub(crate) enum InspectorCliCommand {
         #[arg(short, long)]
         follow: bool,
     },
-    /// Stream the changes to a table or to one key; the inspector must allow showing rows
+    /// Stream the changes to a table or to one key; requires `Inspector::show_rows`
     Watch {
         /// The table name
         table: String,
@@ -190,16 +191,16 @@ pub(crate) enum InspectorCliCommand {
     ///
     /// To record a whole run for `replay`, start the node with UNISONO_RECORD=FILE.
     Record,
-    /// Make the node hand over its roles and rows, then leave; the inspector must allow changes
+    /// Make the node hand over its roles and rows, then leave; requires `Inspector::allow_changes`
     ///
     /// Use this command for a graceful shutdown, for example in a preStop hook.
     Drain,
-    /// Forget a permanently Down node, and stop waiting for its disk; the inspector must allow changes
+    /// Evict a permanently Down node, and stop waiting for the data on its disk; requires `Inspector::allow_changes`
     Forget {
         /// The node name
         node: String,
     },
-    /// Write a backup of the replicated tables; the inspector must allow showing rows
+    /// Write a backup of the replicated tables; requires `Inspector::show_rows`
     ///
     /// An existing file is replaced only once the backup is complete. The backup file is readable only by its owner,
     /// and is not encrypted.
@@ -210,15 +211,15 @@ pub(crate) enum InspectorCliCommand {
         #[arg(long, value_name = "NAME")]
         table: Vec<String>,
     },
-    /// Merge a backup into the tables; the inspector must allow changes
+    /// Merge a backup into the tables; requires `Inspector::allow_changes`
     ///
-    /// Rows that are newer than the backup are kept. Rows removed since the export may reappear; to guarantee that they
-    /// do, use `restore`. If the file is corrupt, nothing is imported.
+    /// Rows that are newer than the backup are kept. An import may or may not bring back rows removed since the export;
+    /// `restore` always does. If the file is corrupt, nothing is imported.
     Import {
         /// The file that `export` wrote, on this host; `-` for standard input
         file: PathBuf,
     },
-    /// Roll tables back to a backup; the inspector must allow changes
+    /// Roll tables back to a backup; requires `Inspector::allow_changes`
     ///
     /// Writes to the restored tables since the export are lost. The command prints what it will add, change and remove,
     /// and proceeds without asking for confirmation. If the file is corrupt, nothing is changed.

@@ -24,7 +24,7 @@ pub enum RoundTripError {
     Down(NodeId),
     /// Datagrams are lost between the two nodes, or between this node and `from`.
     #[error(
-        "no round trip from {from} to {to} was reported within 4 s; run the doctor on {from}",
+        "no round-trip time from {from} to {to} was reported within 4 s; run the doctor on {from}",
         from = Escaped(.from), to = Escaped(.to)
     )]
     NoAnswer {

@@ -10,7 +10,7 @@ use crate::engine::Features;
 use crate::typed::message::{DecodeCause, DecodeError, MessageEncoding, MessageParts, decode_message};
 use crate::typed::{EncodedBytes, ValueUsage};
 
-const VALUE_TAKEN: &str = "the value was already moved to an inbox";
+const VALUE_TAKEN: &str = "the message was already delivered to an inbox";
 
 pub(super) enum MessageBody {
     Value(Box<dyn Any + Send>),

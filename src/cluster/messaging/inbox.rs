@@ -319,7 +319,7 @@ impl Inbox {
                 Some(key) => dispatcher.dispatch(&key, item),
                 None => Err((
                     UndeliveredReason::NotUnderstood(
-                        "an entity shard only accepts messages that have a key".to_owned(),
+                        "an entity shard only accepts messages that have an entity key".to_owned(),
                     ),
                     item,
                 )),

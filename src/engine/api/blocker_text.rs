@@ -92,8 +92,8 @@ impl fmt::Display for NotReady {
             Self::MergesDisks { members } => {
                 write!(
                     f,
-                    "it is waiting to merge the data of as many nodes as founding.min_nodes requires; {members} have \
-                     joined"
+                    "it is waiting for founding.min_nodes nodes to join, so that their stored data can be merged; \
+                     {members} have joined"
                 )
             }
             Self::Full => {
@@ -120,13 +120,15 @@ impl fmt::Display for MemberLag {
                 write!(f, "{SILENT}: the link between {from} and {to} is broken, although both nodes are alive; ")?;
                 match over {
                     Some(relay) => write!(f, "{relay} can reach both"),
-                    None => f.write_str("no member reports that it can reach both"),
+                    None => f.write_str("no member reports that it can reach both nodes"),
                 }
             }
             Self::OtherRoster { theirs, ours } => {
                 write!(f, "has a different roster (member list): checksum {theirs:016x}, but {ours:016x} on this node")
             }
-            Self::OtherWrites => f.write_str("has the same rows, but has not seen the same set of writes yet"),
+            Self::OtherWrites => {
+                f.write_str("has the same rows as this node, but has not seen the same set of writes yet")
+            }
             Self::Table { table, digest } => {
                 write!(f, "has different contents in table {table:?}: digest {digest:016x}")
             }

@@ -180,8 +180,10 @@ impl Event {
                 "this node has confirmed its cluster membership, and now passes its readiness probe",
             ),
             Self::FoundedWithoutCarrier { interface } => {
-                let problem =
-                    format!("this node bootstrapped a cluster while network interface {interface} had no carrier");
+                let problem = format!(
+                    "this node bootstrapped a cluster while network interface {interface} had no carrier (its link was \
+                     down)"
+                );
                 let remedy = "if the cluster has other hosts, set `founding.min_nodes` to a majority of the voters";
                 EventText::new(WARN, problem).with_remedy(remedy)
             }
@@ -223,8 +225,9 @@ impl Event {
                 let problem = format!(
                     "the rows of table {table:?} were stored as {stored:?}, but this node reads them as {ours:?}"
                 );
-                let remedy = "read the rows with the old types and copy them to a new table, or, if the stored bytes \
-                              keep their meaning, pass the stored type string to `TableConfig::accept_stored_types`";
+                let remedy = "read the rows with the old types and copy them to a new table, or, if the new types read \
+                              the stored bytes correctly, pass the stored type string to \
+                              `TableConfig::accept_stored_types`";
                 EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::DataSetAside { path, reason } => {
@@ -263,20 +266,22 @@ impl Event {
                     "saved entities and jobs resume without the disks of {nodes}, which did not rejoin within \
                      {waited:?}"
                 );
-                let remedy = "expect conflicting versions and repeated jobs if these nodes return, and raise \
-                              `founding.wait_for_disks` to wait longer";
+                let remedy = "expect conflicting versions of saved entities and repeated jobs if these nodes return, \
+                              and raise `founding.wait_for_disks` to wait longer";
                 EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::RolesUndeclared { roles, ends } => {
                 let (level, otherwise) = if *ends {
-                    (INFO, "wait up to five minutes for the automatic reset")
+                    (INFO, "wait up to five minutes for the role to be reset automatically")
                 } else {
                     (WARN, "set `declarative_roles` on all nodes")
                 };
                 let (named, others) = roles.split_at(roles.len().min(MAX_NAMED_ROLES));
                 let more = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
-                let problem =
-                    format!("no member declares the role spec that is still in effect for {}{more}", named.join(", "));
+                let problem = format!(
+                    "no member's configuration declares the role spec that is still in effect for {}{more}",
+                    named.join(", ")
+                );
                 EventText::new(level, problem).with_remedy(format!("run `unisono reset-role NAME`, or {otherwise}"))
             }
             Self::MajorityLost { nodes } => {
@@ -286,16 +291,19 @@ impl Event {
                 EventText::new(WARN, problem).with_remedy(AWAITED_DISKS_REMEDY)
             }
             Self::DiskReplaced { node } => {
-                let problem = format!("{node} rejoined without its previous disk, so the latest saves may be missing");
+                let problem = format!(
+                    "{node} rejoined without its previous disk, so the latest saved entity states and jobs may be \
+                     missing"
+                );
                 let remedy = "if its volume is not mounted, restart the node with that volume, and check for \
-                              conflicting versions";
+                              conflicting versions of saved entities";
                 EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::VotersWithoutDisk { nodes, entity } => {
                 let nodes = format_node_name_list(nodes);
                 let problem = format!(
-                    "members without a disk are voting, so the saved state of {entity} can diverge after a \
-                     full-cluster restart"
+                    "members without a data directory count towards the majority, so the saved state of {entity} can \
+                     diverge after a full-cluster restart"
                 );
                 let remedy = format!("set `founding.non_voting` or `storage.data_dir` on {nodes}");
                 EventText::new(WARN, problem).with_remedy(remedy)
@@ -305,7 +313,10 @@ impl Event {
                 EventText::new(WARN, problem).with_remedy(format!("upgrade {}", format_node_name_list(released)))
             }
             Self::DiskListLags { waited } => {
-                let problem = format!("this node's disk is slow, and has not recorded a new member within {waited:?}");
+                let problem = format!(
+                    "this node's disk is slow, and has not recorded a new member within {waited:?}, so a restart after \
+                     a power failure would not wait for that member"
+                );
                 EventText::new(WARN, problem).with_remedy("check the disk's I/O load")
             }
             Self::HostDiskFails { node, entity } => {
@@ -318,7 +329,7 @@ impl Event {
 
             // Time
             Self::ClockAhead { replica, ahead } => {
-                let problem = format!("the clock of replica {replica} is {ahead:.1?} ahead");
+                let problem = format!("the clock of replica {replica} is {ahead:.1?} ahead of cluster time");
                 EventText::new(WARN, problem).with_remedy("synchronize its host's clock with NTP")
             }
             Self::TimeCorrected { from, to } => {
@@ -327,8 +338,8 @@ impl Event {
             }
             Self::TimerRewound { role, name, until } => {
                 let problem = format!(
-                    "timer {name} of role {role} may repeat its ticks up to {until}, because cluster time jumped \
-                     backwards"
+                    "timer {name} of role {role} may repeat its ticks scheduled up to {until}, because cluster time \
+                     jumped backwards"
                 );
                 EventText::new(WARN, problem).with_remedy("check the clocks of all hosts")
             }
@@ -343,7 +354,9 @@ impl Event {
             }
             Self::RoleStays { role } => EventText::new(
                 INFO,
-                format!("role {role} stays on this node, because a long call or a job is still running"),
+                format!(
+                    "role {role} stays on this node instead of moving, because a long call or a job is still running"
+                ),
             ),
             Self::RoleStopped { role, why } => {
                 let problem = format!("role {role} stopped on this node: {why}");
@@ -358,7 +371,9 @@ impl Event {
                 EventText::new(WARN, format!("role {role} failed while it was stopping: {why}")).with_remedy(remedy)
             }
             Self::HandoverTimedOut { role, after } => {
-                let problem = format!("role {role} is stopping although its successor is not up after {after:.1?}");
+                let problem = format!(
+                    "role {role} is stopping although its replacement on another node is not up after {after:.1?}"
+                );
                 let remedy =
                     "set `leave_timeout`, and any shutdown deadline, to more than twice the role's startup time";
                 EventText::new(WARN, problem).with_remedy(remedy)
@@ -366,7 +381,8 @@ impl Event {
             Self::RoleAborted { role, after } => {
                 let problem =
                     format!("role {role} was aborted on this node, because it did not stop within {after:.1?}");
-                let remedy = "check `stopped()` more often, or raise `stop_grace` and any shutdown deadline";
+                let remedy = "make the role's task check `stopped()` more often, or raise `stop_grace` and any \
+                              shutdown deadline";
                 EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::RoleSpecDiffers { role, standing, declared, origin } if standing.revision == declared.revision => {
@@ -388,7 +404,7 @@ impl Event {
             }
             Self::RoleRemoved { role, revision, .. } => {
                 let problem = format!(
-                    "role {role} is not running although this node declares it: revision {revision} removed it"
+                    "role {role} is not running although this node declares it: it was removed at revision {revision}"
                 );
                 let remedy = "remove the role from the configuration, or raise its `revision` there";
                 EventText::new(WARN, problem).with_remedy(remedy)
@@ -467,16 +483,18 @@ impl Event {
             }
             Self::EntityStartSlow { entity, lasted } => {
                 let problem = format!("an entity of type {entity} has been starting for {lasted:.0?}");
-                EventText::new(WARN, problem).with_remedy("run `unisono doctor` to see its key")
+                EventText::new(WARN, problem).with_remedy("run `unisono doctor` to see the entity's key")
             }
             Self::EntityAborted { entity, after } => {
                 let problem =
                     format!("an entity of type {entity} was aborted, because it did not stop within {after:.1?}");
-                EventText::new(WARN, problem).with_remedy("return as soon as the mailbox closes, or raise `stop_grace`")
+                let remedy = "make the entity return as soon as its mailbox closes, or raise `stop_grace`";
+                EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::EntityRetries { entity, why } => {
-                let problem =
-                    format!("an alarm or job operation of entity type {entity} failed and will be retried: {why}");
+                let problem = format!(
+                    "an alarm or outbox job delivery of entity type {entity} failed and will be retried: {why}"
+                );
                 EventText::new(WARN, problem).with_remedy("fix the cause of this error")
             }
             Self::JobFailed { queue, why } => {
@@ -523,7 +541,10 @@ impl Event {
             }
             Self::Unanswered { address, .. } => {
                 let remedy = "make sure that the network path allows UDP datagrams of 1,200 bytes";
-                EventText::new(WARN, format!("the node at {address} answers small datagrams only")).with_remedy(remedy)
+                let problem = format!(
+                    "the node at {address} answers small datagrams only, so the network may be dropping larger ones"
+                );
+                EventText::new(WARN, problem).with_remedy(remedy)
             }
             Self::CannotJoin { address, why } => {
                 let problem = format!("the node at {address} answers, but cannot be joined: {}", why.problem());
@@ -598,9 +619,12 @@ impl Event {
             }
             Self::Rekeyed { why } => {
                 let cause = match why {
-                    RekeyReason::CounterExhausted => "a datagram counter was exhausted",
-                    RekeyReason::TooManySenders => "replay protection was tracking too many former senders",
-                    RekeyReason::KeyRemoved => "a datagram looked like a replay after a key was removed",
+                    RekeyReason::CounterExhausted => "a datagram nonce counter was exhausted",
+                    RekeyReason::TooManySenders => "its replay protection reached its limit of remembered past peers",
+                    RekeyReason::KeyRemoved => {
+                        "an authentic datagram was rejected as a replay, possibly through tampering by a holder of a \
+                         removed cluster key"
+                    }
                     RekeyReason::Restored => "it reused nonces after a restore from a memory snapshot",
                 };
                 let problem = format!("this node derived new session keys, because {cause}");

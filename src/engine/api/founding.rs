@@ -29,22 +29,23 @@ use serde::{Deserialize, Serialize};
 #[non_exhaustive]
 pub struct FoundingConfig {
     /// How long after startup the node may wait for discovery lookups and existing members before it bootstraps a
-    /// cluster, 0 to 1 day. Default: 5 s. Raise `wait` if lookups take longer. Below 3 s, a restarted seed node may
-    /// bootstrap a second cluster before the members find it.
+    /// cluster, 0 to 1 day. Default: 5 s. Raise `wait` if lookups take longer. If `wait` is below 3 s, a restarted seed
+    /// node may bootstrap a second cluster before the existing members contact it.
     #[serde(with = "crate::time::span")]
     pub wait: Duration,
     /// If true, this node never bootstraps a cluster, and is not ready until it has joined one. Default: false.
     ///
-    /// A node that starts together with join-only nodes may take 6 s longer to bootstrap (40 s with the `wan` preset).
+    /// An ordinary node that starts together with join-only nodes may take 6 s longer to bootstrap (40 s with the `wan`
+    /// preset).
     pub join_only: bool,
     /// How many new nodes, including itself, this node must discover before it bootstraps a cluster: 1 to 4,096.
-    /// Default: 1. The node joins a running cluster of any size.
+    /// Default: 1. Joining an existing cluster has no minimum.
     ///
     /// No member of the new cluster is ready until `min_nodes` voters have joined and their stored data is merged.
     #[doc(alias = "bootstrap_expect")]
     pub min_nodes: usize,
-    /// Whether a lone node that bootstrapped while discovery was pending or failing (an unconfirmed node) becomes ready
-    /// anyway after 60 s. Default: false, so that a rollout stops at the first node whose lookups fail.
+    /// Whether a lone node that bootstrapped while discovery was pending or failing passes its readiness probe anyway
+    /// after 60 s. Default: false, so that a rollout stops at the first node whose lookups fail.
     pub confirm_alone: bool,
     /// How long saved entities and jobs [wait for the other nodes' disks](crate::guide#avoiding-divergent-histories)
     /// after a full-cluster restart, measured from when the latest disk rejoined: 0 to 1 day. Default: 10 s. In
@@ -56,7 +57,7 @@ pub struct FoundingConfig {
     pub wait_for_disks: Duration,
     /// Whether this node is a [non-voting member](crate::guide#non-voting-members). Enable `non_voting` on stateless
     /// nodes such as web servers. A non-voting member does not count toward a majority, and hosts nothing that needs a
-    /// majority or waits for a disk. `non_voting` implies `join_only`. Default: false.
+    /// majority or uses `wait_for_disk`. `non_voting` implies `join_only`. Default: false.
     #[doc(alias = "learner")]
     pub non_voting: bool,
 }

@@ -62,7 +62,7 @@ impl fmt::Display for EvictionReason {
             Self::Replaced => "another process is now listening on its address",
             Self::Forgotten => "an operator removed it with `forget`",
             Self::DownTooLong => "it was Down for too long",
-            Self::Quota => "the tombstones retained for it exceeded the quota",
+            Self::Quota => "it was Down, and the tombstones retained for its return exceeded the quota",
             Self::DirectoryMoved => "its data directory is now used by a node with a different name",
         })
     }

@@ -64,7 +64,8 @@ fn kept_versions_finding(saved: &SavedType) -> Option<Finding> {
         return None;
     }
     let problem = format!(
-        "entities of type {entity} have conflicting versions whose changes were not applied ({versions} in total)"
+        "entities of type {entity} have conflicting versions whose changes are missing from the current state \
+         ({versions} in total)"
     );
     let remedy = format!("read the table entity:{entity}/kept, reapply any lost updates, then remove its rows");
     Some(Check::KeptVersions.finding(Severity::Warning, problem, remedy))

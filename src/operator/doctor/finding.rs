@@ -51,8 +51,8 @@ pub enum Check {
     TcpBlocked,
     /// A path MTU black hole: small packets get through, but large packets are silently dropped.
     ///
-    /// The MTU is measured up to 1,372 bytes. The loss of larger packets is detected too, but their size and direction
-    /// are not reported.
+    /// An MTU of up to 1,372 bytes is measured; for a larger MTU, the finding reports the loss without a size or
+    /// direction.
     PathMtu,
     /// Two processes use the same node name.
     DuplicateName,
@@ -62,8 +62,8 @@ pub enum Check {
     OtherKey,
     /// Another process belongs to a cluster with a different name.
     ///
-    /// A node with the same key but a different cluster name cannot answer probes, so only that node's own doctor
-    /// reports this cause.
+    /// If that process has this node's cluster key, it cannot answer the doctor, so only its own doctor reports the
+    /// name mismatch.
     OtherCluster,
     /// The clock skew between two nodes exceeds 500 ms plus half the round-trip time.
     Clock,
@@ -72,14 +72,14 @@ pub enum Check {
     Subnet,
     /// A node cannot be reached at its advertised address.
     Advertise,
-    /// Discovery finds hosts, but the port of their nodes is unknown.
+    /// Discovery returns hosts without a port, and no default port is configured.
     PortUnknown,
     /// A discovery strategy has failed three times in a row. If the doctor runs before the node starts, one failure is
     /// enough.
     DiscoveryStale,
     /// The Kubernetes API server rejects the service account, or the service account token is missing.
     Rbac,
-    /// The AWS instance metadata service responds, but returns no token. This check runs only after
+    /// The AWS instance metadata service responds, but returns no IMDSv2 token. This check runs only after
     /// `Cluster::leave_when_taken` has been awaited.
     HopLimit,
     /// This node has a cluster key, but still accepts or exchanges unencrypted traffic.
@@ -90,8 +90,8 @@ pub enum Check {
     Config,
     /// Some checks have no result, because a node answered too slowly or the cluster has too many members.
     ///
-    /// The doctor reports a probe as blocked only if ten rounds of other probes were answered within 4 s. A round-trip
-    /// time above 300 ms can therefore cause this finding.
+    /// The doctor needs ten answered rounds of test packets within 4 s to report other traffic as blocked, so a
+    /// round-trip time above 300 ms can cause this finding.
     Incomplete,
     /// The last commit to the [data directory](crate::storage) failed, or a member is handing over its shards because
     /// its disk is failing.
@@ -106,7 +106,7 @@ pub enum Check {
     Stalled,
     /// This node is flapping: it was repeatedly marked Down, so it temporarily accepts no roles.
     Unready,
-    /// This node may have missed a running cluster, because discovery did not complete when the node started.
+    /// This node bootstrapped its own cluster before discovery completed, so it may have missed an existing one.
     Unconfirmed,
     /// This node bootstrapped a new cluster because a discovery lookup found no nodes, and no node has joined since.
     EmptyLookup,
@@ -118,14 +118,15 @@ pub enum Check {
     RoleStartSlow,
     /// A role has had too few or too many instances for at least 10 s.
     RoleCount,
-    /// This node's side of the cluster has no majority, because evicted nodes still count as voters.
+    /// The members that this node can reach are not a majority, because evicted nodes still count as voters.
     EvictedStillCount,
     /// The cluster uses a different role spec, shard count or `balance` setting than this node's configuration
     /// specifies.
     SettingDiffers,
     /// A live member uses different types for a table than this node does.
     ///
-    /// This check also reports, as a note, rows of an open table that are stored under a different encoding.
+    /// Rows that are hidden because they use a different encoding than their table are reported with the severity
+    /// `note`.
     SchemaDiffers,
     /// A node seen in the last 150 s has no protocol version in common with this node.
     NoCommonProtocol,
@@ -137,13 +138,14 @@ pub enum Check {
     EntitiesFull,
     /// A presence set on this node has used at least 90 % of its quota.
     PresenceFull,
-    /// The clocks of most members agree with each other, but differ from cluster time by more than 5 s.
+    /// The clocks of most members agree with each other, but differ from cluster time (`Cluster::now`) by more than
+    /// 5 s.
     ClusterTime,
     /// This node opened a durable table with different types than the rows on its disk were stored with.
     StoredTypesDiffer,
     /// Rows of a durable table fail to deserialize into the types that this node uses.
     UndecodableRows,
-    /// Saved entities have conflicting versions that no operator has dismissed yet.
+    /// Saved entities have conflicting versions that an operator has yet to review and discard.
     KeptVersions,
     /// Entities on this node have been starting for 3 s, or handling a single call for a minute. The finding lists up
     /// to five entity keys.
@@ -158,8 +160,8 @@ pub enum Check {
     UndecodableMessages,
     /// The rows use more memory than remains free under the cgroup limit, so the node may be unable to restart.
     MemoryLimit,
-    /// After a full-cluster restart, saved entities, jobs or roles are waiting for the disks of nodes that have not
-    /// rejoined.
+    /// After a full-cluster restart, saved entities, jobs or roles are waiting for missing nodes, whose disks may hold
+    /// newer state.
     DisksAwaited,
     /// The minimum round-trip time to a node exceeds the probe timeout of the timing [preset](crate::config::Preset).
     RoundTrip,
@@ -174,11 +176,12 @@ pub enum Check {
     MailboxOverload,
     /// Quorum is lost: too many voters are Down to run the roles, entities and queues that need a majority.
     MajorityLost,
-    /// After a full-cluster restart, a node rejoined without the disk that the cluster was waiting for.
+    /// After a full-cluster restart, a node rejoined without its previous data directory, so state stored only there is
+    /// missing.
     DiskReplaced,
-    /// Some members count as voters although they have no disk, or although they are configured as non-voting.
+    /// Some members count as voters although they have no data directory, or are configured as non-voting.
     UnwantedVoters,
-    /// A role's effective spec comes from a configuration that no member has any more.
+    /// A role still runs with a spec that no current member's configuration declares.
     RoleUndeclared,
 }
 

@@ -55,7 +55,7 @@ pub(super) fn diagnose_network_path(
         findings.extend(diagnose_tcp(there, here, seen.stream_back));
     }
     if findings.is_empty() && !seen.has_passed_all_probes(own.broadcasts && !is_missing_beacons(seen)) {
-        let problem = format!("{there} answered too few probes to check the network path");
+        let problem = format!("{there} answered too few test packets for the doctor to check the network path");
         let remedy = "run the doctor again, and check the load on both hosts";
         findings.push(Check::Incomplete.finding(Severity::Note, problem, remedy));
     }
@@ -108,7 +108,7 @@ fn diagnose_udp(
             vec![blocked(
                 there,
                 here,
-                " (with a cluster key, the reverse direction can only be checked once this one works)",
+                " (with a cluster key, the doctor can check the opposite direction only after this one is unblocked)",
             )]
         }
         (false, false) => vec![blocked(here, there, ""), blocked(there, here, "")],
@@ -157,7 +157,7 @@ fn diagnose_mtu(
     let seal = ENCRYPTION_OVERHEAD_BYTES + if longest + list <= MAX_PLAINTEXT_BYTES { list } else { 0 };
     let mtu = longest + headers + if seen.sealed { seal } else { 0 };
     let (severity, effect) = match (longest < MAX_PLAINTEXT_BYTES, seen.long_frame_passed) {
-        (true, _) => (Severity::Error, "nodes need to send larger datagrams"),
+        (true, _) => (Severity::Error, "the cluster needs larger datagrams to work"),
         (false, false) => (Severity::Error, "TCP connections hang"),
         (false, true) => (Severity::Note, "UDP and TCP traffic between the nodes still works"),
     };

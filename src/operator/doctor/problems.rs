@@ -20,8 +20,8 @@ pub(crate) fn problem_finding(event: &Event) -> Option<Finding> {
         // The correction that is due.
         Event::TimeCorrected { from, to } => {
             let problem = format!("cluster time is {from}, but the clocks of most members show {to}");
-            let remedy = "wait a minute for cluster time to follow these clocks, which requires release 0.1.2 or later \
-                          on all members";
+            let remedy = "wait a minute for cluster time to adjust to the members' clocks, which requires release \
+                          0.1.2 or later on all members";
             return Some(Check::ClusterTime.finding(Severity::Warning, problem, remedy));
         }
         // That is right for the first node of a cluster.
@@ -85,7 +85,8 @@ pub(crate) fn overdue_timer_finding(
 pub(crate) fn presence_full_finding(name: &str, (bytes, quota): (u64, u64)) -> Option<Finding> {
     (bytes >= quota - quota / 10).then(|| {
         let problem = format!("presence {name} uses {bytes} bytes of its quota of {quota} bytes");
-        let remedy = "raise its `quota`, track smaller values, or look for guards that are never dropped";
+        let remedy = "raise its `quota`, track smaller values, or look for entries that leak because their guards are \
+                      never dropped";
         Check::PresenceFull.finding(Severity::Warning, problem, remedy)
     })
 }

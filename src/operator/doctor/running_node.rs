@@ -44,7 +44,7 @@ impl Cluster {
                     .ok_or_else(|| OperateError::Gone(self.node.context.node_end_reason()));
             }
             Err(_) => {
-                let problem = "this node has not completed its probes within 5 s";
+                let problem = "this node has not completed the doctor's network checks within 5 s";
                 let finding = Check::Incomplete.finding(Severity::Warning, problem, "check the CPU load of this host");
                 (vec![finding], Vec::new())
             }

@@ -34,7 +34,8 @@ pub(crate) fn undecodable_rows_finding(sample: &DecodedSample) -> Option<Finding
     let entity = table.strip_prefix("entity:").unwrap_or(table);
     let problem = format!("{failed} of {checked} checked states of entity type {entity} failed to deserialize: {why}");
     let remedy = if why.starts_with("duplicate field") {
-        "a field is stored under its old and new names, so deploy a type that reads both and merges them"
+        "a renamed field is stored under both its old and its new name, so deploy a type that reads both and merges \
+         them"
     } else {
         "give new fields `#[serde(default)]`, roll back to the previous type, or replace a state with `unisono set`"
     };

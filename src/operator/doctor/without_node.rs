@@ -62,7 +62,7 @@ impl Config {
             }
             _ => vec![Check::Incomplete.finding(
                 Severity::Warning,
-                "the network probes stopped before they had a result",
+                "the doctor's network checks stopped before they had a result",
                 "check the log for the cause",
             )],
         };

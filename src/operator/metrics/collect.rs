@@ -142,7 +142,7 @@ impl Metrics {
             tally.refuted as f64,
         );
         let offset = vitals.clock_offset_ms as f64 / 1e3;
-        self.add("unisono_clock_offset_seconds", "This host's wall clock minus cluster time.", offset);
+        self.add("unisono_clock_offset_seconds", "This host's wall clock minus the cluster's shared clock.", offset);
     }
 
     fn add_role_metrics(&mut self, status: &Status, tally: &Tally) {
@@ -178,7 +178,7 @@ impl Metrics {
             "Time during which a role had more running instances than desired.",
             tally.overlap.as_secs_f64(),
         );
-        let help = "Time during which a role was missing instances, counted once they run again.";
+        let help = "Time during which a role had too few instances, added when the role recovers.";
         self.add("unisono_role_gap_seconds_total", help, tally.gaps.sum().as_secs_f64());
     }
 

@@ -73,7 +73,7 @@ impl Metrics {
         });
         add("unisono_job_workers", "Worker nodes in the cluster that run the queue's jobs.", |it| it.workers as f64);
         add("unisono_jobs_paused", "1 while the queue is paused.", |it| it.is_paused.into());
-        add("unisono_job_refusals_total", "Rejected requests from this node's worker to start a job.", |it| {
+        add("unisono_job_refusals_total", "Times that this node's worker asked for a job and got none.", |it| {
             it.refusals as f64
         });
         add("unisono_job_successes_total", "Job attempts that succeeded on this node.", |it| it.successes as f64);

@@ -16,15 +16,15 @@ impl Metrics {
             "Presence entries that are hidden because their member is not in this node's view.",
             |it| it.hidden as f64,
         );
-        add("unisono_presence_tracked", "Presence entries that this node itself tracks.", |it| it.tracked as f64);
+        add("unisono_presence_tracked", "Presence entries that this node itself registered.", |it| it.tracked as f64);
         add("unisono_presence_watchers", "Active presence watchers on this node.", |it| it.watchers as f64);
-        add("unisono_presence_bytes", "Bytes that count towards the presence's quota.", |it| it.bytes as f64);
+        add("unisono_presence_bytes", "Bytes used of the presence set's size quota.", |it| it.bytes as f64);
         add("unisono_presence_tombstones", "Tombstones: removed presence entries that are still retained.", |it| {
             it.tombstones as f64
         });
         add(
             "unisono_presence_skipped_total",
-            "Times that a reader skipped a presence entry of a different type.",
+            "Times that a reader skipped a presence entry that it could not deserialize.",
             |it| it.skipped as f64,
         );
     }

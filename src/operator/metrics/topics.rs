@@ -29,7 +29,7 @@ impl Metrics {
             ("unisono_topic_received_total", "Topic messages received from other nodes.", counters.received),
             (
                 "unisono_topic_missed_total",
-                "Notifications to subscribers that they missed topic messages.",
+                "Times that a subscriber was told that it missed topic messages.",
                 counters.missed,
             ),
             ("unisono_topic_retransmissions_total", "Topic packets that were retransmitted.", counters.retransmitted),
@@ -38,7 +38,7 @@ impl Metrics {
         let copies = [("taken", counters.copies_taken as f64), ("refused", counters.copies_refused as f64)];
         self.add_by(
             "unisono_topic_copies_total",
-            "Per-node copies of published messages that the send queues accepted or rejected.",
+            "Published messages, counted once per destination node, that its send queue accepted or rejected.",
             "outcome",
             copies,
         );

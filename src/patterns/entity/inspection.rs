@@ -66,7 +66,7 @@ pub(crate) async fn inspect_entity(query: EntityQuery, context: HandlerContext) 
     let hosted = HostedEntityTypes::of(&cluster.node).get(&query.entity);
     let (hosted, shards) = hosted
         .zip(cluster.status().shard_count(&query.entity))
-        .ok_or("the entity type has just moved to another node")?;
+        .ok_or("the entity's shard has just moved to another node")?;
     let key = (hosted.keys.encode)(&query.key)
         .map_err(|why| format!("the key does not match the entity's key type: {why}"))?;
     let key = MessageKey::from_encoded(key.into());

@@ -184,7 +184,7 @@ impl EntitySpec {
             return invalid(format!("the name must have 1 to {MAX_ENTITY_NAME_BYTES} bytes"));
         }
         if self.idle.is_zero() {
-            return invalid("idle is zero; set a positive duration".to_owned());
+            return invalid("the `idle` timeout is zero; set a positive duration".to_owned());
         }
         if self.start_deadline == Some(Duration::ZERO) {
             return invalid("start_deadline is zero; set a positive duration".to_owned());

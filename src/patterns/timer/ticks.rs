@@ -46,7 +46,7 @@ pub struct Ticks {
 /// If it is dropped instead, the slot is still owed: the timer ticks again after one second, with the slot that is the
 /// newest by then.
 #[derive(Debug)]
-#[must_use = "the tick is repeated until `done` is called"]
+#[must_use = "the tick is delivered again until `done` is called"]
 pub struct Tick<'a> {
     ticks: &'a mut Ticks,
     slot: WallTime,

@@ -13,12 +13,12 @@ impl fmt::Display for PlacementReason {
         match self {
             Self::Incumbent => write!(f, "already hosts the role and keeps it"),
             Self::Reserved => write!(f, "the role is being handed over to this node"),
-            Self::Placed => write!(f, "the best candidate for a missing instance"),
+            Self::Placed => write!(f, "the best-ranked node for an unassigned instance"),
             Self::Evened { from } => write!(f, "rebalanced from {from}, which runs at least two more instances"),
             Self::Outranks { from } => write!(f, "takes over from {from}, which has a lower rendezvous hash"),
             Self::Shed { from } => write!(f, "rebalanced from {from}, which runs more than its fair share"),
             Self::Spread { from } => write!(f, "takes over from {from}, whose zone has more instances of the role"),
-            Self::MadeWay { from, role } => write!(f, "takes over from {from}, to make room there for {role}"),
+            Self::MadeWay { from, role } => write!(f, "takes over from {from}, so that the role {role} can run there"),
         }
     }
 }
@@ -27,14 +27,18 @@ impl fmt::Display for RemovalReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::TooMany => write!(f, "releases the role: more instances are running than wanted"),
-            Self::Beside { role } => write!(f, "releases the role: anti-affinity with the older role {role}"),
+            Self::Beside { role } => {
+                write!(f, "releases the role: it must not share a node with the older role {role} (anti-affinity)")
+            }
             Self::Evened { to } => write!(f, "hands the role over to {to}, which runs at least two fewer instances"),
             Self::Outranked { to } => write!(f, "hands the role over to {to}, which has a higher rendezvous hash"),
             Self::Shed { to } => write!(f, "hands the role over to {to}: this node runs more than its fair share"),
             Self::Spread { to } => {
                 write!(f, "hands the role over to {to}: its own zone has more instances of the role")
             }
-            Self::MakesWay { to, role } => write!(f, "hands the role over to {to}, to make room for {role}"),
+            Self::MakesWay { to, role } => {
+                write!(f, "hands the role over to {to}, so that the role {role} can run here")
+            }
         }
     }
 }
@@ -44,7 +48,7 @@ impl fmt::Display for Obstacle {
         match self {
             Self::Kind => write!(f, "has not registered the role kind"),
             Self::Leaves => write!(f, "is leaving the cluster"),
-            Self::Unready => write!(f, "is flapping (went Down too often) and must wait"),
+            Self::Unready => write!(f, "is flapping (went Down too often) and temporarily accepts no roles"),
             Self::Label { label, wanted, has: Some(has) } => {
                 write!(f, "has the label {label} = {has}, but the role requires {wanted}")
             }

@@ -47,8 +47,8 @@ pub struct RoleSpec {
     /// two runtime changes, the last write wins.
     ///
     /// Increase `revision` whenever you change a role in the configuration. The new spec then applies as soon as the
-    /// first upgraded node is ready, even if the role was previously changed at runtime. Nodes that are not yet
-    /// upgraded can restart without restoring the old spec. A rollback requires
+    /// first upgraded node is ready, even if the role was previously changed at runtime. Restarting a node that is not
+    /// yet upgraded does not bring back the old spec. Rolling back to a lower revision requires
     /// [`declarative_roles`](crate::role#deployments).
     ///
     /// If you leave `revision` unchanged, the new spec still applies after a rolling upgrade, unless the role was

@@ -82,8 +82,8 @@ impl Builder {
         }
         let lacks_disk = !self.factories.has_data_dir && !self.founding.non_voting;
         if let Some(entity) = self.factories.disk_types.first().filter(|_| lacks_disk) {
-            let why = "this type uses `wait_for_disk`, but this node has no data directory; set `data_dir`, or set \
-                       `founding.non_voting` on a node without a disk, such as a web node";
+            let why = "this entity type or queue uses `wait_for_disk`, but this node has no data directory; set \
+                       `data_dir`, or set `founding.non_voting` on a node without a disk, such as a web node";
             return Err(ConfigError::Entity { entity: entity.clone(), why: why.to_owned() });
         }
         if !self.factories.shards.is_empty() {

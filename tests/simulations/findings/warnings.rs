@@ -27,7 +27,7 @@ const PROVOKED_HERE: &[(&str, &str)] = &[
     ("DisksAwaited", "wait for the disks of gary"),
     ("MajorityLost", "no majority without gary"),
     ("EvictedStillCount", "evicted nodes still count"),
-    ("VotersWithoutDisk", "members without a disk are voting"),
+    ("VotersWithoutDisk", "members without a data directory count towards the majority"),
     ("NonVotersVote", "non-voting members still count as voters"),
     ("TablesDiffer", "some rows have differed"),
     ("StorageFailed", "cannot write to its data directory"),
@@ -41,7 +41,7 @@ const PROVOKED_HERE: &[(&str, &str)] = &[
     ("EntityRetries", "will be retried"),
     ("EntityAborted", "type cart was aborted"),
     ("RoleSpecDiffers", "runs with a different spec"),
-    ("RoleRemoved", "removed it"),
+    ("RoleRemoved", "was removed at revision"),
     ("BalanceDiffers", "uses the balancing mode"),
     ("EntityShardsDiffer", "keeps its 4 shards"),
     ("SchemaDiffers", "neither node reads"),
@@ -77,7 +77,7 @@ const PROVOKED_ELSEWHERE: &[(&str, &str, &str)] = &[
     ("EntityConflicts", "Event::EntityConflicts", include_str!("../../all/entities/saved_faults.rs")),
     ("JobFailed", "was dead-lettered", include_str!("../../all/jobs/lifecycle.rs")),
     ("JobsMayRepeat", "may run again", include_str!("../../all/jobs/faults.rs")),
-    ("RolesUndeclared", "no member declares", include_str!("../../simulations/deployments.rs")),
+    ("RolesUndeclared", "no member's configuration declares", include_str!("../../simulations/deployments.rs")),
     ("StoredTypesDiffer", "were stored as", include_str!("../../all/durable/changed_types.rs")),
     ("ReplicaChanged", "Event::ReplicaChanged", include_str!("../../simulations/duplicate_replica_ids.rs")),
     ("Rekeyed", "Event::Rekeyed", include_str!("../../all/keys/rotation.rs")),
@@ -125,7 +125,7 @@ async fn simulate(event: &str, site: Site) -> bool {
             for (name, warnings) in [("w1", 0), ("w2", 1), ("w3", 1), ("w4", 1)] {
                 join(&site, site.caller(name)).await;
                 cluster.advance(7 * SECOND).await;
-                assert_eq!(larry.story().to_string().matches("without a disk are voting").count(), warnings);
+                assert_eq!(larry.story().to_string().matches("without a data directory count").count(), warnings);
             }
         }
         "NonVotersVote" => {

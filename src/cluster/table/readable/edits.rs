@@ -103,7 +103,7 @@ impl JsonTable {
         let why = if present.left_out > 0 && is_long_list() {
             "`get` shows only some elements of the current value, so `set` would remove the others"
         } else if self.is_changed_by_json(&present.value) && self.job_record(key).is_none() {
-            "JSON cannot represent all of the current value, so `set` would change parts that look unchanged"
+            "JSON cannot represent all of the current value, so `set` would also change parts that you did not edit"
         } else {
             return Ok(false);
         };
