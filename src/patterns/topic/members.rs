@@ -32,7 +32,8 @@ impl TopicHubState {
         let mut is_loss = false;
         for (peer, is_live) in gone.map(|(peer, _)| (*peer, false)).chain(changed.map(|(peer, live)| (*peer, *live))) {
             // Any member may have published on any topic, even one from which nothing has ever arrived.
-            is_loss |= !is_live && !self.links.by_peer.get(&peer).is_some_and(|link| link.has_heard_goodbye);
+            // A peer that is gone gets a link too: if it returns, the reset tells it that its interests were unknown.
+            is_loss |= !is_live && !self.links.get_or_create(peer).has_heard_goodbye;
             self.reset_link(peer, !is_live);
         }
         if before.keys().any(|peer| !members.contains_key(peer)) {
