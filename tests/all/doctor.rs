@@ -86,7 +86,7 @@ fn the_mode_prefer_and_members_without_the_key_are_named() {
             ring.set_mode(Mode::Prefer).await.unwrap();
             ring.add(key()).await.unwrap();
         }
-        let expected = [(Check::PlainTraffic, "with harry"), (Check::PlainTraffic, "`require`")];
+        let expected = [(Check::PlainTraffic, "`require`"), (Check::PlainTraffic, "with harry")];
         assert_finds(&larry.doctor().await.unwrap(), &expected);
         larry.keyring().forced().set_mode(Mode::Require).await.unwrap();
         assert_finds(&larry.doctor().await.unwrap(), &[(Check::OtherKey, "uses no cluster key")]);

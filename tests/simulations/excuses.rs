@@ -41,11 +41,11 @@ excuses! {
         "several nodes crash at once | their last acknowledged changes may be lost";
     ALONE = "alone", ENTITIES, "sees no other member acknowledges changes without replicating them";
     FRESH_VERSION_LOSES = "fresh-version-loses", ENTITIES,
-        "wins, unless an isolated node created that version from Default.";
+        "wins, unless an isolated node created that version from scratch (Default).";
     ONLY_COPY_DIES = "only-copy-dies", ENTITIES,
         "survives in the winning or a conflicting version, unless its only replica is lost.";
     POWER_CUT = "power-cut", ENTITIES, "all nodes lose power | the last writes";
-    LATE_DISK = "late-disk", ENTITIES, "Entity states on a disk that rejoins later are treated as conflicts.";
+    LATE_DISK = "late-disk", ENTITIES, "states on a disk that misses the rejoin deadline are treated as conflicts.";
     TWO_MAJORITIES = "two-majorities", GUIDE, "can have a majority (split brain) if you add nodes to the minority";
     MEMBERS_CHANGE = "members-change", ENTITIES, "A conflict may be reported even though nothing was lost";
 
@@ -60,9 +60,9 @@ excuses! {
     ISLANDS_MEET_DURING_ALARM = "islands-meet-during-alarm", ENTITIES,
         "and again if the partition heals while the alarm is running.";
     DELIVERY_IS_LATE = "delivery-is-late", JOBS,
-        "a job to its queue, either the entity or the queue is unavailable for 25 s longer than the other";
+        "from an entity's outbox to a queue, and one is unavailable 25 s longer than the other";
     EVICTED_MEMBER_HAS_JOBS = "evicted-member-has-jobs", JOBS,
-        "evicted member rejoins, or a node rejoins too late with its disk after a full-cluster restart | the jobs";
+        "evicted member rejoins, or a node rejoins after a full-cluster restart's wait_for_disks timeout | the jobs";
 
     // Tables and disks.
     DISK_FAILS_IN_LEAVE = "disk-fails-in-leave", LEAVE, "The data directory lacks the last changes.";
