@@ -46,10 +46,10 @@ pub trait Encoding: sealed::SealedEncoding + 'static {
 /// It contains neither names nor types, so all nodes need the same type. A program whose type has one more
 /// field cannot read the rows.
 ///
-/// A value that [could not be read again](crate::versions#values-that-do-not-round-trip) is refused with [`RowError::OneWay`]. So
-/// every written value is decoded once. The first hundred writes of a node to a table, and one in sixteen after that,
-/// are also refused if the result differs; all are if it has another variant. `insert` needs no check for a type that
-/// consists only of numbers, `bool`, `char`, `String`, `Vec`, `Box`, `Option`, tuples and arrays.
+/// A value that [could not be read again](crate::versions#values-that-do-not-round-trip) is refused with
+/// [`RowError::OneWay`]. So every written value is decoded once. The first hundred writes of a node to a table, and one
+/// in sixteen after that, are also refused if the result differs; all are if it has another variant. `insert` needs no
+/// check for a type that consists only of numbers, `bool`, `char`, `String`, `Vec`, `Box`, `Option`, tuples and arrays.
 #[doc(alias = "postcard")]
 #[derive(Debug)]
 pub enum Compact {}
@@ -57,8 +57,8 @@ pub enum Compact {}
 /// Values as [MessagePack](https://msgpack.org) with field names, for types that change while the cluster runs.
 ///
 /// It also takes `#[serde(tag)]`, `untagged`, `flatten` and `serde_json::Value`, with [few
-/// exceptions](crate::versions#values-that-do-not-round-trip). Rows contain the field names, so they are larger than with
-/// [`Compact`].
+/// exceptions](crate::versions#values-that-do-not-round-trip). Rows contain the field names, so they are larger than
+/// with [`Compact`].
 ///
 /// Programs of two versions can read each other's rows. Unknown fields are ignored. A missing field takes its
 /// `#[serde(default)]`, or `None` if it is an `Option`. [`Table::update`](crate::Table::update) keeps the fields that

@@ -66,7 +66,8 @@ impl Cluster {
     /// after that time, until this call. Be sure that the node has ended: if it runs behind a split, both sides may
     /// then run the role.
     ///
-    /// It also ends the [wait for the node's disk](crate::guide#avoiding-divergent-histories), even on a node that is not ready yet.
+    /// It also ends the [wait for the node's disk](crate::guide#avoiding-divergent-histories), even on a node that is
+    /// not ready yet.
     ///
     /// If the node comes back after all, it loses nothing, but it may bring removed rows back.
     ///

@@ -138,7 +138,8 @@ pub enum MessageError {
         /// The maximum size in bytes.
         limit: usize,
     },
-    /// No answer came in time, because the cluster [waits for disks](crate::guide#avoiding-divergent-histories) after a stop of all.
+    /// No answer came in time, because the cluster [waits for disks](crate::guide#avoiding-divergent-histories) after a
+    /// stop of all.
     #[error(
         "the call timed out after {after:?}, because after a full-cluster restart the cluster is waiting for the disks \
          of {}; {AWAITED_DISKS_REMEDY}",

@@ -650,7 +650,8 @@ pub enum Event {
         /// The queue.
         queue: String,
     },
-    /// After a stop of all, the cluster [waits for the disks](crate::guide#avoiding-divergent-histories) of these nodes.
+    /// After a stop of all, the cluster [waits for the disks](crate::guide#avoiding-divergent-histories) of these
+    /// nodes.
     ///
     /// Start them. If one is gone for good, call [`Cluster::forget`](crate::Cluster::forget). Reported when the names
     /// change, and only if a saved entity, a queue or a role waits.

@@ -29,8 +29,8 @@ pub enum PartitionPolicy {
     /// toward the total until they are evicted: after an hour, or by [`Cluster::forget`](crate::Cluster::forget). On a
     /// side without a majority, Down nodes keep counting after that hour, until they rejoin or are forgotten; see
     /// [`guide`](crate::guide#role-guarantees). A joining node that has never answered this side counts for
-    /// only a minute. After a full-cluster restart, [a majority of the disks](crate::guide#avoiding-divergent-histories) must also be
-    /// back.
+    /// only a minute. After a full-cluster restart, [a majority of the
+    /// disks](crate::guide#avoiding-divergent-histories) must also be back.
     ///
     /// A node asks the role to stop once it has seen at least half of the nodes as Down for the `settle` time. Joining
     /// nodes that are still in their initial sync count toward keeping a role running, but not toward starting one. A

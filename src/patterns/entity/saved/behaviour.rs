@@ -36,7 +36,8 @@ pub trait SavedEntity: Default + Serialize + DeserializeOwned + Send + 'static {
     /// [`MessageError::Refused`](crate::error::MessageError::Refused).
     ///
     /// If the host fails before the state is safe, the call runs again on its successor. It changes the state once, but
-    /// whatever else it does may happen twice. That includes [calls to other entities](crate::entity#transactions-across-two-entities).
+    /// whatever else it does may happen twice. That includes [calls to other
+    /// entities](crate::entity#transactions-across-two-entities).
     fn call(
         &mut self,
         call: Self::Call,
