@@ -147,7 +147,8 @@ impl fmt::Display for NoInterface {
         match &self.name {
             None => write!(f, "no network interface on this host has an address in {}", self.nets)?,
             Some(name) => {
-                write!(f, "no network interface named {} on this host has an address in {}", Escaped(name), self.nets)?
+                let name = Escaped(name);
+                write!(f, "no network interface named {name} on this host has an address in {}", self.nets)?;
             }
         }
         f.write_str(if self.may_be_behind_nat { "; behind NAT set `bind` to \"0.0.0.0\", or else " } else { "; " })?;
