@@ -220,3 +220,30 @@ fn two_disks_that_return_beside_a_minority_make_a_second_majority_only_after_the
         });
     }
 }
+
+/// Seed 78002498 of the trials with web nodes. A member without a row of features looks like one of release 0.1.0.
+#[test]
+fn a_lost_row_of_features_does_not_end_the_wait_for_disks() {
+    for is_voter in [false, true] {
+        with_one_history(async |site| {
+            site.open(&NAMES).await;
+            join(site, non_voter(site, "web")).await;
+            leave_in_turn(site, &["a", "b"]).await;
+            site.cluster.advance(LONG).await;
+            leave_in_turn(site, &["c"]).await;
+            let a = join(site, site.host("a")).await;
+            let _loss = site.cluster.network().add(NetworkRule::loss(0.2));
+            for number in 0..20 {
+                let name = format!("brief{number}");
+                let builder = if is_voter { site.host(&name) } else { non_voter(site, &name) };
+                let node = builder.start().await.unwrap();
+                node.wait_ready(LONG).await.unwrap();
+                // This writes its member row again, in another datagram than its features.
+                node.leave().await.unwrap();
+                site.cluster.advance(2 * SECOND).await;
+                assert_eq!(site.gate_hosts(), [""; 0]);
+            }
+            assert!(refusal(&a).await.to_string().contains("the disks of c"));
+        });
+    }
+}

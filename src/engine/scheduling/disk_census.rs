@@ -11,6 +11,7 @@ use crate::engine::scheduling::system_table_cache::SystemTableCache;
 use crate::id::{NodeId, ReplicaId};
 use crate::roles::Electorate;
 use crate::sabotage::{Rule, is_broken};
+use crate::store::Store;
 use crate::util::sorted_map::SortedMap;
 use crate::wire::MAX_MEMBERS;
 
@@ -79,6 +80,7 @@ impl DiskCensus {
     /// `has_stopped`: the roster has outlived the last voter, so the rows of ended processes are from before a stop.
     pub(super) fn take(
         system: &SystemTableCache,
+        store: &Store,
         roster: &Roster,
         view: &BTreeSet<ReplicaId>,
         non_voters: &BTreeSet<ReplicaId>,
@@ -117,7 +119,10 @@ impl DiskCensus {
                 is_current: if has_stopped { view.contains(&disk.writer) } else { is_known },
             });
         }
-        Self { entries, is_kept_by_view: system.common_protocol_features(view).contains(Features::DISK_LIST) }
+        // A member writes its features first. If they are missing behind a gap, they may only be late.
+        let may_be_late = |member: &ReplicaId| !system.has_features_row(*member) && store.gaps().contains(member);
+        let known = view.iter().filter(|member| !may_be_late(member));
+        Self { entries, is_kept_by_view: system.common_protocol_features(known).contains(Features::DISK_LIST) }
     }
 
     pub(super) fn current_rows(&self) -> impl Iterator<Item = &ListedDisk> {
@@ -170,7 +175,8 @@ mod tests {
             cx.store.put(NOW, &roles.system.tables.disks, &[0; 8], &crate::wire::encode(&disk)).unwrap();
             roles.invalidate_system_tables();
             roles.refresh_system_tables(&cx);
-            let census = DiskCensus::take(&roles.system, &members.roster, &[OWN, PEER].into(), &BTreeSet::new(), false);
+            let view = [OWN, PEER].into();
+            let census = DiskCensus::take(&roles.system, &cx.store, &members.roster, &view, &BTreeSet::new(), false);
             assert_eq!(census.entries[0].whereabouts, expected);
         }
     }

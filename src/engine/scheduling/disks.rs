@@ -84,7 +84,8 @@ impl RoleManager {
             return;
         }
         let has_stopped = self.has_outlived_last_voter(cx, view);
-        self.disks.census = DiskCensus::take(&self.system, &members.roster, view, &self.input.non_voters, has_stopped);
+        self.disks.census =
+            DiskCensus::take(&self.system, &cx.store, &members.roster, view, &self.input.non_voters, has_stopped);
         self.note_replaced_disks(cx);
         let do_voters_wait = has_stopped && !self.is_voter(cx.own_id) && view.iter().any(|it| self.is_voter(*it));
         self.disks.stage_of_voters = do_voters_wait.then(|| self.disks.stage_of_others(members));

@@ -203,6 +203,10 @@ impl SystemTableCache {
         self.decoded.features.get(&member).copied().unwrap_or_default()
     }
 
+    pub(super) fn has_features_row(&self, member: ReplicaId) -> bool {
+        self.decoded.features.contains_key(&member)
+    }
+
     /// `None` without the member's row of features.
     pub(super) fn is_non_voting(&self, member: ReplicaId) -> Option<bool> {
         Some(self.decoded.features.get(&member)?.contains(Features::IS_NON_VOTER))
