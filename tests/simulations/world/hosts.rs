@@ -46,6 +46,8 @@ pub(super) struct Host {
     pub(super) has_disk_fault: bool,
     /// Whether its disk was faulty at the stop of all from which it has just returned.
     pub(super) has_missed_saves: bool,
+    /// Whether its disk had a fault until it moved to another address, and has not started since.
+    pub(super) has_moved_faulty_disk: bool,
     pub(super) has_wrong_clock: bool,
     /// Whether it had a shard of the ledgers at the last look.
     pub(super) hosts_ledgers: bool,

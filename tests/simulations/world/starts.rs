@@ -271,6 +271,7 @@ impl World {
     }
 
     fn move_to_new_address(&mut self, host: usize) {
+        self.hosts[host].has_moved_faulty_disk |= self.hosts[host].has_disk_fault;
         self.repair_disk(host);
         let image = self.cluster.disk(&self.hosts[host].machine).copy();
         self.hosts[host].machine.push('+');

@@ -85,7 +85,8 @@ impl World {
     /// Call this before a host starts. A web node may have carried a save through a stop of all, which the faulty disk
     /// of this host has missed.
     pub(super) fn note_missed_saves(&mut self, host: usize) {
-        let has_missed = self.setup.has_web_nodes && self.cold_start.is_some() && self.hosts[host].has_disk_fault;
+        let had_fault = std::mem::take(&mut self.hosts[host].has_moved_faulty_disk) || self.hosts[host].has_disk_fault;
+        let has_missed = self.setup.has_web_nodes && self.cold_start.is_some() && had_fault;
         self.hosts[host].has_missed_saves = has_missed;
         self.note_deposits_out_of_reach(host);
     }
