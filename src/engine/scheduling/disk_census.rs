@@ -119,9 +119,7 @@ impl DiskCensus {
                 is_current: if has_stopped { view.contains(&disk.writer) } else { is_known },
             });
         }
-        // A member writes its features first. If they are missing behind a gap, they may only be late.
-        let may_be_late = |member: &ReplicaId| !system.has_features_row(*member) && store.gaps().contains(member);
-        let known = view.iter().filter(|member| !may_be_late(member));
+        let known = view.iter().filter(|member| !system.may_features_be_late(store, **member));
         Self { entries, is_kept_by_view: system.common_protocol_features(known).contains(Features::DISK_LIST) }
     }
 

@@ -203,8 +203,9 @@ impl SystemTableCache {
         self.decoded.features.get(&member).copied().unwrap_or_default()
     }
 
-    pub(super) fn has_features_row(&self, member: ReplicaId) -> bool {
-        self.decoded.features.contains_key(&member)
+    /// A member writes its features first. If they are missing behind a gap, it need not be of release 0.1.0.
+    pub(super) fn may_features_be_late(&self, store: &Store, member: ReplicaId) -> bool {
+        !self.decoded.features.contains_key(&member) && store.gaps().contains(&member)
     }
 
     /// `None` without the member's row of features.
