@@ -85,9 +85,6 @@ impl TopicHubState {
             }
             TopicRecord::Reset => {
                 for entry in self.topics.values_mut() {
-                    if let Some(local) = &mut entry.local {
-                        local.count_skipped_messages_as_lost();
-                    }
                     let Some(flow) = entry.flows.get_mut(&from) else { continue };
                     flow.used_credit = 0;
                     self.wakeups.waiters.extend(entry.room.take());

@@ -38,7 +38,7 @@ pub(super) struct LocalTopic {
     /// When a subscriber last ended.
     pub(super) last_unsubscribed_at: Instant,
     declared_at: Instant,
-    /// The last change of any member before the declaration. `None` if no member counts as awaited.
+    /// The last change of any member before the declaration.
     members_as_of: Option<WallTime>,
 }
 
@@ -61,11 +61,6 @@ impl LocalTopic {
         let member = status.members.iter().find(|member| member.replica == peer);
         self.declared_at.elapsed() < MAX_INTEREST_DELAY
             && member.is_some_and(|member| member.in_view && Some(member.since) <= self.members_as_of)
-    }
-
-    /// A peer has taken this node for Down or gone, so it may have skipped messages after it had known of the interest.
-    pub(super) fn count_skipped_messages_as_lost(&mut self) {
-        self.members_as_of = None;
     }
 
     /// Whether an interest without subscribers has to end.

@@ -31,13 +31,8 @@ impl TopicHubState {
         let changed = members.iter().filter(|(peer, is_live)| before.get(peer) != Some(is_live));
         let mut is_loss = false;
         for (peer, is_live) in gone.map(|(peer, _)| (*peer, false)).chain(changed.map(|(peer, live)| (*peer, *live))) {
-            if !is_live {
-                let link = self.links.get_or_create(peer);
-                // Any member may have published on any topic, even one from which nothing has ever arrived.
-                is_loss |= !link.has_heard_goodbye;
-                // If the peer returns, it learns that messages may have skipped it, even without earlier traffic.
-                link.owes_reset = true;
-            }
+            // Any member may have published on any topic, even one from which nothing has ever arrived.
+            is_loss |= !is_live && !self.links.by_peer.get(&peer).is_some_and(|link| link.has_heard_goodbye);
             self.reset_link(peer, !is_live);
         }
         if before.keys().any(|peer| !members.contains_key(peer)) {
