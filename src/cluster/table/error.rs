@@ -125,8 +125,7 @@ pub enum WaitError {
     /// A node that was not admitted asks again once a second, and is admitted when the other node is gone. So wait
     /// before you call again. A node that had to give way has ended; start a new one.
     #[error(
-        "a live node at {address} is called {node} too, and keeps that name; stop that node, or give this node another \
-         name",
+        "a live node at {address} already uses the name {node}; stop that node, or give this node a different name",
         node = Escaped(.node)
     )]
     NameTaken {
