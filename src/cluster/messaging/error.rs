@@ -139,7 +139,7 @@ pub enum MessageError {
         limit: usize,
     },
     /// No answer came in time, because the cluster [waits for disks](crate::guide#avoiding-divergent-histories) after a
-    /// stop of all.
+    /// full-cluster restart.
     #[error(
         "the call timed out after {after:?}, because after a full-cluster restart the cluster is waiting for the disks \
          of {}; {AWAITED_DISKS_REMEDY}",

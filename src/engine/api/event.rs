@@ -650,8 +650,8 @@ pub enum Event {
         /// The queue.
         queue: String,
     },
-    /// After a stop of all, the cluster [waits for the disks](crate::guide#avoiding-divergent-histories) of these
-    /// nodes.
+    /// After a full-cluster restart, the cluster [waits for the disks](crate::guide#avoiding-divergent-histories) of
+    /// these nodes.
     ///
     /// Start them. If one is gone for good, call [`Cluster::forget`](crate::Cluster::forget). Reported when the names
     /// change, and only if a saved entity, a queue or a role waits.
@@ -707,7 +707,8 @@ pub enum Event {
         /// The voters that are missing.
         nodes: Vec<NodeId>,
     },
-    /// After a stop of all, a node has come back without the disk that was awaited. What only that disk has is missing.
+    /// After a full-cluster restart, a node has rejoined without its awaited disk. Data that only that disk holds is
+    /// missing.
     /// The doctor reports this until the disk is back, for at most `evict_after`.
     #[non_exhaustive]
     DiskReplaced {
