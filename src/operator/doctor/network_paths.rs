@@ -137,13 +137,13 @@ fn diagnose_mtu(
 ) -> Option<Finding> {
     let hangs =
         seen.long_frame_since.is_some_and(|since| seen.stream_rounds >= since + 2 * MIN_ANSWERED_DOCTOR_PROBE_ROUNDS);
-    let mend = "or allow ICMP \"packet too big\" messages on the path";
+    let alternative = "or allow ICMP \"packet too big\" messages on the path";
     if seen.datagram_rounds < MIN_ANSWERED_DOCTOR_PROBE_ROUNDS
         || seen.longest_back >= NetworkPathProbeResults::MAX_PROBE_BYTES
     {
         let problem =
             format!("TCP connections between {here} and {there} hang as soon as they carry full-size packets");
-        let remedy = format!("lower the MTU of both hosts to the path MTU (try 1400), {mend}");
+        let remedy = format!("lower the MTU of both hosts to the path MTU (try 1400), {alternative}");
         return hangs.then(|| Check::PathMtu.finding(Severity::Error, problem, remedy));
     }
     let (from, to, longest) = if seen.longest_out < NetworkPathProbeResults::MAX_PROBE_BYTES {
@@ -162,5 +162,5 @@ fn diagnose_mtu(
         (false, true) => (Severity::Note, "UDP and TCP traffic between the nodes still works"),
     };
     let problem = format!("packets of more than {mtu} bytes from {from} to {to} are lost, and {effect}");
-    Some(Check::PathMtu.finding(severity, problem, format!("lower the MTU of both hosts to {mtu}, {mend}")))
+    Some(Check::PathMtu.finding(severity, problem, format!("lower the MTU of both hosts to {mtu}, {alternative}")))
 }
