@@ -175,6 +175,7 @@ mod tests {
             unconfirmed: false,
             aliases: Vec::new(),
             member_sets: Default::default(),
+            readmissions: Default::default(),
             plain_readers: Default::default(),
             member_features: Default::default(),
             queue_hosts: Default::default(),

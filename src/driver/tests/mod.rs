@@ -146,6 +146,7 @@ fn joining_status(replica: ReplicaId) -> Arc<Status> {
         unconfirmed: false,
         aliases: Vec::new(),
         member_sets: Default::default(),
+        readmissions: Default::default(),
         plain_readers: Default::default(),
         member_features: Default::default(),
         queue_hosts: Default::default(),

@@ -262,6 +262,9 @@ pub struct Status {
     pub(crate) aliases: Vec<SocketAddr>,
     #[serde(skip)]
     pub(crate) member_sets: Uncompared<MemberSets>,
+    /// How often this replica has returned to the roster. Each time, other members had deleted its owner rows.
+    #[serde(skip)]
+    pub(crate) readmissions: Uncompared<u32>,
     /// The members of the view that read neither field names nor a trace context in a message, in order.
     #[serde(skip)]
     pub(crate) plain_readers: Uncompared<Vec<ReplicaId>>,
@@ -374,6 +377,7 @@ impl Status {
     fn is_same_in_all_fields(&self, other: &Self) -> bool {
         self == other
             && self.member_sets.0 == other.member_sets.0
+            && self.readmissions.0 == other.readmissions.0
             && self.plain_readers.0 == other.plain_readers.0
             && self.member_features.0 == other.member_features.0
             && self.awaited_disks.0 == other.awaited_disks.0

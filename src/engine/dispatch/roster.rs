@@ -74,7 +74,7 @@ impl Engine {
         let Some(news) = self.members.drop_forged_name_entries(&self.cx) else { return };
         self.on_roster_changed(&news);
         if !was_admitted && self.members.roster.is_admitted(self.cx.own_id) {
-            self.replication.on_own_readmission(&self.cx, &self.members);
+            self.replication.on_own_readmission(&mut self.cx, &self.members);
         }
     }
 
@@ -155,7 +155,7 @@ impl Engine {
             OwnRosterStatus::Kept => {}
             OwnRosterStatus::SupersededBy(holder) => self.yield_name_to(holder),
             OwnRosterStatus::ReadmittedAsIsland => {
-                self.replication.on_own_readmission(&self.cx, &self.members);
+                self.replication.on_own_readmission(&mut self.cx, &self.members);
             }
         }
         let news = news?;
@@ -241,6 +241,6 @@ impl Engine {
     pub(in crate::engine) fn reclaim_name(&mut self, by: &Roster, proof: DepartureProof) {
         let back = self.members.name_reclaim_delta(&self.cx, by, proof);
         self.merge_and_broadcast_roster(None, &back);
-        self.replication.on_own_readmission(&self.cx, &self.members);
+        self.replication.on_own_readmission(&mut self.cx, &self.members);
     }
 }

@@ -77,6 +77,7 @@ pub(in crate::engine) fn build_status(
         unconfirmed: cx.founding.is_unconfirmed,
         aliases: transport.member_aliases(members).collect(),
         member_sets: Uncompared(input.member_sets),
+        readmissions: Uncompared(members.roster.get(own.replica).map_or(0, |entry| entry.length / 2)),
         plain_readers: Uncompared(input.plain_readers.clone()),
         member_features: Uncompared(input.member_features.clone()),
         queue_hosts: Uncompared(input.queue_hosts.clone()),

@@ -75,7 +75,9 @@ impl Replication {
 
     /// This node was out of the roster, and is back. The members have deleted its owner rows, and still know their
     /// dots. Causal contexts count again after a comparison of buckets with each member.
-    pub(in crate::engine) fn on_own_readmission(&mut self, cx: &Context, members: &Members) {
+    pub(in crate::engine) fn on_own_readmission(&mut self, cx: &mut Context, members: &Members) {
+        // Topics must see the readmission before any member reacts to the rewritten rows.
+        cx.status.mark_urgent();
         cx.store.rewrite_own_rows(cx.now);
         self.needs_bucket_repair.extend(members.roster.members().filter(|replica| *replica != cx.own_id));
     }

@@ -40,6 +40,8 @@ pub(super) struct LocalTopic {
     declared_at: Instant,
     /// The last change of any member before the declaration.
     members_as_of: Option<WallTime>,
+    /// The replica id of this node at the declaration, and its number of readmissions.
+    admission: (ReplicaId, u32),
 }
 
 impl LocalTopic {
@@ -52,14 +54,18 @@ impl LocalTopic {
             last_unsubscribed_at: now,
             declared_at: now,
             members_as_of: status.members.iter().map(|member| member.since).max(),
+            admission: (status.replica, status.readmissions.0),
         }
     }
 
     /// Whether `Subscription::ready` waits for this member. If so, the messages that it published without knowing of
     /// the interest came before the subscription, and are no loss.
+    ///
+    /// That ends when this node drops out of the roster: members then delete an interest that they have confirmed.
     pub(super) fn is_awaited_by_ready(&self, peer: ReplicaId, status: &Status) -> bool {
         let member = status.members.iter().find(|member| member.replica == peer);
         self.declared_at.elapsed() < MAX_INTEREST_DELAY
+            && self.admission == (status.replica, status.readmissions.0)
             && member.is_some_and(|member| member.in_view && Some(member.since) <= self.members_as_of)
     }
 

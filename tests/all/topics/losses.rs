@@ -119,3 +119,42 @@ fn a_newcomer_reports_only_what_it_published_before_its_join() {
         assert_eq!(drain(&mut late).await, [Ok(2)]);
     });
 }
+
+/// Seed 77000241 of the trials with web nodes. The roster of `c` gives the name `a` to its former process. So when the
+/// rosters merge, `b` drops the new `a` and its interest for a moment.
+#[cfg(feature = "slow-tests")]
+#[test]
+fn messages_that_skip_a_new_subscriber_during_a_merge_are_reported() {
+    let mut gaps = 0;
+    for seed in 0..12 {
+        gaps += TestCluster::run(seed, |cluster| async move {
+            let [_, _, survivor] = cluster.start_all(["a", "b", "c"], |builder| builder).await.unwrap();
+            cluster.settle().await.unwrap();
+            cluster.crash("a");
+            cluster.advance(5 * SECOND).await;
+            survivor.forget(&"a".parse().unwrap()).await.unwrap();
+            cluster.crash("b");
+            let partition = cluster.partition(&[&["a", "b"], &["c"]]);
+            let publisher = cluster.restart("b").await.unwrap();
+            let subscriber = cluster.restart("a").await.unwrap();
+            publisher.wait_ready(LONG).await.unwrap();
+            subscriber.wait_ready(LONG).await.unwrap();
+            cluster.advance(SECOND).await;
+            let topic = numbers(&publisher);
+            let mut subscription = subscribed(&numbers(&subscriber)).await;
+            if seed % 2 == 0 {
+                topic.publish(&0).unwrap();
+            }
+            partition.heal();
+            let is_dropped = |_: &_| !publisher.active_nodes().contains(subscriber.node());
+            // There is no gap if the subscriber is the first to meet `c`.
+            if publisher.wait_until(is_dropped, 3 * SECOND).await.is_err() {
+                return 0;
+            }
+            assert_eq!(topic.publish(&1).unwrap().taken, 0);
+            assert_eq!(drain(&mut subscription).await.last(), Some(&Err(Missed::Unknown)));
+            1
+        });
+    }
+    assert!(gaps >= 4, "{gaps}");
+}

@@ -53,6 +53,7 @@ fn example_snapshot() -> ClusterSnapshot {
         unconfirmed: false,
         aliases: Vec::new(),
         member_sets: Default::default(),
+        readmissions: Default::default(),
         plain_readers: Default::default(),
         member_features: Default::default(),
         queue_hosts: Default::default(),
