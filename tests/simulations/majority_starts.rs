@@ -3,8 +3,9 @@
 use unisono::doctor::Check;
 use unisono::error::MessageError;
 use unisono::internal::engine::Features;
+use unisono::member::Member;
 use unisono::testkit::{DiskFault, NetworkRule, NodeOptions, TestCluster};
-use unisono::{Cluster, Lww};
+use unisono::{Builder, Cluster, Lww};
 
 use crate::web_nodes::{finding, join, leave_in_turn, non_voter, refusal, with_one_history};
 use crate::workloads::saved::site::{NAMES, Site};
@@ -235,15 +236,39 @@ fn a_lost_row_of_features_does_not_end_the_wait_for_disks() {
             let _loss = site.cluster.network().add(NetworkRule::loss(0.2));
             for number in 0..20 {
                 let name = format!("brief{number}");
-                let builder = if is_voter { site.host(&name) } else { non_voter(site, &name) };
-                let node = builder.start().await.unwrap();
-                node.wait_ready(LONG).await.unwrap();
-                // This writes its member row again, in another datagram than its features.
-                node.leave().await.unwrap();
+                join_and_leave(if is_voter { site.host(&name) } else { non_voter(site, &name) }).await;
                 site.cluster.advance(2 * SECOND).await;
                 assert_eq!(site.gate_hosts(), [""; 0]);
             }
             assert!(refusal(&a).await.to_string().contains("the disks of c"));
         });
     }
+}
+
+#[test]
+fn a_lost_row_of_features_gives_no_vote_to_non_voters() {
+    with_one_history(async |site| {
+        site.open(&NAMES).await;
+        let web = join(site, non_voter(site, "web")).await;
+        site.cluster.settle().await.unwrap();
+        let _loss = site.cluster.network().add(NetworkRule::loss(0.2));
+        let rollout = async {
+            for number in 0..40 {
+                join_and_leave(non_voter(site, &format!("brief{number}"))).await;
+            }
+        };
+        let votes = |member: &Member| member.replica == web.replica() && !member.non_voting;
+        tokio::select! {
+            biased;
+            status = web.wait_until(|status| status.members.iter().any(votes), 100 * LONG) => panic!("{status:?}"),
+            () = rollout => {}
+        }
+    });
+}
+
+/// The leave writes the member row again, in another datagram than the features.
+async fn join_and_leave(builder: Builder) {
+    let node = builder.start().await.unwrap();
+    node.wait_ready(LONG).await.unwrap();
+    node.leave().await.unwrap();
 }

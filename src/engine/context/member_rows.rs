@@ -38,6 +38,13 @@ impl Context {
         Some(self.store.table(&members_table()).record(&encode_owner_row_key(member, b""))?.dot())
     }
 
+    /// Whether a member's declaration may have overtaken its row of features, which it writes first. A member of
+    /// release 0.1.0 writes no such row, but that is certain only once all its earlier writes are here.
+    pub(in crate::engine) fn may_features_be_late(&self, member: ReplicaId) -> bool {
+        self.features_of(member) == Features::NONE
+            && self.dot_of_declaration(member).is_some_and(|dot| self.store.base_of(member) < dot.seq)
+    }
+
     pub(in crate::engine) fn features_of(&self, member: ReplicaId) -> Features {
         let row = self.store.get(&members_table(), &encode_owner_row_key(member, PROTOCOL_FEATURES_ROW_KEY));
         row.and_then(|row| wire::decode(&row).ok()).unwrap_or_default()

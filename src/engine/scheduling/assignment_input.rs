@@ -19,7 +19,7 @@ use crate::id::{MemberSetId, NodeId, ReplicaId};
 use crate::membership::SwimState;
 use crate::roles::{
     self, AffectedRoles, Assignment, AssignmentComputationInfo, Balance, Candidate, Claim, ClaimWithHolder, Electorate,
-    PlacementInput, RoleAssignmentCache, RoleSpec, is_worker_kind, queue_of_shard,
+    PlacementInput, RoleAssignmentCache, RoleSpec, VotingRule, is_worker_kind, queue_of_shard,
 };
 use crate::time::Instant;
 use crate::util::sorted_map::SortedMap;
@@ -37,6 +37,7 @@ pub(in crate::engine) struct RoleAssignmentInput {
     pub(in crate::engine) roles: Vec<RoleSpec>,
     pub(in crate::engine) holdings: Vec<ClaimWithHolder>,
     pub(in crate::engine) electorate: Electorate,
+    pub(in crate::engine) voting_rule: VotingRule,
     /// The members of the roster that do not vote.
     pub(in crate::engine) non_voters: BTreeSet<ReplicaId>,
     /// The voters whose absence costs this side the majority.

@@ -11,7 +11,6 @@ use crate::engine::scheduling::system_table_cache::SystemTableCache;
 use crate::id::{NodeId, ReplicaId};
 use crate::roles::Electorate;
 use crate::sabotage::{Rule, is_broken};
-use crate::store::Store;
 use crate::util::sorted_map::SortedMap;
 use crate::wire::MAX_MEMBERS;
 
@@ -80,7 +79,6 @@ impl DiskCensus {
     /// `has_stopped`: the roster has outlived the last voter, so the rows of ended processes are from before a stop.
     pub(super) fn take(
         system: &SystemTableCache,
-        store: &Store,
         roster: &Roster,
         view: &BTreeSet<ReplicaId>,
         non_voters: &BTreeSet<ReplicaId>,
@@ -119,8 +117,7 @@ impl DiskCensus {
                 is_current: if has_stopped { view.contains(&disk.writer) } else { is_known },
             });
         }
-        let known = view.iter().filter(|member| !system.may_features_be_late(store, **member));
-        Self { entries, is_kept_by_view: system.common_protocol_features(known).contains(Features::DISK_LIST) }
+        Self { entries, is_kept_by_view: system.common_protocol_features(view).contains(Features::DISK_LIST) }
     }
 
     pub(super) fn current_rows(&self) -> impl Iterator<Item = &ListedDisk> {
@@ -173,8 +170,7 @@ mod tests {
             cx.store.put(NOW, &roles.system.tables.disks, &[0; 8], &crate::wire::encode(&disk)).unwrap();
             roles.invalidate_system_tables();
             roles.refresh_system_tables(&cx);
-            let view = [OWN, PEER].into();
-            let census = DiskCensus::take(&roles.system, &cx.store, &members.roster, &view, &BTreeSet::new(), false);
+            let census = DiskCensus::take(&roles.system, &members.roster, &[OWN, PEER].into(), &BTreeSet::new(), false);
             assert_eq!(census.entries[0].whereabouts, expected);
         }
     }

@@ -10,7 +10,7 @@ use crate::engine::members::Members;
 use crate::engine::scheduling::RoleManager;
 use crate::engine::{AwaitedDisks, Event, Features};
 use crate::id::{NodeId, ReplicaId};
-use crate::roles::has_shards;
+use crate::roles::{VotingRule, has_shards};
 use crate::time::Instant;
 use crate::util::sorted_map::SortedMap;
 
@@ -84,8 +84,7 @@ impl RoleManager {
             return;
         }
         let has_stopped = self.has_outlived_last_voter(cx, view);
-        self.disks.census =
-            DiskCensus::take(&self.system, &cx.store, &members.roster, view, &self.input.non_voters, has_stopped);
+        self.disks.census = DiskCensus::take(&self.system, &members.roster, view, &self.input.non_voters, has_stopped);
         self.note_replaced_disks(cx);
         let do_voters_wait = has_stopped && !self.is_voter(cx.own_id) && view.iter().any(|it| self.is_voter(*it));
         self.disks.stage_of_voters = do_voters_wait.then(|| self.disks.stage_of_others(members));
@@ -105,13 +104,7 @@ impl RoleManager {
     /// Whether the cluster has had non-voting members, and no voter in the view has finished its wait.
     fn has_outlived_last_voter(&self, cx: &Context, view: &BTreeSet<ReplicaId>) -> bool {
         let system = &self.system;
-        // A row of features that is only late changes the voting rule for a moment, but a wait ends permanently.
-        let counts_all = |member: &ReplicaId| {
-            !system.protocol_features_of(*member).contains(Features::NON_VOTERS)
-                && !system.may_features_be_late(&cx.store, *member)
-        };
-        let has_absent_older_node = !system.absent_nodes_that_count_all().is_empty();
-        if !self.has_met_non_voter() || has_absent_older_node || system.members().keys().any(counts_all) {
+        if !self.has_met_non_voter() || self.input.voting_rule == VotingRule::AllVote {
             return false;
         }
         let has_finished = |member: ReplicaId| {
@@ -119,7 +112,7 @@ impl RoleManager {
                 || (member == cx.own_id && self.disks.wait == DiskWait::Over)
                 || system.listed_disks().values().any(|disk| disk.writer == member && disk.is_wait_over)
         };
-        !view.iter().any(|member| system.is_non_voting(*member) == Some(false) && has_finished(*member))
+        !view.iter().any(|member| self.is_voter(*member) && has_finished(*member))
     }
 
     fn note_replaced_disks(&mut self, cx: &mut Context) {

@@ -217,10 +217,12 @@ impl RoleManager {
 
     /// Reads what changed in the system tables.
     pub(in crate::engine) fn refresh_system_tables(&mut self, cx: &Context) {
+        if self.system.release_deferred_members(cx) {
+            self.invalidate_members();
+        }
         let Self { system, supervisor, .. } = self;
         // This includes claims of owners outside the view: every new token has to be above theirs.
-        system
-            .refresh(cx.now, &cx.store, |role, token, started| supervisor.observe_fencing_token(role, token, started));
+        system.refresh(cx, |role, token, started| supervisor.observe_fencing_token(role, token, started));
     }
 
     /// Reports the fingerprint at once. In a large cluster, frequent reports are delayed, and no member reports

@@ -6,6 +6,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::convergence::{Fingerprint, RoleStepsProposal, VotesByProposer};
+use crate::engine::context::Context;
 use crate::engine::protocol::features::{Features, PROTOCOL_FEATURES_ROW_KEY};
 use crate::engine::protocol::listed_disk::{ListedDisk, decode_directory_id};
 use crate::engine::protocol::message::{
@@ -19,8 +20,7 @@ use crate::roles::{
     parse_fencing_token_row_key,
 };
 use crate::signals;
-use crate::store::{DISK_LIST_TABLE, RowKey, Store, TableName, split_owner_key};
-use crate::time::Now;
+use crate::store::{DISK_LIST_TABLE, RowKey, Store, TableName, encode_owner_row_key, split_owner_key};
 use crate::util::sorted_map::SortedMap;
 use crate::wire;
 
@@ -74,6 +74,9 @@ pub(in crate::engine) struct SystemTableCache {
     /// All tokens that this node ever read in a row or a claim, as far as they still matter. A claim may arrive
     /// without the row of its token. A row may be removed because of another one that has not arrived here.
     seen_tokens: IssuedFencingTokens,
+    /// The members whose declaration is not in `decoded`, because their features may be late. They count as still
+    /// joining. Taken for release 0.1.0, they would give non-voters a vote, and end the wait for disks.
+    deferred_members: BTreeSet<ReplicaId>,
     stale: StaleSystemTables,
     changed_roles: ChangedRoles,
 }
@@ -129,6 +132,7 @@ impl SystemTableCache {
             tables,
             decoded: DecodedSystemRows::default(),
             seen_tokens: IssuedFencingTokens::default(),
+            deferred_members: BTreeSet::new(),
             stale: StaleSystemTables::All,
             changed_roles: ChangedRoles::default(),
         }
@@ -146,16 +150,24 @@ impl SystemTableCache {
         self.stale = StaleSystemTables::All;
     }
 
+    /// Lets the next refresh read the deferred declarations that no longer wait. Returns whether there are any.
+    pub(super) fn release_deferred_members(&mut self, cx: &Context) -> bool {
+        let released: Vec<_> =
+            self.deferred_members.iter().copied().filter(|it| !cx.may_features_be_late(*it)).collect();
+        for member in &released {
+            self.deferred_members.remove(member);
+            self.invalidate_row(&self.tables.members.clone(), &RowKey::from(encode_owner_row_key(*member, b"")));
+        }
+        !released.is_empty()
+    }
+
     /// Reads the rows that may have changed. Calls `see` for every plausible token, in a claim or in its own row.
-    pub(in crate::engine) fn refresh(
-        &mut self,
-        now: Now,
-        store: &Store,
-        mut see: impl FnMut(&str, FencingToken, InstanceId),
-    ) {
+    pub(in crate::engine) fn refresh(&mut self, cx: &Context, mut see: impl FnMut(&str, FencingToken, InstanceId)) {
+        let store = &cx.store;
+        let mut declaring = Vec::new();
         let known = &mut self.seen_tokens;
         let mut see = |role: &str, token: FencingToken, started: InstanceId| {
-            if is_plausible_fencing_token(now, token, started) {
+            if is_plausible_fencing_token(cx.now, token, started) {
                 known.record_token(role, token, started);
                 see(role, token, started);
             }
@@ -165,6 +177,12 @@ impl SystemTableCache {
                 let has_specs = rows.iter().any(|(table, _)| *table == self.tables.roles);
                 let were_too_many = has_specs && self.decoded.roles.exceeds_role_limit();
                 for (table, key) in rows {
+                    if table == self.tables.members
+                        && let Some((member, b"")) = split_owner_key(&key)
+                        && !self.decoded.is_of_first_release(member)
+                    {
+                        declaring.push(member);
+                    }
                     let value = store.get(&table, &key);
                     self.decoded.apply_row(&self.tables, &table, &key, value.as_deref(), &mut see);
                     self.changed_roles.add_role_of_changed_row(&self.tables, &table, &key);
@@ -175,8 +193,16 @@ impl SystemTableCache {
                 }
             }
             StaleSystemTables::All => {
-                self.decoded = DecodedSystemRows::read_all(&self.tables, store, &mut see);
+                let all = DecodedSystemRows::read_all(&self.tables, store, &mut see);
+                declaring.extend(all.members.keys().filter(|member| !self.decoded.is_of_first_release(**member)));
+                self.decoded = all;
                 self.changed_roles = ChangedRoles::all();
+            }
+        }
+        for member in declaring {
+            if cx.may_features_be_late(member) {
+                self.decoded.members.remove(&member);
+                self.deferred_members.insert(member);
             }
         }
     }
@@ -186,8 +212,9 @@ impl SystemTableCache {
         if !matches!(&self.stale, StaleSystemTables::Rows(rows) if rows.is_empty()) {
             return true;
         }
-        let DecodedSystemRows { members, reports, claims, tokens: given, loads, .. } =
+        let DecodedSystemRows { mut members, reports, claims, tokens: given, loads, .. } =
             DecodedSystemRows::read_all(&self.tables, store, &mut |_, _, _| {});
+        members.retain(|member, _| !self.deferred_members.contains(member));
         let own = &self.decoded;
         (&members, &reports, &claims) == (&own.members, &own.reports, &own.claims)
             && (&given, &loads) == (&own.tokens, &own.loads)
@@ -201,11 +228,6 @@ impl SystemTableCache {
     /// The protocol features that a member announces.
     pub(in crate::engine) fn protocol_features_of(&self, member: ReplicaId) -> Features {
         self.decoded.features.get(&member).copied().unwrap_or_default()
-    }
-
-    /// A member writes its features first. If they are missing behind a gap, it need not be of release 0.1.0.
-    pub(super) fn may_features_be_late(&self, store: &Store, member: ReplicaId) -> bool {
-        !self.decoded.features.contains_key(&member) && store.gaps().contains(&member)
     }
 
     /// `None` without the member's row of features.
@@ -362,6 +384,11 @@ impl ChangedRoles {
 }
 
 impl DecodedSystemRows {
+    /// Whether a member was accepted without features. Later gaps in its writes must not take it out of the view.
+    fn is_of_first_release(&self, member: ReplicaId) -> bool {
+        self.members.contains_key(&member) && !self.features.contains_key(&member)
+    }
+
     fn read_all(
         tables: &SystemTableNames,
         store: &Store,

@@ -30,6 +30,7 @@ impl RoleManager {
         let known = members.roster.members().chain(self.system.members_with(Features::IS_NON_VOTER));
         self.input.non_voters =
             known.filter(|member| !rule.is_voter(*member, self.system.is_non_voting(*member))).collect();
+        self.input.voting_rule = rule;
     }
 
     /// `absent`: the number of nodes that count beside the roster.

@@ -4,6 +4,7 @@
 mod address_validation;
 mod admission_tokens;
 mod amplification;
+mod declarations;
 mod down_causes;
 mod drop_counters;
 mod duplicate_id;

@@ -76,7 +76,8 @@ impl Store {
     }
 }
 
-/// The rows that need a new key or a new dot, ordered by key.
+/// The rows that need a new key or a new dot, ordered by key. An owner's unnamed row comes last: it is the declaration
+/// of a member, which must follow the rows that describe that member.
 fn rows_to_rewrite(table: &StoredTable, former: ReplicaId, held: u64) -> Vec<Record> {
     let is_due = |record: &&Record| {
         let meta = record.meta();
@@ -88,6 +89,9 @@ fn rows_to_rewrite(table: &StoredTable, former: ReplicaId, held: u64) -> Vec<Rec
     let shards = table.snapshot_shards();
     let mut rows: Vec<Record> = shards.iter().flat_map(|shard| shard.iter()).filter(is_due).cloned().collect();
     rows.sort_unstable_by(|one, other| one.key().cmp(other.key()));
+    if table.is_owner_table() && rows.first().and_then(|first| split_owner_key(first.key())) == Some((former, b"")) {
+        rows.rotate_left(1);
+    }
     rows
 }
 

@@ -1,0 +1,81 @@
+//! A member's declaration, and the row of features that must precede it.
+
+use super::*;
+use crate::engine::protocol::features::PROTOCOL_FEATURES_ROW_KEY;
+use crate::engine::protocol::message::{MEMBERS_TABLE, MemberInfo};
+use crate::store::encode_owner_row_key;
+
+fn ready_larry() -> Engine {
+    let mut larry = engine(true);
+    larry.members.swim.apply_records(NOW.instant, vec![alive_record(gary())]);
+    larry.on_members_changed([PEER]);
+    larry.roles.reconcile(&mut larry.cx, &mut larry.members);
+    larry
+}
+
+/// Merges a row as gary's write number `seq`.
+fn receive(larry: &mut Engine, seq: u64, mut row: Row) {
+    row.entry.dot.seq = seq;
+    row.entry.stamp = Stamp::from_millis(NOW.wall_ms + seq);
+    row.entry.rank_time = row.entry.stamp;
+    assert_eq!(larry.cx.store.merge(NOW, vec![row.clone()]).refused, 0);
+    larry.roles.on_rows_changed(&mut larry.cx, &[row]);
+}
+
+fn member_row(name: &[u8], value: &impl serde::Serialize) -> Row {
+    let mut row = row(MEMBERS_TABLE, PEER, &encode_owner_row_key(PEER, name));
+    row.entry.value = Some(wire::encode(value)[..].into());
+    row
+}
+
+fn declare_gary(larry: &mut Engine, seq: u64) {
+    let info = MemberInfo { node: gary().node, ..larry.roles.member_info(OWN).unwrap().clone() };
+    receive(larry, seq, member_row(b"", &info));
+}
+
+/// Checks the view after a housekeeping, and again after all rows were read anew.
+#[track_caller]
+fn assert_gary_in_view(larry: &mut Engine, expected: bool) {
+    let Engine { cx, members, roles, .. } = larry;
+    roles.maintain_absent_nodes(cx, members);
+    assert!(roles.system.matches_store(&cx.store));
+    roles.reconcile(cx, members);
+    assert_eq!(roles.is_in_view(PEER), expected);
+    roles.invalidate_system_tables();
+    roles.reconcile(cx, members);
+    assert_eq!(roles.is_in_view(PEER), expected);
+}
+
+#[test]
+fn a_declaration_waits_for_the_features_and_for_no_other_write() {
+    let larry = &mut ready_larry();
+    declare_gary(larry, 3);
+    assert_gary_in_view(larry, false);
+    receive(larry, 2, member_row(PROTOCOL_FEATURES_ROW_KEY, &Features::OURS));
+    assert_gary_in_view(larry, true);
+}
+
+#[test]
+fn a_member_of_the_first_release_waits_only_for_the_writes_before_its_first_declaration() {
+    let larry = &mut ready_larry();
+    declare_gary(larry, 2);
+    receive(larry, 4, row("cars", PEER, b"later"));
+    assert_gary_in_view(larry, false);
+    receive(larry, 1, row("cars", PEER, b"earlier"));
+    assert_gary_in_view(larry, true);
+    declare_gary(larry, 5);
+    assert_gary_in_view(larry, true);
+}
+
+#[test]
+fn a_readmitted_node_rewrites_its_features_before_its_declaration() {
+    let mut larry = ready_larry();
+    let writes_before = larry.cx.store.base_of(OWN);
+    let eviction = larry.members.eviction_delta(OWN).unwrap();
+    larry.merge_roster_if_new(Some(PEER), &eviction);
+    assert_eq!(larry.status().readmissions.0, 1);
+    let table = larry.cx.store.table(&larry.roles.system.tables.members);
+    let features = table.record(&encode_owner_row_key(OWN, PROTOCOL_FEATURES_ROW_KEY)).unwrap().dot();
+    assert!(writes_before < features.seq);
+    assert!(features.seq < larry.cx.dot_of_declaration(OWN).unwrap().seq);
+}
