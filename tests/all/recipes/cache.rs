@@ -7,9 +7,8 @@ use std::time::Duration;
 use recipe::{Cache, TTL};
 use unisono::Lww;
 use unisono::member::ReplicateTo;
-use unisono::testkit::{NetworkRule, TestCluster};
 
-use super::three_nodes;
+use super::run_on_all_hosts;
 use crate::workloads::SECOND;
 
 const DELAY: Duration = Duration::from_millis(50);
@@ -20,8 +19,8 @@ async fn read(cache: &Cache, key: &str, in_database: &str) -> String {
 
 #[test]
 fn an_invalidation_across_a_partition_hides_the_value_and_a_removal_does_not() {
-    TestCluster::run(1, |cluster| async move {
-        let nodes = three_nodes(&cluster).await;
+    run_on_all_hosts(async |cluster, hosts| {
+        let nodes = hosts.start(&cluster).await;
         let [a, b, _] = &nodes.each_ref().map(|node| Cache::open(node).unwrap());
         let plain = nodes.each_ref().map(|node| node.table::<String, Lww<u32>>("plain").unwrap());
         let keys: Vec<_> = (0..500).map(|number| format!("key {number}")).collect();
@@ -53,9 +52,9 @@ fn an_invalidation_across_a_partition_hides_the_value_and_a_removal_does_not() {
 #[cfg(feature = "slow-tests")]
 #[test]
 fn no_value_survives_its_invalidation_under_packet_loss() {
-    TestCluster::run(1, |cluster| async move {
-        let [a, b, c] = &three_nodes(&cluster).await.map(|node| Cache::open(&node).unwrap());
-        let _loss = cluster.network().add(NetworkRule::loss(0.1));
+    run_on_all_hosts(async |cluster, hosts| {
+        let [a, b, c] = &hosts.start(&cluster).await.map(|node| Cache::open(&node).unwrap());
+        let _loss = cluster.network().add(unisono::testkit::NetworkRule::loss(0.1));
         // Each batch is checked long before its TTL.
         for batch in 0..10 {
             let keys: Vec<_> = (0..50).map(|number| format!("key {batch} {number}")).collect();
@@ -74,8 +73,8 @@ fn no_value_survives_its_invalidation_under_packet_loss() {
 
 #[test]
 fn a_crash_loses_only_the_invalidation_that_was_not_replicated() {
-    TestCluster::run(1, |cluster| async move {
-        let nodes = three_nodes(&cluster).await;
+    run_on_all_hosts(async |cluster, hosts| {
+        let nodes = hosts.start(&cluster).await;
         let [a, b, _] = &nodes.each_ref().map(|node| Cache::open(node).unwrap());
         for key in ["valid", "awaited", "lost"] {
             read(a, key, "old").await;
@@ -94,8 +93,8 @@ fn a_crash_loses_only_the_invalidation_that_was_not_replicated() {
 
 #[test]
 fn a_racing_fill_stays_stale_until_the_ttl() {
-    TestCluster::run(1, |cluster| async move {
-        let [a, b, _] = &three_nodes(&cluster).await.map(|node| Cache::open(&node).unwrap());
+    run_on_all_hosts(async |cluster, hosts| {
+        let [a, b, _] = &hosts.start(&cluster).await.map(|node| Cache::open(&node).unwrap());
         let slow_load = async {
             b.invalidate("key").unwrap();
             cluster.advance(DELAY).await;

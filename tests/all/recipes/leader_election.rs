@@ -14,6 +14,7 @@ use unisono::member::WallTime;
 use unisono::role::{FencingToken, RoleError};
 use unisono::testkit::TestCluster;
 
+use super::{Hosts, run_on_all_hosts};
 use crate::workloads::SECOND;
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -59,9 +60,9 @@ impl Database for FakeDatabase {
 
 impl FakeDatabase {
     /// Starts three nodes, and returns the leader when it has just sent a request with these delays.
-    async fn start_slow_request(&self, cluster: &TestCluster, delays: (Duration, Duration)) -> String {
+    async fn start_slow_request(&self, cluster: &TestCluster, hosts: Hosts, delays: (Duration, Duration)) -> String {
         let database = self.clone();
-        cluster.start_all(["a", "b", "c"], move |builder| with_leader(builder, database.clone())).await.unwrap();
+        hosts.start_with(cluster, move |builder| with_leader(builder, database.clone())).await;
         cluster.advance(MINUTE + 10 * SECOND).await;
         self.stored.lock().unwrap().next_delays = delays;
         tokio::time::timeout(MINUTE, self.request_sent.notified()).await.unwrap();
@@ -85,9 +86,9 @@ fn followers(leader: &str) -> Vec<&'static str> {
 
 #[test]
 fn the_next_leader_repeats_the_slot_of_a_crashed_one() {
-    TestCluster::run(1, |cluster| async move {
+    run_on_all_hosts(async |cluster, hosts| {
         let database = FakeDatabase::default();
-        let leader = database.start_slow_request(&cluster, (Duration::ZERO, SECOND)).await;
+        let leader = database.start_slow_request(&cluster, hosts, (Duration::ZERO, SECOND)).await;
         cluster.crash(&leader);
         cluster.advance(MINUTE + 10 * SECOND).await;
         assert_eq!(database.audit(cluster.node(followers(&leader)[0]).now()), (1, 0));
@@ -96,9 +97,9 @@ fn the_next_leader_repeats_the_slot_of_a_crashed_one() {
 
 #[test]
 fn only_the_majority_has_a_leader_and_the_late_write_of_the_deposed_one_is_fenced() {
-    TestCluster::run(1, |cluster| async move {
+    run_on_all_hosts(async |cluster, hosts| {
         let database = FakeDatabase::default();
-        let leader = database.start_slow_request(&cluster, (20 * SECOND, Duration::ZERO)).await;
+        let leader = database.start_slow_request(&cluster, hosts, (20 * SECOND, Duration::ZERO)).await;
         let partition = cluster.partition(&[&[&leader], &followers(&leader)]);
         cluster.advance(MINUTE + 10 * SECOND).await;
         assert!(matches!(&cluster.running("leader")[..], [next] if next.to_string() != leader));
@@ -112,9 +113,9 @@ fn only_the_majority_has_a_leader_and_the_late_write_of_the_deposed_one_is_fence
 /// The leader runs on, so it learns from the database that it is deposed.
 #[test]
 fn a_fenced_leader_does_not_retry_with_its_old_token() {
-    TestCluster::run(1, |cluster| async move {
+    run_on_all_hosts(async |cluster, hosts| {
         let database = FakeDatabase::default();
-        let leader = database.start_slow_request(&cluster, (20 * SECOND, Duration::ZERO)).await;
+        let leader = database.start_slow_request(&cluster, hosts, (20 * SECOND, Duration::ZERO)).await;
         cluster.pause(&leader);
         cluster.advance(40 * SECOND).await;
         cluster.resume(&leader);

@@ -4,9 +4,8 @@ mod recipe;
 
 use recipe::{LIMIT, RateLimiter, WINDOW};
 use unisono::Counter;
-use unisono::testkit::TestCluster;
 
-use super::three_nodes;
+use super::run_on_all_hosts;
 use crate::workloads::SECOND;
 
 /// Returns how many of the requests were allowed.
@@ -16,8 +15,8 @@ fn send(limiter: &RateLimiter, requests: i64) -> i64 {
 
 #[test]
 fn the_requests_of_a_crashed_node_count_until_their_window_expires() {
-    TestCluster::run(1, |cluster| async move {
-        let [a, b, c] = &three_nodes(&cluster).await.map(|node| RateLimiter::open(&node).unwrap());
+    run_on_all_hosts(async |cluster, hosts| {
+        let [a, b, c] = &hosts.start(&cluster).await.map(|node| RateLimiter::open(&node).unwrap());
         assert_eq!(send(a, 60), 60);
         cluster.advance(SECOND).await;
         cluster.crash("a");
@@ -33,8 +32,8 @@ fn the_requests_of_a_crashed_node_count_until_their_window_expires() {
 
 #[test]
 fn each_side_of_a_partition_allows_the_limit_and_the_counts_then_add_up() {
-    TestCluster::run(1, |cluster| async move {
-        let nodes = three_nodes(&cluster).await;
+    run_on_all_hosts(async |cluster, hosts| {
+        let nodes = hosts.start(&cluster).await;
         let [a, b, c] = &nodes.each_ref().map(|node| RateLimiter::open(node).unwrap());
         let partition = cluster.partition(&[&["a"], &["b", "c"]]);
         assert_eq!([send(a, 2 * LIMIT), send(b, 2 * LIMIT)], [LIMIT; 2]);
