@@ -14,9 +14,9 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, unisono_cluster: lot, instance: a }
             exp_annotations:
-              summary: "a gives no metrics."
+              summary: "a cannot be scraped."
               action: >-
-                Read the error of the target in Prometheus. 401: correct the token. Otherwise read the log of the node.
+                Check the target's error in Prometheus. For a 401, fix the token; otherwise check the node's log.
   - name: UnisonoNodeUnreachable is silent (a restart)
     interval: 1m
     input_series:
@@ -38,9 +38,9 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical }
             exp_annotations:
-              summary: "No node of any cluster gives metrics."
+              summary: "No node of any cluster can be scraped."
               action: >-
-                Check the pods and the token. If all nodes have ended, only durable tables have rows: fill the others.
+                Check the pods and the token. After a full-cluster shutdown, repopulate the non-durable tables.
   - name: UnisonoNoNodes is silent (one node answers)
     interval: 1m
     input_series:
@@ -66,7 +66,7 @@ tests:
             exp_annotations:
               summary: "No node sees another one, so new rows have only one copy."
               action: >-
-                Do not restart the node that runs. Start more nodes, or run `unisono doctor` if there are some.
+                Do not restart the remaining node. Start more nodes, or run `unisono doctor` if others are up.
   - name: UnisonoLastNode is silent (a new node is still alone)
     interval: 1m
     input_series:
@@ -92,7 +92,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, unisono_cluster: lot }
             exp_annotations:
-              summary: "Some running nodes do not see each other. Roles may run on each side."
+              summary: "The network is partitioned. Roles may run on each side (split brain)."
               action: >-
                 Run `unisono doctor` on each side, and repair the network. A restart of a whole side loses its writes.
   - name: UnisonoSplit is silent (a node has ended)
@@ -142,7 +142,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, unisono_cluster: lot }
             exp_annotations:
-              summary: "Members were found Down more than three times in 15 minutes."
+              summary: "Members were declared Down more than three times in 15 minutes."
               action: >-
                 `unisono events` names them. Look for crashes, memory limits, CPU throttling and packet loss.
   - name: UnisonoMembersFlap is silent (one crash and a rolling update)
@@ -166,7 +166,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, unisono_cluster: lot, instance: a }
             exp_annotations:
-              summary: "a misses answers to its probes."
+              summary: "a is missing replies to its SWIM probes."
               action: >-
                 Give the node more CPU, or repair its network.
   - name: UnisonoNodeUnhealthy is silent (one peak)
@@ -192,7 +192,7 @@ tests:
             exp_annotations:
               summary: "gate has too few instances."
               action: >-
-                Run `unisono explain gate`. Add a node that can host it, or repair its task.
+                Run `unisono explain gate`. Add a node that can host it, or fix its task.
   - name: UnisonoRoleMissing is silent (a takeover)
     interval: 1m
     input_series:
@@ -218,7 +218,7 @@ tests:
             exp_annotations:
               summary: "gate has too many instances."
               action: >-
-                Run `unisono roles`. Look for a task that does not end when it is asked to.
+                Run `unisono roles`. Look for a task that ignores its stop request.
   - name: UnisonoRoleSurplus is silent (a handover)
     interval: 1m
     input_series:
@@ -240,9 +240,9 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, unisono_cluster: lot, instance: a }
             exp_annotations:
-              summary: "Tasks of roles fail repeatedly on a."
+              summary: "Role tasks keep failing on a."
               action: >-
-                `unisono events` there shows the role and its error. Remove the cause in the application.
+                `unisono events` there shows the role and its error. Fix the cause in the application.
   - name: UnisonoRoleFails is silent (one failure)
     interval: 1m
     input_series:
@@ -264,7 +264,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, unisono_cluster: lot }
             exp_annotations:
-              summary: "More than 5 % of the calls fail."
+              summary: "More than 5 % of calls are failing."
               action: >-
                 Run `unisono roles` and `unisono load`. Look for a role that is missing or overloaded.
   - name: UnisonoCallsFail is silent (1 % fails)
@@ -290,7 +290,7 @@ tests:
             exp_annotations:
               summary: "A member lacks writes of a that are older than 10 s."
               action: >-
-                Do not kill this node. Run `unisono doctor` there: TCP may be blocked. Otherwise write less.
+                Do not kill this node. Run `unisono doctor` there: TCP may be blocked. Otherwise reduce the write rate.
   - name: UnisonoReplicationLags is silent (a burst)
     interval: 1m
     input_series:
@@ -314,7 +314,7 @@ tests:
             exp_annotations:
               summary: "a cannot write to its data directory."
               action: >-
-                Do not stop all nodes. `unisono doctor` there shows the error. Free as much space as the data file has.
+                Do not stop all nodes. `unisono doctor` there shows the error. Free at least the data file's size.
   - name: UnisonoDiskFails is silent (the disk has recovered)
     interval: 1m
     input_series:
@@ -338,7 +338,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, unisono_cluster: lot, instance: a }
             exp_annotations:
-              summary: "The disk of a lacks changes that are older than 5 s."
+              summary: "The disk of a lags more than 5 s behind its writes."
               action: >-
                 Look for other load on that disk, use a faster one, or write less to durable tables.
   - name: UnisonoDiskLags is silent (the other alert fires)
@@ -364,7 +364,7 @@ tests:
             exp_annotations:
               summary: "The clock of a is more than 500 ms off."
               action: >-
-                Repair NTP on its host.
+                Fix NTP on its host.
   - name: UnisonoClockOffset is silent (100 ms)
     interval: 1m
     input_series:
@@ -388,7 +388,7 @@ tests:
             exp_annotations:
               summary: "a cannot look up nodes by dns."
               action: >-
-                `unisono doctor` there shows the error. Repair it before you restart nodes, or they may stay alone.
+                `unisono doctor` there shows the error. Fix it before you restart nodes, or they may not rejoin.
   - name: UnisonoDiscoveryFails is silent (some lookups succeed)
     interval: 1m
     input_series:
@@ -412,7 +412,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, unisono_cluster: lot, instance: a, reason: unknown_key }
             exp_annotations:
-              summary: "a keeps getting datagrams without the right key."
+              summary: "a keeps getting datagrams without a valid cluster key."
               action: >-
                 Run `unisono doctor` there. Give the sender the key if it is yours, and otherwise block it.
   - name: UnisonoNotAuthentic is silent (a rotation, and late datagrams)
@@ -436,7 +436,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, unisono_cluster: lot, queue: mail }
             exp_annotations:
-              summary: "Jobs of the queue mail have failed for good."
+              summary: "Jobs of the queue mail are dead-lettered."
               action: >-
                 Read their errors with `unisono jobs QUEUE`, and `retry` or `discard` them.
   - name: UnisonoJobsFailed is silent
@@ -480,9 +480,9 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, unisono_cluster: lot, queue: mail }
             exp_annotations:
-              summary: "Workers of the queue mail keep dying."
+              summary: "Workers of the queue mail keep crashing."
               action: >-
-                Find out why. A job that ends its process fails at its next attempt.
+                Look for a poison job. It is dead-lettered if its next attempt also crashes the worker.
   - name: UnisonoJobsSuspect is silent
     interval: 1m
     input_series:

@@ -7,18 +7,18 @@ groups:
         for: 3m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} gives no metrics."
+          summary: "{{ $labels.instance }} cannot be scraped."
           action: >-
-            Read the error of the target in Prometheus. 401: correct the token. Otherwise read the log of the node.
+            Check the target's error in Prometheus. For a 401, fix the token; otherwise check the node's log.
 
       - alert: UnisonoNoNodes
         expr: absent(up{unisono_cluster!=""} == 1)
         for: 3m
         labels: { severity: critical }
         annotations:
-          summary: "No node of any cluster gives metrics."
+          summary: "No node of any cluster can be scraped."
           action: >-
-            Check the pods and the token. If all nodes have ended, only durable tables have rows: fill the others.
+            Check the pods and the token. After a full-cluster shutdown, repopulate the non-durable tables.
 
       - alert: UnisonoLastNode
         expr: max by (unisono_cluster) (unisono_members{state="alive"}) == 1
@@ -27,7 +27,7 @@ groups:
         annotations:
           summary: "No node sees another one, so new rows have only one copy."
           action: >-
-            Do not restart the node that runs. Start more nodes, or run `unisono doctor` if there are some.
+            Do not restart the remaining node. Start more nodes, or run `unisono doctor` if others are up.
 
       - alert: UnisonoSplit
         expr: |
@@ -36,7 +36,7 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: "Some running nodes do not see each other. Roles may run on each side."
+          summary: "The network is partitioned. Roles may run on each side (split brain)."
           action: >-
             Run `unisono doctor` on each side, and repair the network. A restart of a whole side loses its writes.
 
@@ -53,7 +53,7 @@ groups:
         expr: max by (unisono_cluster) (increase(unisono_member_events_total{event="down"}[15m])) > 3
         labels: { severity: warning }
         annotations:
-          summary: "Members were found Down more than three times in 15 minutes."
+          summary: "Members were declared Down more than three times in 15 minutes."
           action: >-
             `unisono events` names them. Look for crashes, memory limits, CPU throttling and packet loss.
 
@@ -62,7 +62,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} misses answers to its probes."
+          summary: "{{ $labels.instance }} is missing replies to its SWIM probes."
           action: >-
             Give the node more CPU, or repair its network.
 
@@ -73,7 +73,7 @@ groups:
         annotations:
           summary: "{{ $labels.role }} has too few instances."
           action: >-
-            Run `unisono explain {{ $labels.role }}`. Add a node that can host it, or repair its task.
+            Run `unisono explain {{ $labels.role }}`. Add a node that can host it, or fix its task.
 
       - alert: UnisonoRoleSurplus
         expr: max by (unisono_cluster, role) (unisono_role_running - unisono_role_wanted) > 0
@@ -82,15 +82,15 @@ groups:
         annotations:
           summary: "{{ $labels.role }} has too many instances."
           action: >-
-            Run `unisono roles`. Look for a task that does not end when it is asked to.
+            Run `unisono roles`. Look for a task that ignores its stop request.
 
       - alert: UnisonoRoleFails
         expr: increase(unisono_role_failures_total[10m]) > 3
         labels: { severity: warning }
         annotations:
-          summary: "Tasks of roles fail repeatedly on {{ $labels.instance }}."
+          summary: "Role tasks keep failing on {{ $labels.instance }}."
           action: >-
-            `unisono events` there shows the role and its error. Remove the cause in the application.
+            `unisono events` there shows the role and its error. Fix the cause in the application.
 
       - alert: UnisonoCallsFail
         expr: |
@@ -99,7 +99,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "More than 5 % of the calls fail."
+          summary: "More than 5 % of calls are failing."
           action: >-
             Run `unisono roles` and `unisono load`. Look for a role that is missing or overloaded.
 
@@ -110,7 +110,7 @@ groups:
         annotations:
           summary: "A member lacks writes of {{ $labels.instance }} that are older than 10 s."
           action: >-
-            Do not kill this node. Run `unisono doctor` there: TCP may be blocked. Otherwise write less.
+            Do not kill this node. Run `unisono doctor` there: TCP may be blocked. Otherwise reduce the write rate.
 
       - alert: UnisonoDiskFails
         expr: increase(unisono_storage_failures_total[2m]) > 0
@@ -119,14 +119,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot write to its data directory."
           action: >-
-            Do not stop all nodes. `unisono doctor` there shows the error. Free as much space as the data file has.
+            Do not stop all nodes. `unisono doctor` there shows the error. Free at least the data file's size.
 
       - alert: UnisonoDiskLags
         expr: unisono_storage_lag_seconds > 5 unless increase(unisono_storage_failures_total[2m]) > 0
         for: 3m
         labels: { severity: warning }
         annotations:
-          summary: "The disk of {{ $labels.instance }} lacks changes that are older than 5 s."
+          summary: "The disk of {{ $labels.instance }} lags more than 5 s behind its writes."
           action: >-
             Look for other load on that disk, use a faster one, or write less to durable tables.
 
@@ -137,7 +137,7 @@ groups:
         annotations:
           summary: "The clock of {{ $labels.instance }} is more than 500 ms off."
           action: >-
-            Repair NTP on its host.
+            Fix NTP on its host.
 
       - alert: UnisonoDiscoveryFails
         expr: |
@@ -148,14 +148,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot look up nodes by {{ $labels.strategy }}."
           action: >-
-            `unisono doctor` there shows the error. Repair it before you restart nodes, or they may stay alone.
+            `unisono doctor` there shows the error. Fix it before you restart nodes, or they may not rejoin.
 
       - alert: UnisonoNotAuthentic
         expr: rate(unisono_datagrams_dropped_total{reason=~"unknown_key|bad_tag|plain"}[5m]) > 0
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} keeps getting datagrams without the right key."
+          summary: "{{ $labels.instance }} keeps getting datagrams without a valid cluster key."
           action: >-
             Run `unisono doctor` there. Give the sender the key if it is yours, and otherwise block it.
 
@@ -164,7 +164,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "Jobs of the queue {{ $labels.queue }} have failed for good."
+          summary: "Jobs of the queue {{ $labels.queue }} are dead-lettered."
           action: >-
             Read their errors with `unisono jobs QUEUE`, and `retry` or `discard` them.
 
@@ -182,6 +182,6 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "Workers of the queue {{ $labels.queue }} keep dying."
+          summary: "Workers of the queue {{ $labels.queue }} keep crashing."
           action: >-
-            Find out why. A job that ends its process fails at its next attempt.
+            Look for a poison job. It is dead-lettered if its next attempt also crashes the worker.
