@@ -192,6 +192,32 @@ fn a_save_that_a_stuck_disk_has_missed_is_kept_if_a_split_begins_during_the_rest
     });
 }
 
+/// Seed 81002617 of the trials with web nodes. As above, but the caller still waits, and repeats its call.
+#[test]
+fn a_repeated_call_counts_once_if_only_a_partitioned_non_voter_has_its_first_save() {
+    with_one_history(async |site| {
+        site.open(&["a"]).await;
+        let web = join(site, non_voter(site, "web")).await;
+        let account = ledger(&web, 1);
+        account.call(Order::Deposit(1)).await.unwrap();
+        site.cluster.disk("a").set_fault(DiskFault::Stuck);
+        let restart = async {
+            site.cluster.advance(SECOND / 10).await;
+            site.unplug(&["a"]);
+            site.cluster.disk("a").repair();
+            let partition = site.cluster.partition(&[&["a"], &["web"]]);
+            let a = site.host("a").start().await.unwrap();
+            ledger(&a, 1).call_within(Order::Deposit(3), LONG).await.unwrap();
+            partition.heal();
+        };
+        let (answer, ()) = tokio::join!(account.call_within(Order::Deposit(2), LONG), restart);
+        answer.unwrap();
+        site.cluster.settle().await.unwrap();
+        assert_eq!(read(&web, 1).await, [1, 3, 2]);
+        assert_eq!(kept_deposits(&web, 1), [1, 2].into());
+    });
+}
+
 /// Seeds 71000035 and 73000541 of the trials with web nodes. An evicted disk is an added node, and nothing that `c` can
 /// see tells this partition from the loss of `a` and `b`. After a restart, each side's disks still say the same.
 #[test]

@@ -1,6 +1,6 @@
 //! The calls to saved entities, what their callers were told, and what must follow from that.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::io::Cursor;
 use std::sync::Arc;
@@ -40,8 +40,8 @@ pub(super) struct Ledgers {
     clock: Arc<AtomicU64>,
     /// The acknowledged deposits that a restore has removed.
     undone: BTreeSet<u32>,
-    /// The deposits that were behind a split when a host with a faulty disk returned from a stop of all.
-    pub(super) out_of_reach: BTreeSet<u32>,
+    /// The deposits that were behind a split when a host with a faulty disk returned from a stop of all, and when.
+    pub(super) out_of_reach: BTreeMap<u32, Instant>,
     /// The lines for `tests/histories`.
     pub(super) histories: String,
     was_restored: bool,
@@ -58,6 +58,16 @@ pub(super) struct Call {
     /// Its beginning and its end among those of all calls.
     order: (u64, u64),
     answer: Result<Vec<u32>, MessageError>,
+}
+
+impl Ledgers {
+    /// Whether a kept version has a save of this call that was out of reach and unconfirmed. The call has then failed,
+    /// or its caller has repeated it at the next host.
+    fn is_unconfirmed_save_kept(&self, call: &Call, held: &[u32], kept: &BTreeSet<u32>) -> bool {
+        let Some(id) = call.deposit.filter(|id| kept.contains(id)) else { return false };
+        let Some(cut_off_at) = self.out_of_reach.get(&id) else { return false };
+        if held.contains(&id) { call.ended > *cut_off_at } else { call.answer.is_err() }
+    }
 }
 
 impl World {
@@ -137,9 +147,9 @@ impl World {
                 }
                 if call.answer.is_err() && is_only_kept(call) {
                     self.faults.note_unanswered_version(call.began, call.ended);
-                    if call.deposit.is_some_and(|id| self.ledgers.out_of_reach.contains(&id)) {
-                        self.faults.note_late_save(call.began, call.ended);
-                    }
+                }
+                if self.ledgers.is_unconfirmed_save_kept(call, &held, &kept) {
+                    self.faults.note_late_save(call.began, call.ended);
                 }
                 self.check_nothing_vanished(call, &held, &kept);
                 self.check_answer(call, &held);
