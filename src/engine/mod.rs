@@ -183,6 +183,7 @@ impl Engine {
         }
         if stood_still {
             self.witnesses.on_process_paused();
+            self.publish_resumption();
         }
         if let Some(stepped) = stepped {
             self.replication.on_wall_clock_step(&mut self.cx, &self.members, stepped);

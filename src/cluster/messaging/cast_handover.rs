@@ -176,6 +176,7 @@ mod tests {
             aliases: Vec::new(),
             member_sets: Default::default(),
             readmissions: Default::default(),
+            resumed_at: Default::default(),
             plain_readers: Default::default(),
             member_features: Default::default(),
             queue_hosts: Default::default(),

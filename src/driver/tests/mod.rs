@@ -147,6 +147,7 @@ fn joining_status(replica: ReplicaId) -> Arc<Status> {
         aliases: Vec::new(),
         member_sets: Default::default(),
         readmissions: Default::default(),
+        resumed_at: Default::default(),
         plain_readers: Default::default(),
         member_features: Default::default(),
         queue_hosts: Default::default(),

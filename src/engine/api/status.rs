@@ -12,7 +12,7 @@ use crate::engine::protocol::features::Features;
 use crate::id::{NodeId, ReplicaId};
 use crate::roles::{ClaimState, FencingToken, InstanceId, RoleOrigin, RoleSpec, first_shard_role_name, shard_count_of};
 use crate::seal::{KeyId, Protection};
-use crate::time::WallTime;
+use crate::time::{Instant, WallTime};
 
 /// The phase of a node in its cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -265,6 +265,9 @@ pub struct Status {
     /// How often this replica has returned to the roster. Each time, other members had deleted its owner rows.
     #[serde(skip)]
     pub(crate) readmissions: Uncompared<u32>,
+    /// When this process last resumed from a freeze.
+    #[serde(skip)]
+    pub(crate) resumed_at: Uncompared<Option<Instant>>,
     /// The members of the view that read neither field names nor a trace context in a message, in order.
     #[serde(skip)]
     pub(crate) plain_readers: Uncompared<Vec<ReplicaId>>,
@@ -378,6 +381,7 @@ impl Status {
         self == other
             && self.member_sets.0 == other.member_sets.0
             && self.readmissions.0 == other.readmissions.0
+            && self.resumed_at.0 == other.resumed_at.0
             && self.plain_readers.0 == other.plain_readers.0
             && self.member_features.0 == other.member_features.0
             && self.awaited_disks.0 == other.awaited_disks.0
@@ -398,6 +402,8 @@ pub(in crate::engine) struct StatusPublisher {
     pub(in crate::engine) dirty: bool,
     /// Whether the next status is published without a pause.
     urgent: bool,
+    /// See [`Status::resumed_at`].
+    pub(in crate::engine) resumed_at: Option<Instant>,
     last: Option<Arc<Status>>,
 }
 

@@ -6,9 +6,9 @@ use crate::engine::timers::EngineTimer;
 use crate::engine::{Engine, EngineStats, Output, Status};
 #[cfg(feature = "testkit")]
 use crate::id::ReplicaId;
-use crate::roles::Assignment;
 #[cfg(feature = "testkit")]
 use crate::roles::PlacementInput;
+use crate::roles::{Assignment, has_shards};
 use crate::util::sorted_map::SortedMap;
 
 impl Engine {
@@ -113,6 +113,15 @@ impl Engine {
     /// The status of the cluster, as this node sees it.
     pub fn status(&self) -> Status {
         build_status(&self.cx, &self.members, &self.transport, &self.names, &self.roles)
+    }
+
+    /// Shards must learn of a freeze before they get the calls that have waited in the sockets.
+    pub(in crate::engine) fn publish_resumption(&mut self) {
+        if has_shards(&self.roles.assignment_input().roles) {
+            self.cx.status.resumed_at = Some(self.cx.now.instant);
+            self.cx.status.mark_urgent();
+            self.publish_status();
+        }
     }
 
     /// Publishes the status if it changed.

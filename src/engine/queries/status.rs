@@ -78,6 +78,7 @@ pub(in crate::engine) fn build_status(
         aliases: transport.member_aliases(members).collect(),
         member_sets: Uncompared(input.member_sets),
         readmissions: Uncompared(members.roster.get(own.replica).map_or(0, |entry| entry.length / 2)),
+        resumed_at: Uncompared(cx.status.resumed_at),
         plain_readers: Uncompared(input.plain_readers.clone()),
         member_features: Uncompared(input.member_features.clone()),
         queue_hosts: Uncompared(input.queue_hosts.clone()),

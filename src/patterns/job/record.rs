@@ -27,7 +27,7 @@ use crate::cluster::role::RoleError;
 use crate::cluster::table::SavedTable;
 use crate::cluster::table::agenda_index::WorkKind;
 use crate::id::ReplicaId;
-use crate::patterns::entity::saved::{SavedContext, SavedEntity};
+use crate::patterns::entity::saved::{MAX_GRANT_AGE, SavedContext, SavedEntity};
 use crate::sabotage::{Rule, is_broken};
 use crate::time::WallTime;
 use crate::typed::agenda::{Due, RetryState};
@@ -82,7 +82,7 @@ impl SavedEntity for JobRecord {
         let queue = HostedQueues::of(&context.cluster().node).get(&context.entity).ok_or("this queue is not open")?;
         let status = context.cluster().status();
         let members = QueueMembers { status: &status, entity: &queue.saved.name };
-        Ok(match call {
+        let reply = match call {
             JobCall::Enqueue(new) => self.enqueue(new, &queue, context),
             JobCall::Post(new) => match self.enqueue(new, &queue, context) {
                 JobReply::Full { capacity } => return Err(format!("the queue is full ({capacity} jobs)").into()),
@@ -97,7 +97,14 @@ impl SavedEntity for JobRecord {
             JobCall::Survived(run) => self.clear_deaths(run, &queue, context),
             JobCall::End(run, end) => self.end(run, end, &queue, members, context),
             JobCall::Rescue => self.rescue(&queue, members, context),
-        })
+        };
+        // The last grant may be from before a freeze, during which a successor has finished or cancelled this job.
+        if let Some(resumed_at) = status.resumed_at.0
+            && context.cluster().node.context.now().instant.since(resumed_at) < MAX_GRANT_AGE
+        {
+            context.changes.needs_recent_grant |= self.has_key;
+        }
+        Ok(reply)
     }
 
     /// A job that was finished or cancelled anywhere stays so, unless the other version may be a later job. One that

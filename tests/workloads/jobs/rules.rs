@@ -117,6 +117,21 @@ pub(crate) fn job_is_finished_while_its_keeper_and_a_witness_are_frozen(seed: u6
     })
 }
 
+/// Seed 81002381 of the trials with web nodes. The keeper wakes with the first attempt of an enqueue in its socket.
+pub(crate) fn job_is_enqueued_and_cancelled_while_its_keeper_is_frozen(seed: u64) -> Result<(), String> {
+    in_office(seed, async |cluster, third| {
+        // This opens the connection to the keeper, and renews its grant.
+        queue(&third).cancel("1").await.unwrap();
+        cluster.freeze("host");
+        cluster.start("added", |builder| builder).await.unwrap();
+        queue(&third).enqueue_with(&Work::new(1), keyed(1).delay(3 * SECOND)).await.unwrap();
+        assert_eq!(queue(&third).cancel("1").await, Ok(CancelOutcome::Removed));
+        cluster.resume("host");
+        cluster.advance(15 * SECOND).await;
+        assert!(runs(1).is_empty(), "it runs after its cancellation");
+    })
+}
+
 pub(crate) fn alarm_fails_once(seed: u64) -> Result<(), String> {
     in_office(seed, async |_, third| {
         reminder(&third, 1).call(Wish::Remind(Work::new(1).failing(1), SECOND)).await.unwrap();

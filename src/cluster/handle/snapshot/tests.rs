@@ -54,6 +54,7 @@ fn example_snapshot() -> ClusterSnapshot {
         aliases: Vec::new(),
         member_sets: Default::default(),
         readmissions: Default::default(),
+        resumed_at: Default::default(),
         plain_readers: Default::default(),
         member_features: Default::default(),
         queue_hosts: Default::default(),

@@ -38,6 +38,7 @@ pub use kept::KeptVersion;
 pub use reads::SavedStateError;
 pub use saved_ref::{EntityKey, SavedRef};
 pub(crate) use saved_type::{SavedReport, SavedType, SavedTypes, states_table};
+pub(crate) use saver::MAX_GRANT_AGE;
 pub(crate) use scheduler::{AlarmWork, run_alarms};
 pub(crate) use task::run_saved_shard;
 pub(crate) use terms::SavedShard;

@@ -22,7 +22,7 @@ const MAX_WAITING_ANSWERS: usize = 1_024;
 const DISK_RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// After this time, a successor may have deleted an entity and removed its row. Nothing would then outrank a version of
 /// the old term, so the host asks the witnesses before it writes one.
-const MAX_GRANT_AGE: Duration = Duration::from_secs(20);
+pub(crate) const MAX_GRANT_AGE: Duration = Duration::from_secs(20);
 /// Shorter than the pause after which a member is Down, with each preset.
 const MAX_RECENT_GRANT_AGE: Duration = Duration::from_millis(500);
 
