@@ -20,7 +20,12 @@ fn islands_that_lived_apart_for_a_day_meet_and_lose_nothing() {
     let cut = simulation.network().cut(&nodes[..2], &nodes[2..]);
     let day = 26 * 3_600 * SECOND;
     simulation.run_for(day);
-    assert!(simulation.events(nodes[0]).iter().any(|event| matches!(event, Event::Evicted { .. })));
+    // Only the first member to evict a node reports it. The others get the changed roster.
+    for island in [&nodes[..2], &nodes[2..]] {
+        let mut events = island.iter().flat_map(|node| simulation.events(*node));
+        assert!(events.any(|event| matches!(event, Event::Evicted { .. })));
+        assert!(island.iter().all(|node| simulation.status(*node).unwrap().members.len() == island.len()));
+    }
     put(&mut simulation, nodes[1], "here");
     put(&mut simulation, nodes[2], "there");
     simulation.run_for(60 * SECOND);
