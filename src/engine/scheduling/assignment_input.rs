@@ -113,7 +113,11 @@ impl RoleAssignmentInput {
         let placement_input = self.placement_input();
         placement_fingerprints.update_input(&placement_input, specs, affected);
         let moved = match sabotaged_assignment(&placement_input, own, &mut placement_fingerprints) {
-            Some((assignment, notes)) => kept.replace(assignment, notes),
+            Some((assignment, notes)) => {
+                kept.replace(assignment, notes);
+                // On an ineligible host, a role can become unplaced without a move.
+                AffectedRoles::All
+            }
             None => {
                 let moved = kept.update(&placement_input, specs, affected);
                 if !moved.is_empty() || *affected == AffectedRoles::All {
