@@ -324,3 +324,28 @@ fn a_job_that_arrives_while_its_worker_leaves_loses_no_attempt() {
         });
     }
 }
+
+/// Seed 3706 of the trials. Only while its node is a member does the finished job keep a row that outranks that save.
+#[cfg(feature = "slow-tests")]
+#[test]
+fn an_attempt_that_only_a_crashed_keeper_has_saved_repeats_its_job_only_after_an_eviction() {
+    for (is_evicted, expected_attempts) in [(false, &[1][..]), (true, &[1, 2])] {
+        TestCluster::run(1, |cluster| async move {
+            let third = open_office(&cluster, queue_spec(), reminder_spec()).await;
+            queue(&third).enqueue_with(&Work::new(1), keyed(1).delay(SECOND / 10)).await.unwrap();
+            let partition = cluster.partition(&[&["host"]]);
+            cluster.advance(SECOND / 4).await;
+            cluster.unplug("host");
+            assert!(holds_within(20 * SECOND, || successes(1) == 1).await);
+            if is_evicted {
+                third.forget(&"host".parse().unwrap()).await.unwrap();
+            }
+            cluster.advance(LONG).await;
+            partition.heal();
+            cluster.restart("host").await.unwrap();
+            cluster.advance(15 * SECOND).await;
+            let attempts: Vec<_> = runs(1).iter().map(|run| run.attempt).collect();
+            assert_eq!(attempts, expected_attempts);
+        });
+    }
+}

@@ -303,7 +303,8 @@ impl World {
         let excuse = risk.or(is_warned.then_some(excuses::EVICTED_MEMBER_HAS_JOBS)).or(churn);
         let brings_unanswered_save = |hurt: &Hurt| {
             let is_evicted = hurt.ended.is_some_and(|back| (hurt.began + EVICT_AFTER..=later.began).contains(&back));
-            let is_during_call = (errand.asked..=errand.answered).contains(&hurt.began);
+            let is_during_call = (errand.asked..=errand.answered).contains(&hurt.began)
+                || self.faults.unreplicated_attempts.contains(&(hurt.host, hurt.began, errand.id.to_string()));
             hurt.kind == HurtKind::Crash && self.setup.has_disk(hurt.host) && is_evicted && is_during_call
         };
         let is_on_old_disk = self.setup.evicts_soon && self.faults.hurts.iter().any(brings_unanswered_save);

@@ -87,6 +87,8 @@ pub(super) struct FaultLog {
     commit_delay: Duration,
     pub(super) hurts: Vec<Hurt>,
     pub(super) crashes_of_ledger_hosts: Vec<(usize, Instant)>,
+    /// The host, the time of its crash, and the id of the job.
+    pub(super) unreplicated_attempts: Vec<(usize, Instant, String)>,
     risks: Vec<Risk>,
     period: Period,
     calms: Vec<Instant>,
@@ -132,6 +134,7 @@ impl FaultLog {
                 + if setup.disks == Disks::Awaited { Duration::ZERO } else { setup.commit_interval },
             hurts: Vec::new(),
             crashes_of_ledger_hosts: Vec::new(),
+            unreplicated_attempts: Vec::new(),
             risks: Vec::new(),
             period: Period::new(0),
             calms: Vec::new(),

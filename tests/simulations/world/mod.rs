@@ -31,6 +31,7 @@ mod table_history;
 mod table_workload;
 mod tables;
 mod transfers;
+mod unreplicated_attempts;
 mod web_nodes;
 
 use unisono::internal::sabotage::break_rules;

@@ -40,6 +40,7 @@ impl World {
         if !self.hosts[host].runs() {
             return;
         }
+        self.note_unreplicated_attempts(host);
         let has_power = self.rng.percent(50);
         self.log(format_args!("n{host} {}", if has_power { "crashes" } else { "loses its power" }));
         if has_power {
