@@ -1,5 +1,8 @@
 //! Rows: expiry, quotas, order, and tables that not all nodes have.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+
 use unisono::error::WriteError;
 use unisono::testkit::Skew;
 use unisono::{Lww, Table, TableConfig, error::TableError, internal::store, table::Scope};
@@ -126,5 +129,22 @@ fn orders_and_indexes_include_remote_rows() {
         assert_eq!(numbers(by_colour.range(&text("a")..=&text("green"))), [-5, 2]);
         assert_eq!((ordered.last().unwrap().0, by_colour.len()), (2, 2));
         assert_eq!(here.select(|number, _| *number < 0), [(-5, (2, text("blue")))]);
+    });
+}
+
+#[test]
+fn only_an_index_whose_function_is_not_pure_keeps_a_removed_row() {
+    TestCluster::run(1, |cluster| async move {
+        let [larry] = nodes(&cluster, ["larry"]).await;
+        let deadlines = larry.table::<u32, Lww<u32>>("deadlines").unwrap();
+        let clock = Arc::new(AtomicU32::new(0));
+        let now = clock.clone();
+        let by_lateness = deadlines.index(move |_, deadline| *deadline < now.load(Ordering::Relaxed));
+        let by_deadline = deadlines.index(|_, deadline| *deadline);
+        deadlines.insert(&1, &5).unwrap();
+        clock.store(10, Ordering::Relaxed);
+        deadlines.remove(&1).unwrap();
+        assert_eq!(by_deadline.len(), 0);
+        assert_eq!(by_lateness.get(&false).collect::<Vec<_>>(), [(1, 5)]);
     });
 }
