@@ -177,11 +177,12 @@ impl Engine {
     pub fn handle(&mut self, now: Now, input: Input) {
         let stepped = now.stepped_ms(self.cx.now);
         let stood_still = now.instant.since(self.cx.now.instant) > SUSPEND_DETECTION_THRESHOLD;
+        let may_have_been_down = stood_still || self.has_missed_suspicion_timeout(now.instant);
         self.cx.now = now;
         if stood_still && !self.cx.has_joined_or_founded_cluster() {
             self.join.restart_joining(&mut self.cx, &mut self.streams);
         }
-        if stood_still {
+        if may_have_been_down {
             self.witnesses.on_process_paused();
             self.publish_resumption();
         }
@@ -282,6 +283,14 @@ impl Engine {
         .into_iter()
         .flatten()
         .min()
+    }
+
+    /// Whether the process was frozen for longer than the suspicion timeout, which may be far below
+    /// [`SUSPEND_DETECTION_THRESHOLD`]. A node without peers can be idle for that long, but then misses no deadline.
+    fn has_missed_suspicion_timeout(&self, now: Instant) -> bool {
+        let suspicion = self.backoff.configured.membership.suspicion;
+        now.since(self.cx.now.instant) > suspicion
+            && self.poll_timeout().is_some_and(|due| now.since(due) > suspicion / 2)
     }
 
     /// Sets the board whose signals this node publishes. The default board stays empty.

@@ -19,7 +19,9 @@ fn each_rule_holds_in_its_history() {
         rules::job_is_cancelled_while_its_host_is_evicted(seed).unwrap();
         rules::job_is_finished_while_its_keeper_and_a_witness_are_frozen(seed).unwrap();
         rules::keeper_is_frozen_before_its_grant_arrives(seed).unwrap();
-        rules::job_is_enqueued_and_cancelled_while_its_keeper_is_frozen(seed).unwrap();
+        for preset in [unisono::config::Preset::Lan, unisono::config::Preset::Local] {
+            rules::job_is_enqueued_and_cancelled_while_its_keeper_is_frozen(seed, preset).unwrap();
+        }
         rules::two_workers_ask_for_one_job(seed).unwrap();
         rules::host_dies_before_it_hears_of_its_delivery(seed).unwrap();
         rules::all_stop_while_a_job_is_delivered(seed, Duration::ZERO).unwrap();

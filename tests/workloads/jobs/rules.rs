@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use unisono::config::{Preset, TimingConfig};
 use unisono::entity::EntitySpec;
 use unisono::job::{CancelOutcome, QueueSpec};
 use unisono::testkit::{Delay, NetworkRule, TestCluster};
@@ -118,12 +119,19 @@ pub(crate) fn job_is_finished_while_its_keeper_and_a_witness_are_frozen(seed: u6
 }
 
 /// Seed 81002381 of the trials with web nodes. The keeper wakes with the first attempt of an enqueue in its socket.
-pub(crate) fn job_is_enqueued_and_cancelled_while_its_keeper_is_frozen(seed: u64) -> Result<(), String> {
+/// With the preset `local`, the whole freeze lasts less than a second.
+pub(crate) fn job_is_enqueued_and_cancelled_while_its_keeper_is_frozen(
+    seed: u64,
+    preset: Preset,
+) -> Result<(), String> {
     in_office(seed, async |cluster, third| {
+        for name in ["host", "next", "third"] {
+            cluster.node(name).set_timing(preset, &TimingConfig::default()).await.unwrap();
+        }
         // This opens the connection to the keeper, and renews its grant.
         queue(&third).cancel("1").await.unwrap();
         cluster.freeze("host");
-        cluster.start("added", |builder| builder).await.unwrap();
+        cluster.start("added", move |builder| builder.preset(preset)).await.unwrap();
         queue(&third).enqueue_with(&Work::new(1), keyed(1).delay(3 * SECOND)).await.unwrap();
         assert_eq!(queue(&third).cancel("1").await, Ok(CancelOutcome::Removed));
         cluster.resume("host");
