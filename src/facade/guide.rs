@@ -39,7 +39,7 @@
 //! - **Of two concurrent writes to an [`Lww`] (last-writer-wins) row, one is lost.** [`Table::update`] and
 //!   [`Table::insert_many`] are atomic only on the local node.
 //! - **A removed [`Counter`] can reappear**: a concurrent increment on another node restores everything that node ever
-//!   added. After removal, other CRDT values that keep one share per writing node can also reappear.
+//!   added. After removal, other CRDT values with per-replica state can also reappear.
 //! - **A removed row can reappear when an evicted node rejoins without having restarted.** A removed row stays removed
 //!   if the evicted node rejoins within ten days, and a process that saw the removal is still running. The cluster
 //!   *evicts* a member that has been Down for [an hour](TimingConfig::evict_after), or sooner if another process takes

@@ -73,7 +73,7 @@ excuses! {
     RELEASED_NODE_MAKES_NO_AUDITS = "released-node-makes-no-audits", "CHANGELOG.md",
         "Until writes pause, an older node may not detect rows that it alone is missing.";
     STALE_DISK = "stale-disk", STORAGE, "its data file is quarantined, if the cluster ran for ten days without it.";
-    CONCURRENT_SHARE = "concurrent-share", GUIDE, "that keep one share per writing node can also reappear.";
+    CONCURRENT_SHARE = "concurrent-share", GUIDE, "other CRDT values with per-replica state can also reappear.";
 
     // Wrong clocks.
     FOUNDER_IS_AHEAD = "founder-is-ahead", TIME, "A bootstrapping node whose clock is ahead expires rows early";

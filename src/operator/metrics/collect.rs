@@ -260,7 +260,7 @@ impl Metrics {
         let age = vitals.members.values().map(|member| member.difference_age).max().unwrap_or_default().as_secs_f64();
         self.add(
             "unisono_table_difference_seconds",
-            "Age of the oldest unresolved difference between this node's rows and a live member's rows.",
+            "Age of the oldest divergence from a live member's rows that anti-entropy has not yet repaired.",
             age,
         );
         self.add(

@@ -32,7 +32,7 @@ impl Metrics {
                 shown.filter_map(|it| Some((it.name.clone(), value(it.saved.as_ref()?)))),
             );
         };
-        add("unisono_entity_states", "Saved entity states in the cluster.", |it| it.states as f64);
+        add("unisono_entity_states", "Number of saved entities in the cluster.", |it| it.states as f64);
         add(
             "unisono_entity_kept_versions",
             "Conflicting versions of saved entities, retained for an operator to review.",
