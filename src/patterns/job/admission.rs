@@ -8,7 +8,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use tokio::sync::oneshot;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use super::concurrency_limit::{ConcurrencyLimit, LatencySample, Patience};
 use crate::cluster::messaging::{MessageError, is_shedding_enabled};
@@ -17,6 +17,9 @@ use crate::util::sync::IgnorePoison as _;
 
 /// As long as the timeout of a call, so that each call is sent that would be answered without the limit.
 const MAX_ADMISSION_WAIT: Duration = Duration::from_secs(5);
+/// The successor of a cancelled call is delayed by that call's age divided by this. Calls of one batch are cancelled at
+/// nearly the same time, and each would otherwise be sent just before its own cancellation.
+const SUCCESSOR_DELAY_DIVISOR: u32 = 16;
 
 /// By the name of the queue.
 #[derive(Default)]
@@ -29,9 +32,15 @@ type PlaceInLine = (Instant, u64);
 struct OpenEnqueues {
     limit: ConcurrencyLimit,
     in_flight: usize,
-    /// At its turn, each gets the number of calls in flight.
-    waiting: BTreeMap<PlaceInLine, oneshot::Sender<usize>>,
+    waiting: BTreeMap<PlaceInLine, oneshot::Sender<SendPermit>>,
     last_number: u64,
+}
+
+/// Admits a waiting call.
+struct SendPermit {
+    /// With that call.
+    in_flight: usize,
+    send_at: Instant,
 }
 
 /// A call that waits or is in flight, until this is dropped.
@@ -43,7 +52,7 @@ pub(super) struct Ticket<'a> {
 }
 
 enum TicketStage {
-    Waiting(oneshot::Receiver<usize>),
+    Waiting(oneshot::Receiver<SendPermit>),
     Sent {
         at: Instant,
         in_flight: usize,
@@ -62,8 +71,13 @@ impl EnqueueLimits {
         let mut ticket = self.issue_ticket(queue);
         if let TicketStage::Waiting(turn) = &mut ticket.stage {
             on_overload();
-            let in_flight = timeout(MAX_ADMISSION_WAIT, turn).await.ok()?.ok()?;
-            ticket.stage = TicketStage::Sent { at: Instant::now(), in_flight };
+            let SendPermit { in_flight, send_at } = timeout(MAX_ADMISSION_WAIT, turn).await.ok()?.ok()?;
+            let now = Instant::now();
+            // A cancellation during the delay counts as one in flight, so that the limit learns of outer timeouts.
+            ticket.stage = TicketStage::Sent { at: send_at.max(now), in_flight };
+            if send_at > now {
+                sleep_until(send_at).await;
+            }
         }
         Some(ticket)
     }
@@ -87,13 +101,14 @@ impl EnqueueLimits {
 }
 
 impl OpenEnqueues {
-    fn admit_waiting_calls(&mut self, now: Instant) {
+    fn admit_waiting_calls(&mut self, delay: Duration, now: Instant) {
         while let Some(place) = self.next_in_line(now)
             && self.limit.admits(self.in_flight, now)
             && let Some(turn) = self.waiting.remove(&place)
         {
             self.in_flight += 1;
-            let sent = turn.send(self.in_flight);
+            let send_at = (now + delay).min(place.0 + MAX_ADMISSION_WAIT);
+            let sent = turn.send(SendPermit { in_flight: self.in_flight, send_at });
             debug_assert!(sent.is_ok(), "a ticket leaves the line before its receiver is dropped");
         }
     }
@@ -130,16 +145,22 @@ impl Drop for Ticket<'_> {
         if open.waiting.remove(&self.place).is_none() {
             open.in_flight -= 1;
         }
+        let age = now - self.place.0;
         match self.stage {
             TicketStage::Answered(sample) => open.limit.on_answer(sample),
             TicketStage::TimedOut(after) => open.limit.on_failure(Patience::Timeout(after), now),
-            TicketStage::Sent { .. } => open.limit.on_failure(Patience::Cancelled(now - self.place.0), now),
+            TicketStage::Sent { .. } => open.limit.on_failure(Patience::Cancelled(age), now),
             TicketStage::Waiting(_) | TicketStage::Failed => {}
         }
-        open.admit_waiting_calls(now);
+        let is_cancelled = matches!(self.stage, TicketStage::Waiting(_) | TicketStage::Sent { .. });
+        let delay = if is_cancelled { age / SUCCESSOR_DELAY_DIVISOR } else { Duration::ZERO };
+        open.admit_waiting_calls(delay, now);
         // The names of queues that do not exist must not pile up.
         if open.in_flight == 0 && !open.limit.has_answers() {
             queues.remove(self.queue);
         }
     }
 }
+
+#[cfg(test)]
+mod tests;
