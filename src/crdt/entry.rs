@@ -44,7 +44,8 @@ impl Entry {
     }
 
     /// Whether this entry wins over `other`: by rank, then by stamp, then by dot. Two removals of one put have the same
-    /// rank, and so do an entry and its copy with a new dot.
+    /// rank, and so do an entry and its copy with a new dot. At the same rank, an explicit removal wins over an expired
+    /// row whatever their stamps: a replica that knows the removal's dot must be able to pass the removal on.
     pub fn beats(&self, other: &Self) -> bool {
         self.meta().beats(&other.meta())
     }

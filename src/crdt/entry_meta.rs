@@ -55,7 +55,13 @@ impl EntryMeta {
     /// As [`Entry::beats`](super::Entry::beats).
     #[inline]
     pub fn beats(&self, other: &Self) -> bool {
-        (self.rank(), self.stamp, self.dot) > (other.rank(), other.stamp, other.dot)
+        let order = |meta: &Self| (meta.rank(), meta.is_explicit_removal(), meta.stamp, meta.dot);
+        order(self) > order(other)
+    }
+
+    /// Whether it is a tombstone that a replica wrote, and not a row that has expired.
+    fn is_explicit_removal(&self) -> bool {
+        self.is_tombstone && self.expires.is_none()
     }
 
     /// This entry as an import ranks it: above its own rank and above `floor`, at the last stamp of a millisecond. The

@@ -119,8 +119,7 @@ impl Store {
     }
 }
 
-/// The entry of an expired row. It keeps the stamp of the put, so that an explicit removal of the same put wins over
-/// it. That removal has its own dot, and a replica that knows the dot must be able to pass the removal on.
+/// The entry of an expired row. It keeps its expiry time, which distinguishes it from an explicit removal.
 fn tombstone_meta_for_expired_row(meta: EntryMeta) -> EntryMeta {
     EntryMeta { is_tombstone: true, ..meta }
 }

@@ -130,6 +130,32 @@ fn a_removal_wins_over_the_expiry_of_the_same_row() {
     assert_eq!((one.collect(at_ms(150)), other.collect(at_ms(150))), (1, 1));
 }
 
+/// A stamp from a clock that is far ahead does not advance other clocks, so the removal has the lower stamp.
+#[test]
+fn a_removal_wins_over_the_expiry_of_a_row_with_a_later_stamp() {
+    for removal_arrives_first in [true, false] {
+        let (ahead, remover, third) = (new_store(1), new_store(2), new_store(3));
+        let rows = put_with_ttl(&ahead, at_ms(60_000), b"a");
+        remover.merge(at_ms(0), rows.clone());
+        third.merge(at_ms(0), rows.clone());
+        remover.remove(at_ms(10), &cars_table(), b"a").unwrap();
+        let removal = remover.take_outbox(1).rows;
+        assert!(removal[0].entry.stamp < rows[0].entry.stamp);
+
+        let relay = new_store(4);
+        let arrivals = if removal_arrives_first { [removal, rows] } else { [rows, removal] };
+        for rows in arrivals {
+            relay.merge(at_ms(60_101), rows);
+        }
+        let mut serving = relay.snapshot_for_repair(&third.context());
+        while let Some(rows) = serving.next_rows(usize::MAX) {
+            third.merge(at_ms(11), rows);
+        }
+        third.join_context(serving.context());
+        assert_eq!(third.get(&cars_table(), b"a"), None, "removal arrives first: {removal_arrives_first}");
+    }
+}
+
 #[test]
 fn expired_rows_are_collected_after_stable_time_and_stay_away() {
     let (one, other) = (new_store(1), new_store(2));
