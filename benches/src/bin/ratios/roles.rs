@@ -3,7 +3,7 @@
 use unisono::RoleSpec;
 use unisono::role::WhatIf;
 
-use crate::lab::{Echo, SECOND, many, name};
+use crate::lab::{Echo, Lab, SECOND, many, name};
 use crate::meter::{awaited, each, each_awaited, once};
 use crate::suite::Suite;
 
@@ -13,13 +13,11 @@ pub fn cases(suite: &mut Suite) {
 }
 
 fn changes(suite: &mut Suite) {
-    suite.case("add_role, one at a time", 200).run(async |lab, n| {
-        each_awaited(n, async |i| lab.add_role(RoleSpec::new(name(i)).kind("echo")).await.unwrap()).await;
-    });
-    suite.case("remove_role, one at a time", 200).run(async |lab, n| {
-        lab.run_roles(n, "echo").await;
-        each_awaited(n, async |i| lab.remove_role(&name(i)).await.unwrap()).await;
-    });
+    suite.case("add_role, one at a time", 20).run(add_one_at_a_time);
+    suite.case("remove_role, one at a time", 20).run(remove_one_at_a_time);
+    // Among thousands of roles, the copy of `Status::roles` is most of what a call allocates.
+    suite.case("add_role, thousands", 200).documented("Cluster::add_role").run(add_one_at_a_time);
+    suite.case("remove_role, thousands", 200).documented("Cluster::remove_role").run(remove_one_at_a_time);
     suite.case("add_role, all at once", 40).run(async |lab, n| {
         awaited(lab.run_roles(n, "echo")).await;
     });
@@ -43,6 +41,15 @@ fn changes(suite: &mut Suite) {
         let specs = many(n, |i| RoleSpec::new(name(i)));
         once(|| RoleSpec::validate_all(&specs).unwrap());
     });
+}
+
+async fn add_one_at_a_time(lab: &Lab, n: u32) {
+    each_awaited(n, async |i| lab.add_role(RoleSpec::new(name(i)).kind("echo")).await.unwrap()).await;
+}
+
+async fn remove_one_at_a_time(lab: &Lab, n: u32) {
+    lab.run_roles(n, "echo").await;
+    each_awaited(n, async |i| lab.remove_role(&name(i)).await.unwrap()).await;
 }
 
 fn queries(suite: &mut Suite) {
