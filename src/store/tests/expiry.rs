@@ -134,7 +134,9 @@ fn a_removal_wins_over_the_expiry_of_the_same_row() {
 #[test]
 fn a_removal_wins_over_the_expiry_of_a_row_with_a_later_stamp() {
     for removal_arrives_first in [true, false] {
-        let (ahead, remover, third) = (new_store(1), new_store(2), new_store(3));
+        let ahead = new_store(1);
+        let remover = new_store(2);
+        let third = new_store(3);
         let rows = put_with_ttl(&ahead, at_ms(60_000), b"a");
         remover.merge(at_ms(0), rows.clone());
         third.merge(at_ms(0), rows.clone());
