@@ -102,6 +102,13 @@ mod tests {
     }
 
     #[test]
+    fn non_voters_keep_the_replica_ids_of_release_0_1_5() {
+        let released = ReplicaId(0x7ff3_4567_89ab_cdef);
+        assert_eq!(ReplicaId(0x0123_4567_89ab_cdef).marked(true), released);
+        assert!(!VotingRule::ByFeaturesOrId.is_voter(released, None));
+    }
+
+    #[test]
     fn the_larger_side_of_each_partition_is_a_majority_and_no_other() {
         for here in 0..=7 {
             for lost in 1..=7 {

@@ -15,13 +15,14 @@ use unisono::testkit::Trace;
 use crate::support::scratch::ScratchDir;
 
 /// The name of each recording, and the version that it names. Release 0.1.1 calls itself 0.1.0.
-const RECORDINGS: [(&str, &str); 6] = [
+const RECORDINGS: [(&str, &str); 7] = [
     ("0.1.0", "0.1.0 (format 1)"),
     ("format-2", "0.1.0 (format 2)"),
     ("0.1.1", "0.1.0 (format 2)"),
     ("0.1.2", "0.1.2 (format 2)"),
     ("0.1.3", "0.1.3 (format 2)"),
     ("0.1.4", "0.1.4 (format 2)"),
+    ("0.1.5", "0.1.5 (format 2)"),
 ];
 
 fn fixture(name: &str, extension: &str) -> PathBuf {
