@@ -69,6 +69,9 @@ impl Cluster {
     /// dropped, as long as that runtime runs. The next call then gets its result. Dropping the last handle still stops
     /// the node at once.
     ///
+    /// A destructor may run this under `futures::executor::block_on`. If that blocks a single-threaded runtime, no task
+    /// or timer of it runs, so the node must have no work there: tables only.
+    ///
     /// A role, a server or a job should spawn this call. If it awaits it, the leave waits for that task until its stop
     /// grace has expired.
     #[doc(alias = "graceful_shutdown")]
@@ -120,7 +123,7 @@ impl Cluster {
         let began = Instant::now();
         self.node.is_leaving.set(true);
         let cluster = self.clone_non_owning();
-        let outcome = LeaveTask::spawn(&self.node, async move { cluster.run_leave(deadline).await }).join().await;
+        let outcome = LeaveTask::run(&self.node, Box::pin(async move { cluster.run_leave(deadline).await })).await;
         let Err(LeaveError::Gone(why)) = outcome else { return outcome };
         // The node has stopped, so other leaves are about to finish, unless their runtime is not running.
         let rest = deadline.map_or(LEAVE_TIMEOUT_MARGIN, |deadline| deadline.saturating_sub(began.elapsed()));
