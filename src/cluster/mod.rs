@@ -32,7 +32,7 @@ pub use handle::{
 pub use handle::{ExportError, ImportError};
 pub use load::Usage;
 pub use messaging::{
-    AllNodes, HandlerError, Mailbox, Message, MessageError, NodeRef, Responder, RoleProtocol, RoleRef,
+    AllNodes, HandlerError, Mailbox, Message, MessageError, NodeRef, Responder, RoleProtocol, RoleRef, TryNextError,
 };
 #[cfg(feature = "testkit")]
 #[doc(hidden)]

@@ -28,9 +28,10 @@
 //! runtime is blocked for [`stall_timeout`](crate::Config::stall_timeout), the roles fail over to other nodes. If your
 //! runtime is dropped, the node stops. A single-threaded runtime runs only within `block_on`.
 //!
-//! Like tokio's channels, mailboxes take part in cooperative scheduling, so a busy role yields to other tasks. Table
-//! watches and topic subscriptions never yield while items are ready: in a loop that may fall behind, await
-//! `tokio::task::coop::consume_budget()` after each item.
+//! Mailboxes take part in tokio's cooperative scheduling: a busy role or entity gets the messages that are already
+//! queued, and then yields to other tasks. To take a batch without waiting, use
+//! [`try_next`](crate::role::Mailbox::try_next). Table watches and topic subscriptions never yield while items are
+//! ready: in a loop that may fall behind, await `tokio::task::coop::consume_budget()` after each item.
 //!
 //! Table reads and writes, casts, replies and `publish` need no runtime, never wait for the network and never log, so
 //! even a logger or a thread-local's destructor may use them.

@@ -39,9 +39,10 @@
 //!
 //! **Outer timeouts.** If callers wrap their calls in `tokio::time::timeout` with the same duration, the mailbox infers
 //! that deadline from their cancellations, and sheds calls that would miss it. Callers without a `tokio::time::timeout`
-//! wrapper may then have calls shed too, if they use the same call timeout as the callers with one. Prefer
-//! `call_within`, which sends each call's deadline to the mailbox. Load shedding for handlers (`Cluster::add_handler`)
-//! ignores a caller's `tokio::time::timeout`.
+//! wrapper may then have calls shed too, if they use the same call timeout as the callers with one. **To protect
+//! background calls, give them a longer timeout with `call_within`.** Prefer `call_within` to a wrapper too, because it
+//! sends each call's deadline to the mailbox. Load shedding for handlers (`Cluster::add_handler`) ignores a caller's
+//! `tokio::time::timeout`.
 //!
 //! **Backpressure.** Once `enqueue` calls to a job queue keep timing out, the calling node limits how many are in
 //! flight to that queue. `enqueue` calls over the concurrency limit wait locally for up to 5 s, and fail with `Full` if
@@ -59,7 +60,7 @@ use crate::{
 
 pub use crate::cluster::{
     AddRoleError, ArgumentsError, ExplainError, HandOverError, HandlerError, KeyringError, LeaveError, MessageError,
-    OperateError, RemoveRoleError, RoundTripError, TableError, WaitError, WriteError,
+    OperateError, RemoveRoleError, RoundTripError, TableError, TryNextError, WaitError, WriteError,
 };
 pub use crate::configuration::ConfigError;
 pub use crate::engine::{Blocker, Denial, MemberLag, NotReady, RoleLag};

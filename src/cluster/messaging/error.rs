@@ -10,6 +10,19 @@ use crate::id::NodeId;
 use crate::roles::queue_of_shard;
 use crate::util::text::Escaped;
 
+/// Why [`Mailbox::try_next`](crate::role::Mailbox::try_next) or
+/// [`EntityMailbox::try_next`](crate::entity::EntityMailbox::try_next) returned no message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum TryNextError {
+    /// No message is queued.
+    #[error("the mailbox is empty; try again later, or await `next`")]
+    Empty,
+    /// The role or entity was asked to stop, so no further message follows.
+    #[error("the mailbox is closed, because its task was asked to stop; return from the task")]
+    Closed,
+}
+
 /// Why a message was not answered, or not sent.
 ///
 /// A message is *begun* once the role's mailbox has returned it, or once the handler was called. A message that was not

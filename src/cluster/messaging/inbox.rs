@@ -287,6 +287,10 @@ impl Inbox {
         self.lock().open
     }
 
+    pub(super) fn queued(&self) -> usize {
+        self.lock().items.len()
+    }
+
     /// Adds a message to the queue, or returns it with the reason.
     pub(super) fn push(&self, item: InboxItem) -> Result<(), (UndeliveredReason, InboxItem)> {
         self.push_with_scaled_capacity(item, 1)

@@ -9,7 +9,9 @@ use std::task::Poll;
 use serde::Serialize;
 
 use super::endpoint::Endpoint;
+use super::error::TryNextError;
 use super::inbox::{CallReplyGuard, Inbox, InboxItem};
+use super::overdraft::BudgetOverdraft;
 use super::packet::{AppMessageHeader, UndeliveredReason, encode_app_message};
 use super::protocol::{RoleProtocol, encode_cast};
 use super::router::{MessageRouter, check_body_size};
@@ -35,6 +37,7 @@ pub struct Mailbox<P: RoleProtocol> {
     control: RoleTaskControl,
     /// Of the last message.
     span: MessageSpan,
+    overdraft: BudgetOverdraft,
     protocol: PhantomData<fn() -> P>,
 }
 
@@ -71,6 +74,7 @@ impl<P: RoleProtocol> Mailbox<P> {
             inbox,
             control: line,
             span: MessageSpan::default(),
+            overdraft: BudgetOverdraft::default(),
             protocol: PhantomData,
         }
     }
@@ -111,12 +115,15 @@ impl<P: RoleProtocol> Mailbox<P> {
     ///
     /// A message with other types than those of `P` is refused, and not returned here.
     ///
-    /// Like tokio's channels, this spends the task's cooperative budget, so a busy role lets other tasks run.
+    /// This spends the task's cooperative budget, so a busy role lets other tasks run. When the budget runs out, it
+    /// first returns the messages that are already queued, and then yields.
     pub async fn next(&mut self) -> Option<Message<P>> {
         self.span = MessageSpan::default();
         loop {
             // Before a message is taken, so that a cancellation here loses none.
-            tokio::task::coop::consume_budget().await;
+            if !self.overdraft.covers_next(|| self.inbox.queued()) {
+                tokio::task::coop::consume_budget().await;
+            }
             let waiting = if self.control.is_stop_requested() { Poll::Pending } else { self.inbox.try_next() };
             let item = match waiting {
                 Poll::Ready(item) => item?,
@@ -129,11 +136,46 @@ impl<P: RoleProtocol> Mailbox<P> {
                     item = self.inbox.next() => item?,
                 },
             };
-            if let Some((message, receipt)) = Message::decode(item, &self.router, &self.role) {
-                self.span = receipt.span;
+            if let Some(message) = self.decode(item) {
                 return Some(message);
             }
         }
+    }
+
+    /// The next message if one is queued, otherwise as [`next`](Self::next). It never waits or yields.
+    ///
+    /// # Errors
+    ///
+    /// [`TryNextError::Empty`] if no message is queued, and [`TryNextError::Closed`] once the role is asked to stop.
+    ///
+    /// ```
+    /// # use unisono::role::{Mailbox, Message, RoleProtocol};
+    /// /// Waits for a message, and returns it together with those behind it.
+    /// async fn next_batch<P: RoleProtocol>(mailbox: &mut Mailbox<P>) -> Option<Vec<Message<P>>> {
+    ///     let mut batch = vec![mailbox.next().await?];
+    ///     batch.extend(std::iter::from_fn(|| mailbox.try_next().ok()).take(999));
+    ///     Some(batch)
+    /// }
+    /// ```
+    #[doc(alias = "try_recv")]
+    pub fn try_next(&mut self) -> Result<Message<P>, TryNextError> {
+        self.span = MessageSpan::default();
+        loop {
+            if self.control.is_stop_requested() {
+                self.router.close_inbox(&self.role, &self.inbox, true);
+                return Err(TryNextError::Closed);
+            }
+            let Poll::Ready(item) = self.inbox.try_next() else { return Err(TryNextError::Empty) };
+            if let Some(message) = self.decode(item.ok_or(TryNextError::Closed)?) {
+                return Ok(message);
+            }
+        }
+    }
+
+    fn decode(&mut self, item: InboxItem) -> Option<Message<P>> {
+        let (message, receipt) = Message::decode(item, &self.router, &self.role)?;
+        self.span = receipt.span;
+        Some(message)
     }
 }
 

@@ -4,9 +4,12 @@ use std::fmt;
 use std::future::poll_fn;
 use std::marker::PhantomData;
 use std::panic::AssertUnwindSafe;
+use std::task::{Poll, Waker};
 
 use crate::cluster::handle::Cluster;
-use crate::cluster::messaging::{KeyReceiver, Message, MessageSpan, Receipt, RoleProtocol};
+use crate::cluster::messaging::{
+    BudgetOverdraft, KeyReceiver, Message, MessageSpan, Receipt, RoleProtocol, TryNextError,
+};
 use crate::roles::FencingToken;
 
 /// What the task of an entity knows and can use. `K` is the type of its key.
@@ -60,6 +63,7 @@ pub struct EntityMailbox<P: RoleProtocol> {
     receiver: AssertUnwindSafe<KeyReceiver>,
     /// Of the last message.
     span: MessageSpan,
+    overdraft: BudgetOverdraft,
     protocol: PhantomData<fn() -> P>,
 }
 
@@ -89,6 +93,7 @@ impl<K> EntityContext<K> {
         EntityMailbox {
             receiver: AssertUnwindSafe(self.receiver.clone()),
             span: MessageSpan::default(),
+            overdraft: BudgetOverdraft::default(),
             protocol: PhantomData,
         }
     }
@@ -102,9 +107,25 @@ impl<P: RoleProtocol> EntityMailbox<P> {
     /// go to the successor. A call with other types than those of `P` is refused.
     pub async fn next(&mut self) -> Option<Message<P>> {
         self.span = MessageSpan::default();
-        let (message, receipt) = poll_fn(|context| self.receiver.poll_next(context)).await?;
+        let next = poll_fn(|context| self.receiver.poll_next_with_overdraft(&mut self.overdraft, context));
+        let (message, receipt) = next.await?;
         self.span = receipt.span;
         Some(message)
+    }
+
+    /// The next message if one is queued, otherwise as [`next`](Self::next). It never waits or yields. An entity that
+    /// finds its mailbox empty counts as idle until it takes the next message.
+    ///
+    /// # Errors
+    ///
+    /// [`TryNextError::Empty`] if no message is queued, and [`TryNextError::Closed`] once the entity is asked to stop.
+    #[doc(alias = "try_recv")]
+    pub fn try_next(&mut self) -> Result<Message<P>, TryNextError> {
+        self.span = MessageSpan::default();
+        let Poll::Ready(next) = self.receiver.poll_message(Waker::noop()) else { return Err(TryNextError::Empty) };
+        let (message, receipt) = next.ok_or(TryNextError::Closed)?;
+        self.span = receipt.span;
+        Ok(message)
     }
 
     /// As [`Mailbox::span`](crate::role::Mailbox::span).

@@ -3,7 +3,7 @@
 use std::cell::LazyCell;
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll, Waker, ready};
 
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -13,6 +13,7 @@ use super::queue::{AbandonedCalls, KeyQueuePhase};
 use crate::cluster::messaging::inbox::InboxItem;
 use crate::cluster::messaging::mailbox::{Message, Receipt};
 use crate::cluster::messaging::message_key::MessageKey;
+use crate::cluster::messaging::overdraft::BudgetOverdraft;
 use crate::cluster::messaging::protocol::RoleProtocol;
 
 #[derive(Clone)]
@@ -55,8 +56,24 @@ impl KeyReceiver {
     /// The next message with the types of `P`; `None` once this receiver is asked to end.
     pub(crate) fn poll_next<P: RoleProtocol>(&self, context: &mut Context<'_>) -> Poll<Option<(Message<P>, Receipt)>> {
         let budget = ready!(tokio::task::coop::poll_proceed(context));
-        while let Some(item) = ready!(self.poll_item(context)) {
-            budget.made_progress();
+        let next = ready!(self.poll_message(context.waker()));
+        budget.made_progress();
+        Poll::Ready(next)
+    }
+
+    /// As [`Self::poll_next`], for the application, which may drain its mailbox without awaiting.
+    pub(crate) fn poll_next_with_overdraft<P: RoleProtocol>(
+        &self,
+        overdraft: &mut BudgetOverdraft,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<(Message<P>, Receipt)>> {
+        let queued = || self.inbox.lock().queues.get(&self.key).map_or(0, |queue| queue.calls.len());
+        if overdraft.covers_next(queued) { self.poll_message(context.waker()) } else { self.poll_next(context) }
+    }
+
+    /// As [`Self::poll_next`], without tokio's cooperative budget.
+    pub(crate) fn poll_message<P: RoleProtocol>(&self, waker: &Waker) -> Poll<Option<(Message<P>, Receipt)>> {
+        while let Some(item) = ready!(self.poll_item(waker)) {
             if let Some(message) = Message::decode(item, &self.inbox.router, &self.inbox.role) {
                 return Poll::Ready(Some(message));
             }
@@ -64,7 +81,7 @@ impl KeyReceiver {
         Poll::Ready(None)
     }
 
-    fn poll_item(&self, context: &Context<'_>) -> Poll<Option<InboxItem>> {
+    fn poll_item(&self, waker: &Waker) -> Poll<Option<InboxItem>> {
         let mut abandoned = AbandonedCalls::default();
         let now = LazyCell::new(Instant::now);
         let state = &mut *self.inbox.lock();
@@ -88,7 +105,7 @@ impl KeyReceiver {
         let Some(call) = queue.calls.pop_front() else {
             queue.shedder.on_empty();
             queue.calls.shrink_to_fit();
-            queue.waker = Some(context.waker().clone());
+            queue.waker = Some(waker.clone());
             return Poll::Pending;
         };
         state.bytes -= call.body.encoded_len();
