@@ -36,6 +36,7 @@ use super::tasks::discovery_tasks::DiscoveryTasks;
 use super::tasks::spawner::NodeTaskHome;
 use crate::discovery::{BeaconCounts, DiscoveryStatus, FinishedDiscoveryLookup};
 use crate::engine::{Command, Event, Input, MessageEvent, Phase, Reply, RequestId, Status, describe_spec_differences};
+use crate::id::ReplicaId;
 use crate::recording::EventLogBuffer;
 use crate::util::deferred_log;
 use crate::util::log::log;
@@ -49,6 +50,10 @@ const DROPPED_CASTS_REPORT_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct EngineChannels {
     status: WatchSender<Arc<Status>>,
+    /// The members of the status before. An event follows its status, which may no longer list the member it names.
+    former_members: Vec<(ReplicaId, SocketAddr)>,
+    /// Whether the tasks that wait for a status have yet to be woken.
+    has_new_status: bool,
     events: Arc<EventChannel>,
     pending_requests: PendingEngineRequests,
     pub(super) event_log: Arc<EventLogBuffer>,
@@ -102,22 +107,45 @@ impl EngineChannels {
             end: end.clone(),
             log: log.clone(),
         };
-        (
-            Self { status, events, pending_requests: waiting, event_log: ring, messaging, casts_pause: None, end, log },
-            orders,
-            ends,
-        )
+        let channels = Self {
+            status,
+            former_members: Vec::new(),
+            has_new_status: false,
+            events,
+            pending_requests: waiting,
+            event_log: ring,
+            messaging,
+            casts_pause: None,
+            end,
+            log,
+        };
+        (channels, orders, ends)
     }
 
-    pub(crate) fn publish_status(&self, status: Arc<Status>) {
+    /// Makes a status readable. Call [`Self::wake_status_readers`] after the events that follow it.
+    pub(crate) fn publish_status(&mut self, status: Arc<Status>) {
         let is_leaving = status.phase == Phase::Left;
         let is_ousted = is_leaving && status.name_taken_by.is_some();
         // `Event::NameTaken` reports the other case.
         if is_leaving && !is_ousted && self.status.get().phase != Phase::Left {
             self.log.in_scope(|| log!(info, target: "unisono", "this node is leaving the cluster"));
         }
-        self.status.set(status);
         if is_ousted {
+            self.end.set_reason(Ended::NameTaken);
+        }
+        let former = self.status.replace_without_waking(status);
+        self.former_members.clear();
+        self.former_members.extend(former.members.iter().map(|member| (member.replica, member.address)));
+        self.has_new_status = true;
+    }
+
+    /// A task that a status wakes finds the events of that status, even if it stops the node at once.
+    pub(crate) fn wake_status_readers(&mut self) {
+        if !std::mem::take(&mut self.has_new_status) {
+            return;
+        }
+        self.status.wake();
+        if self.end.membership_end_reason() == Some(Ended::NameTaken) {
             self.end.set_membership_ended(Ended::NameTaken);
         }
     }
@@ -148,7 +176,8 @@ impl EngineChannels {
     }
 
     pub(crate) fn emit_event(&self, event: Event) {
-        log_event(&self.log, &self.status.get(), &self.event_log, &event);
+        let address = member_address(&self.status.get(), &self.former_members, &event);
+        log_event(&self.log, address, &self.event_log, &event);
         if matches!(event, Event::DirectoryCopied { .. }) {
             self.end.set_membership_ended(Ended::DirectoryCopied);
         }
@@ -233,17 +262,17 @@ impl EventEmitter {
     /// Logs and sends an event, unless the node is gone. The caller must hold no lock.
     pub(crate) fn emit(&self, event: Event) {
         if let Some(events) = self.events.upgrade() {
-            log_event(&self.log, &self.status.get(), &self.event_log, &event);
+            log_event(&self.log, member_address(&self.status.get(), &[], &event), &self.event_log, &event);
             events.send(event);
         }
     }
 }
 
-/// Logs an event in the story, and as a line of the node with this span and status. An event of a shard for which an
+/// Logs an event in the story, and as a line of the node with this span. An event of a shard for which an
 /// earlier line stands is only logged at the level `debug`.
 ///
 /// Every event passes here once, except [`Event::LookedUp`]: discovery logs lookups, also those without a node.
-fn log_event(log: &LogScope, status: &Status, story: &EventLogBuffer, event: &Event) {
+fn log_event(log: &LogScope, address: Option<SocketAddr>, story: &EventLogBuffer, event: &Event) {
     let (level, line) =
         story.log_event(event).map_or_else(|| (Level::DEBUG, event.to_string()), |line| (event.log_level(), line));
     macro_rules! write_line {
@@ -251,7 +280,7 @@ fn log_event(log: &LogScope, status: &Status, story: &EventLogBuffer, event: &Ev
             log!($level,
                 target: "unisono",
                 member = event.member().map(|(node, _)| node.as_str()),
-                address = member_address(status, event).map(display),
+                address = address.map(display),
                 role = event.role(),
                 cause = event.down_cause(),
                 differences = spec_differences(event),
@@ -268,9 +297,10 @@ fn log_event(log: &LogScope, status: &Status, story: &EventLogBuffer, event: &Ev
 }
 
 /// The address of the member that an event is about. The status knows it: a member joins the view after it was found.
-fn member_address(status: &Status, event: &Event) -> Option<SocketAddr> {
+fn member_address(status: &Status, former: &[(ReplicaId, SocketAddr)], event: &Event) -> Option<SocketAddr> {
     let replica = if matches!(event, Event::Ready) { status.replica } else { event.member()?.1 };
-    status.members.iter().find(|member| member.replica == replica).map(|member| member.address)
+    let listed = status.members.iter().map(|member| (member.replica, member.address));
+    listed.chain(former.iter().copied()).find(|(member, _)| *member == replica).map(|(_, address)| address)
 }
 
 /// How the spec of a role in force differs from the one that this node declares.

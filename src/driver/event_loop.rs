@@ -232,6 +232,7 @@ impl<M: StateMachine> EventLoop<M> {
             };
             self.pending.extend(brought_about);
         }
+        self.channels.wake_status_readers();
     }
 
     /// The node does not wait for a carrier, because a single host must start offline.
@@ -246,7 +247,7 @@ impl<M: StateMachine> EventLoop<M> {
         }
     }
 
-    fn publish_status(&self, status: Arc<Status>) {
+    fn publish_status(&mut self, status: Arc<Status>) {
         let alone = status.is_alone();
         self.alone.send_if_modified(|before| std::mem::replace(before, alone) != alone);
         self.discovery.update_members(&status);

@@ -1,5 +1,6 @@
 //! State that every part of the engine uses and no part owns.
 
+mod held_outputs;
 mod member_rows;
 
 use std::collections::VecDeque;
@@ -44,6 +45,7 @@ pub(in crate::engine) struct Context {
     pub(in crate::engine) timers: Timers,
     /// What the driver has to do, in this order.
     pub(in crate::engine) outputs: VecDeque<Output>,
+    pub(in crate::engine) held: held_outputs::HeldOutputs,
     pub(in crate::engine) stats: EngineStats,
     pub(in crate::engine) tally: Tally,
     pub(in crate::engine) status: StatusPublisher,
@@ -79,6 +81,7 @@ impl Context {
             random: SmallRng::seed_from_u64(config.seed),
             timers: Timers::default(),
             outputs: VecDeque::new(),
+            held: Default::default(),
             stats: EngineStats::default(),
             tally: Tally::default(),
             status: StatusPublisher::default(),
@@ -121,10 +124,10 @@ impl Context {
         self.config.timing.alone_after.0.max(MIN_CONTACT_PING_INTERVAL)
     }
 
-    /// Reports an event to the application.
+    /// Reports an event to the application, once the status shows its cause.
     pub(in crate::engine) fn emit_event(&mut self, event: Event) {
         self.tally.count_event(self.now.instant, &event);
-        self.outputs.push_back(Output::Event(event));
+        self.output_after_status(Output::Event(event));
     }
 
     /// Sends a datagram, and counts it.
@@ -145,6 +148,12 @@ impl Context {
     /// Answers a command.
     pub(in crate::engine) fn reply_to_command(&mut self, request: RequestId, reply: Reply) {
         self.outputs.push_back(Output::Reply { request, reply });
+    }
+
+    /// Answers a command with a reply that says something about members or roles, which the status must show first.
+    pub(in crate::engine) fn reply_after_status(&mut self, request: RequestId, reply: Reply) {
+        self.status.dirty |= self.status.lacks_suspicion;
+        self.output_after_status(Output::Reply { request, reply });
     }
 
     pub(in crate::engine) fn new_wire_envelope(&self, kind: u8) -> Envelope {

@@ -175,6 +175,12 @@ impl Engine {
     /// Handles one input. Drain [`Self::poll_output`] afterwards.
     #[doc(hidden)]
     pub fn handle(&mut self, now: Now, input: Input) {
+        self.dispatch_input(now, input);
+        // An input that takes no turn may emit events too.
+        self.release_held_outputs();
+    }
+
+    fn dispatch_input(&mut self, now: Now, input: Input) {
         let stepped = now.stepped_ms(self.cx.now);
         let stood_still = now.instant.since(self.cx.now.instant) > SUSPEND_DETECTION_THRESHOLD;
         let may_have_been_down = stood_still || self.has_missed_suspicion_timeout(now.instant);

@@ -27,7 +27,9 @@
 //!
 //! [`Cluster::members`] lists all known members, and [`Cluster::events`] reports membership changes. Act on
 //! [`Down`](Event::Down) and not on [`Suspected`](Event::Suspected), because most suspected members turn out to be
-//! alive.
+//! alive. A member that is gone gets one `Down` or [`Left`](Event::Left), before its successor's
+//! [`Joined`](Event::Joined). So you can keep a member set or a hash ring from those events and
+//! [`Rejoined`](Event::Rejoined). The status that you read at an event is never older than the event.
 //!
 //! # Caveats
 //!

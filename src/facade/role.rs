@@ -112,9 +112,10 @@
 //! To shard data or work by rendezvous hashing, use [`Cluster::rendezvous_ranking`] or [`rendezvous_ranking`].
 //!
 //! `Even` and `Rendezvous` rebalancing is throttled: at most 10 % of all instances, and one per role, move at a time.
-//! While an instance connects or warms a cache, hold the guard from [`RoleContext::starting`]: the throttle counts the
-//! instance as still moving until you drop the guard, for at most a minute. Failovers, graceful shutdowns and moves
-//! between zones are not throttled.
+//! While an instance connects or warms a cache, hold the guard from [`RoleContext::starting`]. A moved instance counts
+//! towards the 10 % until you drop the guard, for at most a minute. A starting instance also holds back its role's
+//! other instances: those that are starting too, such as standbys, for a minute, and running ones for five minutes.
+//! Failovers, graceful shutdowns and moves between zones are not throttled.
 //!
 //! # Network partitions
 //!
@@ -145,7 +146,7 @@
 //! | The task fails six times within a minute. | The node stops restarting the task. |
 //! | The task fails six times in a row, each time within 150 s of starting, as with connect timeouts. | The role fails over, if another node can host it. |
 //! | The role returns to a node where it kept failing, and fails within 150 s. | The node does not retry, and is barred from the role for twice as long as last time, up to an hour. |
-//! | An instance cannot run because the remaining eligible nodes have given up on the role, as in a database outage. | Those nodes retry after 10 s. |
+//! | An instance cannot run because the remaining eligible nodes have given up on the role, as in a database outage. | Each of those nodes retries once its last failure is 10 s old. |
 //!
 //! With a custom restart policy, a node stops restarting a role only after more than `max_failures` failures within
 //! `window`, and then always waits the full `exclusion` period. If a task returns an error after being asked to stop,

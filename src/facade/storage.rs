@@ -225,8 +225,10 @@
 //! change, but the cluster name must not. To replace a disk while other nodes run, start the node with an empty data
 //! directory.
 //!
-//! If a crashed node restarts from its data directory under a new name, its old name remains a Down voter, and is
-//! evicted once the reachable voters are a majority of all voters, including the old name.
+//! If a crashed node restarts from its data directory under a new name, its old name remains a Down member until it is
+//! evicted, after an hour or by `unisono forget`. The old name loses its vote once the reachable voters are a majority
+//! of all voters, including the old name. If two live members have held copies of one directory at the same time, such
+//! as hosts that booted from one image, both keep their votes.
 //!
 //! To experiment with a copied data directory, start a node on it with [`detach`](Builder::detach), at an address that
 //! no member has ever used, and without peers or broadcast discovery; **otherwise that node joins the real cluster.**

@@ -38,7 +38,8 @@ pub enum Balance {
     /// Roles move only while the cluster is calm: for [`Balance::CALM`], no node in view has joined, disappeared, left
     /// or changed what it can run. At most a tenth of all instances move at a time ([`Balance::at_once`]), each at most
     /// once a minute, and one of each role. A move counts towards the tenth until the new instance is up, or has been
-    /// starting for a minute.
+    /// starting for a minute. It holds back the role's other instances for at most five minutes; see
+    /// [rebalancing](crate::role#placement-and-rebalancing).
     #[default]
     Even,
     /// Rendezvous hashing alone places each role, regardless of load.

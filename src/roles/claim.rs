@@ -195,7 +195,8 @@ pub struct Claim {
     /// Whether the role was moved here a short time ago and must not be moved again for balance. The owner decides
     /// for how long.
     pub pinned: bool,
-    /// The data that the task hands over to its successor, in [`ClaimState::Stopped`].
+    /// The data that the task hands over to its successor, in [`ClaimState::Stopped`]. While the instance is starting:
+    /// its `StartAge`.
     pub handed: Option<Bytes>,
 }
 

@@ -223,7 +223,7 @@ mod tests {
             roster: 3,
             balance,
             calm: true,
-            awaits_starts: true,
+            start_wait: crate::roles::StartWait::Bounded,
         };
         given.highest_token_of_ended_instance(&input, outside, &assign_roles(&input), "r").map(|token| token.stamp.0)
     }

@@ -24,6 +24,7 @@ mod placement_input;
 mod sabotaged_assignment;
 mod shard_names;
 mod spec;
+mod start_age;
 mod supervisor;
 mod what_if;
 
@@ -57,6 +58,8 @@ pub(crate) use spec::format_role_count;
 #[cfg(feature = "inspector")]
 pub(crate) use spec::parse_role_count;
 pub use spec::{Handover, PartitionPolicy, Restarts, RoleSpec, RoleSpecError};
+use start_age::StartAge;
+pub use start_age::StartWait;
 pub(crate) use supervisor::FENCING_TOKEN_RETENTION;
 pub use supervisor::{AllowedRoleActions, RoleReport, RoleStart, RoleSupervisor, SupervisorInput, SupervisorOutput};
 pub(crate) use what_if::predict_role_moves;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{AffectedRoles, Balance, Claim, ClaimState, InstanceId, PartitionPolicy, RoleSpec};
+use super::{AffectedRoles, Balance, Claim, ClaimState, InstanceId, PartitionPolicy, RoleSpec, StartAge, StartWait};
 use bytes::Bytes;
 use serde::Serialize;
 
@@ -66,8 +66,8 @@ pub struct PlacementInput<'a> {
     pub balance: Balance,
     /// Whether no member has joined or left for [`Balance::CALM`].
     pub calm: bool,
-    /// Whether a move for balance lasts until the new instance is up. Earlier releases count it only until that starts.
-    pub awaits_starts: bool,
+    /// How moves for balance wait for instances that are starting.
+    pub start_wait: StartWait,
 }
 
 impl<'a> PlacementInput<'a> {
@@ -170,12 +170,15 @@ impl<'a> PlacementInput<'a> {
         self.candidates.iter().any(|candidate| candidate.can_host(spec) && !taken.contains(&candidate.replica))
     }
 
-    /// Whether balancing waits for the start of this instance: it was just moved, or its role has others, which must
-    /// stay up meanwhile. Other starts are ignored, so that they cause no new assignment.
-    pub(super) fn is_start_awaited(&self, spec: &RoleSpec, claim: &Claim) -> bool {
-        self.awaits_starts
-            && matches!(claim.state, ClaimState::Starting | ClaimState::Backoff)
-            && (claim.pinned || (spec.count > 1 && !spec.is_on_every_node()))
+    /// The age of this instance's start, if balancing waits for it: it was just moved, or its role has others, which
+    /// must stay up meanwhile. Other starts are ignored, so that they cause no new assignment.
+    pub(super) fn awaited_start(&self, spec: &RoleSpec, claim: &Claim) -> Option<StartAge> {
+        let age = StartAge::of(claim).filter(|_| claim.pinned || spec.has_fixed_count_above_one())?;
+        match self.start_wait {
+            StartWait::None => None,
+            StartWait::Unbounded => Some(StartAge::Recent),
+            StartWait::Bounded => Some(age),
+        }
     }
 
     /// Whether a replica is in the view.

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     Assignment, Balance, Candidate, Claim, ClaimState, ClaimWithHolder, FencingToken, InstanceId, PlacementInput,
-    RoleSpec, assign_roles,
+    RoleSpec, StartWait, assign_roles,
 };
 use crate::id::{NodeId, ReplicaId};
 use crate::time::Stamp;
@@ -181,7 +181,7 @@ pub struct OwnedPlacementInput {
     roster: usize,
     balance: Balance,
     calm: bool,
-    awaits_starts: bool,
+    start_wait: StartWait,
 }
 
 impl OwnedPlacementInput {
@@ -194,12 +194,12 @@ impl OwnedPlacementInput {
             roster: input.roster,
             balance: input.balance,
             calm: input.calm,
-            awaits_starts: input.awaits_starts,
+            start_wait: input.start_wait,
         }
     }
 
     pub(crate) fn as_input(&self) -> PlacementInput<'_> {
-        let Self { candidates, roles, holdings, roster, balance, calm, awaits_starts } = self;
+        let Self { candidates, roles, holdings, roster, balance, calm, start_wait } = self;
         PlacementInput {
             candidates,
             roles,
@@ -207,7 +207,7 @@ impl OwnedPlacementInput {
             roster: *roster,
             balance: *balance,
             calm: *calm,
-            awaits_starts: *awaits_starts,
+            start_wait: *start_wait,
         }
     }
 

@@ -77,8 +77,10 @@ impl Cluster {
     ///     () = stop => Ok(()),
     ///     ended = cluster.wait_ended() => ended,
     /// };
-    /// cluster.leave().await?;
-    /// Ok(ended?)
+    /// let left = cluster.leave().await;
+    /// ended?; // first, because it may be the reason for lost rows
+    /// left?;
+    /// Ok(())
     /// # }
     /// ```
     pub async fn wait_ended(&self) -> Result<(), Ended> {
@@ -163,6 +165,9 @@ impl Cluster {
     }
 
     /// The events of the cluster from now on, as a stream.
+    ///
+    /// An event follows the status that shows it. So [`Cluster::members`], [`Cluster::active_nodes`] and
+    /// [`Cluster::lookup`] are at least as new as the last event received.
     pub fn events(&self) -> Events {
         Events::new(self.node.events())
     }

@@ -179,6 +179,9 @@ impl Cluster {
     /// [`Cluster::wait_replicated`] waits until the other nodes hold the removal. The instances may take their stop
     /// grace after that; [`Cluster::converged`] does not wait for them.
     ///
+    /// While this node leaves, it can remove only a role whose task still runs here. So a task that finishes during the
+    /// leave can remove its own role, and the work does not run again elsewhere.
+    ///
     /// The cost is that of [`Cluster::add_role`].
     ///
     /// # Errors

@@ -210,6 +210,7 @@ impl RoleContext {
     /// Calls to the role wait until it is running, and so does its predecessor, if the role [makes before it
     /// breaks](crate::role::Handover::MakeBeforeBreak). A start that takes 30 s is
     /// [reported](crate::Event::RoleStartSlow), and it may have a [deadline](crate::Builder::role_start_deadline).
+    /// [Rebalancing](crate::role#placement-and-rebalancing) waits for a starting instance for up to five minutes.
     ///
     /// ```no_run
     /// # async fn listen() {}

@@ -72,8 +72,7 @@ impl NodeShutdownState {
 
     /// Records that the node ended. Only the first reason counts.
     pub(crate) fn mark_stopped(&self, why: Ended) {
-        // An error means that there is a reason already.
-        let _ = self.0.why.set(why);
+        self.set_reason(why);
         // A caller whose wait ends must find the node gone.
         self.0.gone.set(true);
         self.0.membership_ended.set(true);
@@ -81,9 +80,14 @@ impl NodeShutdownState {
 
     /// Records why the node is no longer a member, while it still ends its roles and hands over its rows.
     pub(crate) fn set_membership_ended(&self, why: Ended) {
+        self.set_reason(why);
+        self.0.membership_ended.set(true);
+    }
+
+    /// Records the reason, and wakes no task.
+    pub(crate) fn set_reason(&self, why: Ended) {
         // An error means that there is a reason already.
         let _ = self.0.why.set(why);
-        self.0.membership_ended.set(true);
     }
 
     /// Why the node is no longer a member; `None` while it is one.

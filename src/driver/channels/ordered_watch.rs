@@ -54,8 +54,16 @@ impl<T: Clone> WatchSender<T> {
 
     /// Replaces the value and wakes all waiting tasks.
     pub fn set(&self, value: T) {
-        // The old value is dropped after the lock is released.
-        let _old = std::mem::replace(&mut self.shared.state.write().ignore_poison().value, value);
+        let _old = self.replace_without_waking(value);
+        self.wake();
+    }
+
+    /// Replaces the value, and returns the old one. Waiting tasks see the new one after [`Self::wake`].
+    pub(crate) fn replace_without_waking(&self, value: T) -> T {
+        std::mem::replace(&mut self.shared.state.write().ignore_poison().value, value)
+    }
+
+    pub(crate) fn wake(&self) {
         self.shared.changed.notify_waiters();
     }
 

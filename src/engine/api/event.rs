@@ -38,7 +38,7 @@ pub enum Event {
         /// Its replica id.
         replica: ReplicaId,
     },
-    /// A member is considered dead.
+    /// A member is considered dead. If another process takes its name, this comes before that one's [`Event::Joined`].
     Down {
         /// The node.
         node: NodeId,
@@ -47,7 +47,7 @@ pub enum Event {
         /// Why, and by whose word: this node found it out itself, or another member says so.
         cause: DownCause,
     },
-    /// A member left the cluster cleanly.
+    /// A member left the cluster cleanly, or was evicted while it was leaving.
     Left {
         /// The node.
         node: NodeId,

@@ -49,7 +49,8 @@ pub enum EvictionReason {
     DownTooLong,
     /// It was Down, and the members kept too many removed rows for its return.
     Quota,
-    /// It was Down, and a member with another name has its data directory.
+    /// It was Down, and a member with another name has its data directory. Beside a member of an earlier release, its
+    /// vote would have cost the majority.
     DirectoryMoved,
 }
 

@@ -64,7 +64,8 @@ pub struct Member {
     /// Whether it has begun to leave. It stays in the view until its roles have ended.
     #[serde(default)]
     pub leaving: bool,
-    /// Whether it is a [non-voting member](crate::guide#non-voting-members), and that is in force.
+    /// Whether it is a [non-voting member](crate::guide#non-voting-members), and that is in force. A Down member
+    /// also loses its vote if [its data directory has moved](crate::storage#move-or-copy-a-directory).
     #[serde(default)]
     pub non_voting: bool,
     /// Whether its stall has lasted so long that other members take over its work.
@@ -402,6 +403,8 @@ pub(in crate::engine) struct StatusPublisher {
     pub(in crate::engine) dirty: bool,
     /// Whether the next status is published without a pause.
     urgent: bool,
+    /// Whether a member was suspected since the last status. Under overload, that does not set `dirty` at once.
+    pub(in crate::engine) lacks_suspicion: bool,
     /// See [`Status::resumed_at`].
     pub(in crate::engine) resumed_at: Option<Instant>,
     last: Option<Arc<Status>>,
@@ -420,7 +423,7 @@ impl StatusPublisher {
 
     /// Takes a new status; returns it if it differs from the last one published.
     pub(in crate::engine) fn publish(&mut self, mut status: Status) -> Option<Arc<Status>> {
-        (self.dirty, self.urgent) = (false, false);
+        (self.dirty, self.urgent, self.lacks_suspicion) = (false, false, false);
         if let Some(last) = &self.last {
             status.members.iter_mut().for_each(|member| member.keep_timestamp_if_unchanged(&last.members));
         }

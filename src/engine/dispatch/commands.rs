@@ -23,14 +23,14 @@ impl Engine {
             }
             Command::Keys { request } => {
                 let members = self.status().other_live_members().map(MemberKeys::without_keys).collect();
-                self.cx.reply_to_command(request, Reply::Keys(members));
+                self.cx.reply_after_status(request, Reply::Keys(members));
             }
             Command::Explain { request, role } => {
                 self.place_changed_roles();
                 self.roles.on_explain_request(&mut self.cx, request, &role);
             }
-            Command::Vitals { request } => self.cx.reply_to_command(request, Reply::Vitals(Box::new(self.vitals()))),
-            Command::Problems { request } => self.cx.reply_to_command(request, Reply::Problems(self.problems())),
+            Command::Vitals { request } => self.cx.reply_after_status(request, Reply::Vitals(Box::new(self.vitals()))),
+            Command::Problems { request } => self.cx.reply_after_status(request, Reply::Problems(self.problems())),
             Command::PendingRollbacks { request } => {
                 let pending = self.roles.pending_rollbacks(&self.cx);
                 self.cx.reply_to_command(request, Reply::Problems(Vec::from_iter(pending)));
@@ -108,7 +108,7 @@ impl Engine {
 
     fn reply_with_result(&mut self, request: RequestId, done: Result<(), Denial>) {
         let reply = done.map_or_else(Reply::Denied, |()| Reply::Done);
-        self.cx.reply_to_command(request, reply);
+        self.cx.reply_after_status(request, reply);
     }
 
     /// Processes the changes that wait for a pause, so that an answer covers all earlier commands.

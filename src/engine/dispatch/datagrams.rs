@@ -121,6 +121,9 @@ impl Engine {
         if digest.base_of_receiver == Some(0) {
             self.roles.on_foreign_digest(&self.cx, sender);
         }
+        if digest.in_reply_to.is_none() {
+            self.publish_role_writes_of(sender);
+        }
         self.replication.on_digest(net!(self), from, sender, digest);
     }
 

@@ -110,8 +110,7 @@ impl Engine {
         self.request_digests_from_slow_leavers();
         self.members.down_since.retain(|replica, _| self.members.swim.member(*replica).is_some());
         self.members.known_dead.retain(|replica| self.members.down_since.contains_key(replica));
-        self.members.reported_left.retain(|replica| self.members.down_since.contains_key(replica));
-        self.members.reported_down.retain(|replica| self.members.swim.member(*replica).is_some());
+        self.members.prune_reports();
         self.members.mark_silent_members_missing(&self.cx);
         self.queries.publish_and_compare_schemas(&mut self.cx, &self.members);
         self.roles.compact_role_rows(&mut self.cx, &self.members);
@@ -208,7 +207,14 @@ impl Engine {
     /// of the roles: these must not act on outdated assignment input.
     fn flush_changes_before_role_deadline(&mut self) {
         let due = self.roles.poll_timeout().is_some_and(|due| due <= self.cx.now.instant);
-        if due && !self.cx.coalescer.can_process_now() && self.has_unprocessed_changes() {
+        if due && !self.cx.coalescer.can_process_now() {
+            self.flush_batched_changes();
+        }
+    }
+
+    /// Processes the changes that wait for the end of a pause.
+    pub(super) fn flush_batched_changes(&mut self) {
+        if self.has_unprocessed_changes() {
             self.cx.coalescer.skip_pause();
             self.drain_membership_outputs();
             self.send_locally_written_rows();

@@ -43,6 +43,7 @@ impl DoctorOnlyEngine {
         if let (false, &Input::Frame { stream, .. }) = (self.0.offer_input_to_doctor(input), input) {
             self.0.cx.outputs.push_back(Output::Close { stream });
         }
+        self.0.release_held_outputs();
     }
 
     pub(crate) fn next_probe_round_at(&self) -> Option<Instant> {

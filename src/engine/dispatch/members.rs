@@ -84,6 +84,7 @@ impl Engine {
             // Other nodes need not know of a node outside the roster, such as one that was refused for its name.
             MemberChange::Suspected(identity) if !self.members.roster.is_admitted(identity.replica) => {}
             MemberChange::Suspected(identity) => {
+                self.cx.status.lacks_suspicion = true;
                 self.cx.emit_event(Event::Suspected { node: identity.node, replica: identity.replica });
             }
             MemberChange::Refuted(identity) => {
@@ -128,7 +129,7 @@ impl Engine {
         self.members.silent_since.remove(&replica);
         self.members.inherited_silences.remove(&replica);
         self.members.known_dead.remove(&replica);
-        self.members.reported_left.remove(&replica);
+        self.members.reports.left.remove(&replica);
         let returns = self.members.down_since.remove(&replica).is_some();
         if returns {
             self.roles.on_down_members_changed(&mut self.cx, &self.members);
@@ -162,19 +163,7 @@ impl Engine {
         self.roles.on_down_members_changed(&mut self.cx, &self.members);
         self.replication.scheduler.forget_peer(replica);
         self.close_streams_with(replica);
-        let (node, left) = (identity.node.clone(), self.members.leavers.contains_key(&replica));
-        if !self.members.roster.is_admitted(replica) || left {
-            return;
-        }
-        if cause == DownCause::Left {
-            // Its goodbye has not arrived. Members that leave together do not wait for each other to acknowledge it.
-            self.members.reported_left.insert(replica);
-            self.cx.emit_event(Event::Left { node, replica });
-        } else if !self.cx.has_announced_own_departure() {
-            // After its goodbye, a node gets no more answers, which says nothing about the members.
-            self.members.reported_down.insert(replica);
-            self.cx.emit_event(Event::Down { node, replica, cause });
-        }
+        self.members.report_down(&mut self.cx, identity, cause);
     }
 
     fn on_member_proved_dead(&mut self, down: MemberRecord, reporter: Option<ReplicaId>) {

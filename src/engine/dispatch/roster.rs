@@ -51,11 +51,11 @@ impl Engine {
         Ok(())
     }
 
-    /// Evicts members that have been Down for too long, whose data directory has moved, or whose tombstones
-    /// exceed the quota. Stable time then no longer waits for them.
+    /// Evicts members that have been Down for too long, or whose tombstones exceed the quota. Stable time then no
+    /// longer waits for them.
     pub(in crate::engine) fn evict_long_down_members(&mut self) {
         self.drop_forged_name_entries();
-        if let Some(replica) = self.roles.member_with_moved_directory(&self.cx, &self.members) {
+        for replica in self.roles.maintain_moved_directories(&mut self.cx, &self.members) {
             self.evict_from_roster(replica, EvictionReason::DirectoryMoved);
         }
         for replica in self.members.due_for_eviction(&self.cx) {
@@ -119,10 +119,7 @@ impl Engine {
             return;
         }
         self.members.leavers.insert(replica, self.cx.now.instant);
-        // Membership may have brought the same news first.
-        if !self.members.reported_left.remove(&replica) {
-            self.cx.emit_event(Event::Left { node, replica });
-        }
+        self.members.report_goodbye(&mut self.cx, node, replica);
         self.evict_from_roster(replica, EvictionReason::Left);
         self.on_members_changed([replica]);
     }
@@ -185,6 +182,11 @@ impl Engine {
         }
         if !news.evicted.is_empty() {
             self.roles.on_evictions(&self.cx, &self.members, &news.evicted);
+            // The store is about to delete the row that says that a member is leaving.
+            self.roles.refresh_system_tables(&self.cx);
+            for member in news.evicted.iter().filter(|member| self.roles.system.is_member_leaving(**member)) {
+                self.members.report_evicted_leaver(&mut self.cx, *member);
+            }
         }
         let is_alone = self.members.roster.members().all(|member| member == self.cx.own_id);
         self.replication.peers.has_synced &= !is_alone;

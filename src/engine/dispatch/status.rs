@@ -3,8 +3,7 @@
 use crate::convergence::Fingerprint;
 use crate::engine::queries::status::build_status;
 use crate::engine::timers::EngineTimer;
-use crate::engine::{Engine, EngineStats, Output, Status};
-#[cfg(feature = "testkit")]
+use crate::engine::{Engine, EngineStats, Features, Output, Status};
 use crate::id::ReplicaId;
 #[cfg(feature = "testkit")]
 use crate::roles::PlacementInput;
@@ -124,13 +123,43 @@ impl Engine {
         }
     }
 
-    /// Publishes the status if it changed.
+    /// Publishes the status if it changed, and then the outputs that have waited for it.
     pub(in crate::engine) fn publish_status(&mut self) {
+        // The application may stop the node as soon as the status shows its end.
+        if !self.cx.held.is_empty()
+            && (self.cx.has_left_or_been_replaced() || self.names.name_taken_by(&self.cx).is_some())
+        {
+            self.flush_batched_changes();
+            self.cx.held.on_roles_processed(false);
+            self.cx.status.mark_urgent();
+        }
         self.cx.status.dirty |= self.cx.timers.take_due(EngineTimer::Suspicions, self.cx.now.instant);
         if self.cx.status.should_publish(self.cx.coalescer.can_publish_now()) {
             let status = self.status();
             let news = self.cx.status.publish(status);
             self.cx.outputs.extend(news.map(Output::Status));
+        }
+        self.release_held_outputs();
+    }
+
+    /// Releases the outputs whose causes the published status shows.
+    pub(in crate::engine) fn release_held_outputs(&mut self) {
+        if self.cx.held.is_empty() || self.cx.status.dirty || self.cx.status.lacks_suspicion {
+            return;
+        }
+        // A node that is not ready processes no roles, and its status has none.
+        if !self.cx.is_ready() || !self.roles.are_statuses_stale() {
+            self.cx.held.on_roles_processed(false);
+        }
+        self.cx.release_processed_outputs();
+    }
+
+    /// Call this before a digest acknowledges the writes of `author`. After `wait_replicated`, its application may rely
+    /// on this node's status to show the roles that it has added or started.
+    pub(in crate::engine) fn publish_role_writes_of(&mut self, author: ReplicaId) {
+        if self.roles.has_unprocessed_writes_of(author) && self.cx.config.features.contains(Features::REVISION_0_1_6) {
+            self.flush_batched_changes();
+            self.publish_status();
         }
     }
 }

@@ -44,6 +44,8 @@ pub(in crate::engine) struct LeaveState {
     pub(super) progress: Option<LeaveProgress>,
     /// Whether this node has begun to look for another cluster that could take its rows.
     pub(super) has_searched: bool,
+    /// Whether this node is gone because it lost its name or its data directory, and not by a leave.
+    has_withdrawn: bool,
 }
 
 impl LeaveState {
@@ -58,14 +60,10 @@ impl LeaveState {
     ) {
         let since = cx.now.instant;
         match &self.progress {
-            Some(LeaveProgress { stage: LeaveStage::Gone, .. }) => {
-                let reply = Reply::LeftWithUnsaved(find_unreplicated_rows(
-                    cx,
-                    members,
-                    self.most_own_writes_held_by_a_peer(members, replication),
-                    false,
-                    &[],
-                ));
+            Some(_) if self.has_withdrawn => {
+                // This node can ask no member any more, so earlier acknowledgements count.
+                let held = replication.peers.most_acked_writes;
+                let reply = Reply::LeftWithUnsaved(find_unreplicated_rows(cx, members, held, false, &[]));
                 return cx.reply_to_command(request, reply);
             }
             Some(_) => {
@@ -124,8 +122,9 @@ impl LeaveState {
             roles.locally_running_roles().map(|(role, started, _)| (role.to_owned(), started)).collect();
         if matches!(leaving.stage, LeaveStage::Stopping { aborting: false }) && leaving.deadline.is_some() {
             leaving.stage = LeaveStage::Stopping { aborting: true };
-            let aborts = unfinished.into_iter().map(|(role, started)| Output::AbortRole { role, started });
-            cx.outputs.extend(aborts);
+            for (role, started) in unfinished {
+                cx.output_after_start((started, role.clone()), Output::AbortRole { role, started });
+            }
             cx.timers.set(EngineTimer::LeaveTimeout, cx.now.instant + ROLE_ABORT_TIMEOUT);
             return false;
         }
@@ -163,6 +162,7 @@ impl LeaveState {
     ) {
         let timeouts = LeaveTimeouts { hand_over: Duration::ZERO, stop_grace: Duration::ZERO, deadline: None };
         self.progress = Some(LeaveProgress::new(RequestId(0), cx.now.instant, timeouts, LeaveStage::Gone));
+        self.has_withdrawn = true;
         cx.departure = OwnDepartureState::Gone;
         cx.store.close();
         roles.stop_all(cx.now);

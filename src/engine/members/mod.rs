@@ -1,6 +1,7 @@
 //! The members of the cluster and their liveness, as far as this node knows.
 
 mod liveness;
+mod reports;
 pub(super) mod roster;
 #[cfg(test)]
 mod roster_tests;
@@ -53,10 +54,7 @@ pub(in crate::engine) struct Members {
     /// Members that a datagram admitted, and that have neither been live since nor in a list on a stream. They may
     /// not exist.
     pub(in crate::engine) unverified: BTreeSet<ReplicaId>,
-    /// Members that an event reported as Down, and no event has reported as back yet.
-    pub(in crate::engine) reported_down: BTreeSet<ReplicaId>,
-    /// Members that an event reported as left before their goodbye arrived.
-    pub(in crate::engine) reported_left: BTreeSet<ReplicaId>,
+    pub(in crate::engine) reports: reports::MemberReports,
     /// When a member was last evicted from the roster because of the tombstone quota.
     pub(in crate::engine) last_quota_eviction_at: Option<Instant>,
     /// Up to this many other members, each member sends its news
@@ -117,8 +115,7 @@ impl Members {
             inherited_silences: SortedMap::new(),
             revived: SortedMap::new(),
             unverified: BTreeSet::new(),
-            reported_down: BTreeSet::new(),
-            reported_left: BTreeSet::new(),
+            reports: Default::default(),
             last_quota_eviction_at: None,
             stale: false,
             live_admitted: BTreeSet::new(),

@@ -106,11 +106,15 @@ impl Features {
     /// The member knows a non-voter by its replica id, while all declared members do.
     pub const NON_VOTER_IDS: Self = Self(1 << 28);
 
-    /// The member evicts a Down member whose data directory has returned under another name.
+    /// The member stops counting a Down member whose data directory has returned under another name.
     pub const MOVED_DIRECTORIES: Self = Self(1 << 29);
 
     /// The member promotes the creation records that it shares with another, and drops initial rows only for those.
     pub const SHARED_CREATIONS: Self = Self(1 << 30);
+
+    /// The protocol of release 0.1.6. The member stops waiting for an overdue start, and withdraws the vote of a member
+    /// whose data directory has moved instead of evicting it. It publishes each status before the events that it shows.
+    pub const REVISION_0_1_6: Self = Self(1 << 31);
 
     /// The features of a node of release 0.1.1.
     pub const RELEASE_0_1_1: Self = Self(63);
@@ -123,6 +127,9 @@ impl Features {
 
     /// The features of a node of release 0.1.4.
     pub const RELEASE_0_1_4: Self = Self(0xcf_ffff);
+
+    /// The features of a node of release 0.1.5.
+    pub const RELEASE_0_1_5: Self = Self(0x78cf_ffff);
 
     /// The features of this build.
     pub const OURS: Self = Self(
@@ -151,7 +158,8 @@ impl Features {
             | Self::AWAITS_STARTS.0
             | Self::NON_VOTER_IDS.0
             | Self::MOVED_DIRECTORIES.0
-            | Self::SHARED_CREATIONS.0,
+            | Self::SHARED_CREATIONS.0
+            | Self::REVISION_0_1_6.0,
     );
 
     /// Whether this set has all features of the other one.

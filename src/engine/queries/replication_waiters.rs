@@ -148,7 +148,11 @@ impl Queries {
             }
             let Some(reply) = self.reply_for_replication_waiter(members, replication, waiter) else { return true };
             let is_last = !matches!(reply, Reply::Waiting(_));
-            cx.reply_to_command(waiter.request, reply);
+            if matches!(&reply, Reply::ReplicateTo { gone } if !gone.is_empty()) {
+                cx.reply_after_status(waiter.request, reply);
+            } else {
+                cx.reply_to_command(waiter.request, reply);
+            }
             !is_last
         });
         self.replicated.waiters.append(&mut waiters);

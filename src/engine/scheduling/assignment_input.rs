@@ -19,7 +19,7 @@ use crate::id::{MemberSetId, NodeId, ReplicaId};
 use crate::membership::SwimState;
 use crate::roles::{
     self, AffectedRoles, Assignment, AssignmentComputationInfo, Balance, Candidate, Claim, ClaimWithHolder, Electorate,
-    PlacementInput, RoleAssignmentCache, RoleSpec, VotingRule, is_worker_kind, queue_of_shard,
+    PlacementInput, RoleAssignmentCache, RoleSpec, StartWait, VotingRule, is_worker_kind, queue_of_shard,
 };
 use crate::time::Instant;
 use crate::util::sorted_map::SortedMap;
@@ -54,8 +54,7 @@ pub(in crate::engine) struct RoleAssignmentInput {
     pub(in crate::engine) queue_hosts: Arc<[QueueHost]>,
     pub(in crate::engine) balance: Balance,
     pub(in crate::engine) allows_rebalance: bool,
-    /// Whether all members of the view have [`Features::AWAITS_STARTS`].
-    pub(in crate::engine) awaits_starts: bool,
+    pub(in crate::engine) start_wait: StartWait,
     /// Whether all members of the view have [`Features::ROLE_AGREEMENT`].
     pub(in crate::engine) has_role_agreement: bool,
     /// The features that all declared members have, Down ones included.
@@ -67,9 +66,9 @@ pub(in crate::engine) struct RoleAssignmentInput {
 
 impl RoleAssignmentInput {
     pub(in crate::engine) fn placement_input(&self) -> PlacementInput<'_> {
-        let Self { ref candidates, ref roles, ref holdings, balance, allows_rebalance, awaits_starts, .. } = *self;
+        let Self { ref candidates, ref roles, ref holdings, balance, allows_rebalance, start_wait, .. } = *self;
         let roster = self.electorate.protocol_size();
-        PlacementInput { candidates, roles, holdings, roster, balance, calm: allows_rebalance, awaits_starts }
+        PlacementInput { candidates, roles, holdings, roster, balance, calm: allows_rebalance, start_wait }
     }
 
     pub(in crate::engine) fn assignment(&self) -> &Assignment {
@@ -233,16 +232,17 @@ impl RoleManager {
     /// Builds the list of candidates from membership and from what the members declare.
     fn update_candidates(&mut self, cx: &mut Context, members: &mut Members) -> ViewChange {
         self.input.roster_features = self.system.common_protocol_features(self.system.members().keys());
-        self.update_non_voters(members);
-        let system = &self.system;
         let alive = |replica: ReplicaId| {
             replica == cx.own_id
                 || (members.roster.is_admitted(replica)
                     && !members.leavers.contains_key(&replica)
                     && members.swim.member(replica).is_some_and(|(_, liveness)| liveness != SwimState::Down))
         };
+        let in_view: BTreeSet<ReplicaId> = self.system.members().keys().copied().filter(|it| alive(*it)).collect();
+        self.update_non_voters(members, &in_view);
+        let system = &self.system;
         let living: Vec<(&ReplicaId, &MemberInfo)> =
-            system.members().iter().filter(|(owner, _)| alive(**owner)).collect();
+            system.members().iter().filter(|(owner, _)| in_view.contains(owner)).collect();
         // An unready member builds only the kinds that no other member can build. Only a voter replaces a voter.
         let ready = living.iter().filter(|(_, info)| !info.unready && !info.is_leaving && !info.late);
         let is_offered = |kind: &String, unready: ReplicaId| {
@@ -259,7 +259,6 @@ impl RoleManager {
         };
         let mut candidates: Vec<Candidate> = living.iter().map(candidate).collect();
         candidates.sort_by(|one, other| (&one.node, one.replica).cmp(&(&other.node, other.replica)));
-        let in_view: BTreeSet<ReplicaId> = candidates.iter().map(|candidate| candidate.replica).collect();
         let balance_of = |(member, info): &(&ReplicaId, &MemberInfo)| {
             let is_by_hash = system.protocol_features_of(**member).contains(Features::PLACES_BY_HASH);
             if is_by_hash { Balance::Rendezvous } else { info.balance }
@@ -295,8 +294,14 @@ impl RoleManager {
         let becomes_first = first == Some(cx.own_id) && !self.is_first_in_view(cx);
         let is_roster_read = self.has_majority_roles();
         let input = &mut self.input;
-        let awaits_starts = common.contains(Features::AWAITS_STARTS);
-        let has_same_rules = input.awaits_starts == awaits_starts
+        let start_wait = if common.contains(Features::REVISION_0_1_6) {
+            StartWait::Bounded
+        } else if common.contains(Features::AWAITS_STARTS) {
+            StartWait::Unbounded
+        } else {
+            StartWait::None
+        };
+        let has_same_rules = input.start_wait == start_wait
             && input.has_role_agreement == had_role_agreement
             && input.has_majority_only_with_newcomers == has_majority_only_with_newcomers
             && !becomes_first;
@@ -311,7 +316,7 @@ impl RoleManager {
         (input.electorate, input.balance, input.allows_rebalance) = (electorate, balance, calm);
         (input.candidates, input.live_outside_view) = (candidates, outside);
         input.has_majority_only_with_newcomers = has_majority_only_with_newcomers;
-        input.awaits_starts = awaits_starts;
+        input.start_wait = start_wait;
         let before = std::mem::replace(&mut input.in_view, in_view);
         input.stalled.retain(|replica| input.in_view.contains(replica));
         let system = &self.system;
@@ -324,10 +329,8 @@ impl RoleManager {
             } else if input.stalled.remove(&replica) {
                 cx.emit_event(Event::Resumed { node: node.clone(), replica });
             }
-            if members.reported_down.remove(&replica) {
-                cx.emit_event(Event::Rejoined { node, replica });
-            } else if replica != cx.own_id && !before.contains(&replica) {
-                cx.emit_event(Event::Joined { node, replica });
+            if replica != cx.own_id {
+                members.report_in_view(cx, &node, replica, !before.contains(&replica));
             }
         }
         self.input.missing_voters = self.voters_missing_for_majority(members);

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use super::disk_census::{DiskCensus, Whereabouts};
 use super::disk_wait::{DiskWait, ListFetch, Observation, WaitStage};
-use crate::crdt::DepartureProof;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::scheduling::RoleManager;
@@ -162,27 +161,6 @@ impl RoleManager {
         if self.disks.wait.progress_mut().and_then(|wait| wait.wake_at.take_if(|at| *at <= now)).is_some() {
             self.invalidate_members();
         }
-    }
-
-    /// A Down member whose data directory runs under another name, if the agreed view is a majority with that member
-    /// counted. The directory may be a copy, and the member only cut off. So all members pick the same one, and agree
-    /// again before the next: majorities intersect only if their electorates differ by one voter.
-    pub(in crate::engine) fn member_with_moved_directory(
-        &mut self,
-        cx: &Context,
-        members: &Members,
-    ) -> Option<ReplicaId> {
-        if !cx.config.features.contains(Features::MOVED_DIRECTORIES) || self.is_view_stale() {
-            return None;
-        }
-        let directories = self.system.directories();
-        let is_held =
-            |directory| directories.iter().any(|(holder, held)| held == directory && self.is_in_view(*holder));
-        let (&former, _) =
-            directories.iter().find(|(member, directory)| !self.is_in_view(**member) && is_held(*directory))?;
-        let is_down =
-            former != cx.own_id && matches!(members.proof_of_departure(cx, former), Some(DepartureProof::Down));
-        (is_down && self.agreement.is_agreed() && self.has_majority(cx, members)).then_some(former)
     }
 
     /// For the errors of calls.

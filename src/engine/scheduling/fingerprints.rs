@@ -192,7 +192,7 @@ mod tests {
                 roster: 1,
                 balance: Balance::Even,
                 calm: false,
-                awaits_starts: true,
+                start_wait: crate::roles::StartWait::Bounded,
             };
             fingerprints.update_input(&input, affected, affected);
             fingerprints.fingerprint()

@@ -56,6 +56,7 @@ impl RoleManager {
         Self {
             stale: RoleManagerDirtyFlags::Members,
             are_loads_stale: true,
+            unprocessed_authors: BTreeSet::new(),
             pending: PendingRoleChecks::default(),
             unsettled: BTreeSet::new(),
             statuses: Vec::new(),
@@ -145,12 +146,15 @@ impl RoleManager {
             if row.table == tables.claims {
                 self.predecessors.on_claim_row(cx, row);
             }
+            if !cx.coalescer.can_process_now() && (row.table == tables.claims || row.table == tables.roles) {
+                self.unprocessed_authors.insert(row.entry.dot.replica);
+            }
             let stale = if row.table == tables.agreement || row.table == tables.tokens {
                 RoleManagerDirtyFlags::Agreement
             } else if row.table == tables.signals {
                 self.are_loads_stale = true;
                 RoleManagerDirtyFlags::Loads
-            } else if row.table == tables.members || row.table == tables.absent || row.table == tables.disks {
+            } else if [&tables.members, &tables.absent, &tables.withdrawn, &tables.disks].contains(&&row.table) {
                 RoleManagerDirtyFlags::Members
             } else {
                 RoleManagerDirtyFlags::Roles
@@ -168,6 +172,15 @@ impl RoleManager {
     /// Whether a change of the members is not processed yet.
     pub(super) fn is_view_stale(&self) -> bool {
         self.stale >= RoleManagerDirtyFlags::Members
+    }
+
+    /// Whether a change that the status would show is not processed yet.
+    pub(in crate::engine) fn are_statuses_stale(&self) -> bool {
+        self.stale >= RoleManagerDirtyFlags::Roles
+    }
+
+    pub(in crate::engine) fn has_unprocessed_writes_of(&self, author: ReplicaId) -> bool {
+        self.unprocessed_authors.contains(&author)
     }
 
     /// Whether a change is not processed yet.

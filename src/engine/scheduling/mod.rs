@@ -16,6 +16,7 @@ pub(super) mod fencing_tokens;
 mod fingerprints;
 pub(super) mod flapping;
 pub(super) mod manager;
+mod moved_directories;
 mod pending_checks;
 mod permits;
 pub(super) mod placement_events;
@@ -38,6 +39,7 @@ use std::sync::Arc;
 
 use crate::convergence::FingerprintAgreement;
 use crate::engine::{Pulse, RoleStatus};
+use crate::id::ReplicaId;
 use crate::roles::RoleSupervisor;
 use crate::time::Instant;
 
@@ -48,6 +50,8 @@ pub(in crate::engine) struct RoleManager {
     stale: manager::RoleManagerDirtyFlags,
     /// Whether any published load may have changed since it was last read.
     are_loads_stale: bool,
+    /// The authors of the specs and claims that wait for the end of a pause.
+    unprocessed_authors: BTreeSet<ReplicaId>,
     pending: pending_checks::PendingRoleChecks,
     /// The roles that do not run where they should, as far as they were checked.
     unsettled: BTreeSet<String>,

@@ -140,6 +140,8 @@ impl RoleManager {
             self.emit_placement_events(cx, &affected);
             self.track_availability(cx, &affected);
             self.update_statuses(&affected);
+            self.unprocessed_authors.clear();
+            cx.held.on_roles_processed(self.supervisor.has_outputs());
             debug_assert!(
                 self.input.fingerprints.view_without_roles == before.1 || self.are_statuses_current(),
                 "a change of the view has affected a role that was not checked"
@@ -167,14 +169,15 @@ impl RoleManager {
                 SupervisorOutput::PublishToken { role, token, started } => {
                     self.publish_fencing_token(cx, &role, token, started);
                 }
-                SupervisorOutput::Start(start) => cx.outputs.push_back(Output::StartRole(start)),
+                SupervisorOutput::Start(start) => cx.output_after_status(Output::StartRole(start)),
                 SupervisorOutput::RaiseToken { role, started, token } => {
                     cx.emit_event(Event::RoleTokenRaised { role: role.clone(), token });
-                    cx.outputs.push_back(Output::RaiseToken { role, started, token });
+                    cx.output_after_status(Output::RaiseToken { role, started, token });
                 }
                 SupervisorOutput::Stop { role, started } => self.stop_role(cx, role, started),
             }
         }
+        cx.held.on_claims_written();
         moved
     }
 
@@ -198,7 +201,7 @@ impl RoleManager {
         let spec = self.input.placement_input().spec(&role);
         let lacks_disk = spec.is_some_and(|spec| self.failing_disk.withdrawn_kinds.contains(&spec.kind));
         let may_decline = !is_pinned && !lacks_disk && !cx.is_leaving() && self.supervisor.is_shard_move(&role);
-        cx.outputs.push_back(Output::StopRole { role, started, may_decline });
+        cx.output_after_start((started, role.clone()), Output::StopRole { role, started, may_decline });
     }
 
     fn write_claim(&mut self, cx: &mut Context, role: &str, claim: Option<&Claim>) {

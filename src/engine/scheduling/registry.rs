@@ -232,7 +232,10 @@ impl RoleManager {
 
     /// Removes a role at run time; returns what that changed.
     pub(in crate::engine) fn remove_role(&mut self, cx: &mut Context, role: &str) -> Result<RoleChange, Denial> {
-        check_can_change_roles(cx)?;
+        // A leave hands the rows over only after the tasks have ended, so a finished task can still remove its role.
+        if !(cx.is_leaving() && self.locally_running_roles().any(|(running, ..)| running == role)) {
+            check_can_change_roles(cx)?;
+        }
         self.registry.declared.remove(role);
         self.refresh_system_tables(cx);
         let standing = self.system.role_rows().effective_row(role).filter(|(_, row)| row.spec.is_some());

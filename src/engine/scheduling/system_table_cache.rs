@@ -34,6 +34,9 @@ const ABSENT_NODES_TABLE: &str = "_absent";
 /// The value of such a row if the node has [`Features::NON_VOTERS`]. Otherwise it is empty.
 pub(super) const KNOWS_NON_VOTERS: &[u8] = &[1];
 
+/// The name of the table of members that have [lost their vote](super::moved_directories). The key is the replica id.
+const WITHDRAWN_VOTES_TABLE: &str = "_withdrawn";
+
 /// The names of the system tables.
 pub(in crate::engine) struct SystemTableNames {
     pub(in crate::engine) members: TableName,
@@ -42,13 +45,14 @@ pub(in crate::engine) struct SystemTableNames {
     pub(in crate::engine) roles: TableName,
     pub(in crate::engine) tokens: TableName,
     pub(in crate::engine) absent: TableName,
+    pub(in crate::engine) withdrawn: TableName,
     pub(in crate::engine) disks: TableName,
     /// How busy each member is.
     pub(in crate::engine) signals: TableName,
 }
 
 impl SystemTableNames {
-    fn all(&self) -> [&TableName; 8] {
+    fn all(&self) -> [&TableName; 9] {
         [
             &self.members,
             &self.claims,
@@ -56,6 +60,7 @@ impl SystemTableNames {
             &self.roles,
             &self.tokens,
             &self.absent,
+            &self.withdrawn,
             &self.disks,
             &self.signals,
         ]
@@ -100,6 +105,7 @@ struct DecodedSystemRows {
     votes: SortedMap<ReplicaId, VotesByProposer>,
     absent: BTreeSet<NodeId>,
     absent_that_count_all: BTreeSet<NodeId>,
+    withdrawn: BTreeSet<ReplicaId>,
     disks: SortedMap<u64, ListedDisk>,
     directories: SortedMap<ReplicaId, u64>,
     failing_disks: SortedMap<ReplicaId, BTreeSet<String>>,
@@ -125,6 +131,7 @@ impl SystemTableCache {
             roles: name(ROLES_TABLE),
             tokens: name(FENCING_TOKENS_TABLE),
             absent: name(ABSENT_NODES_TABLE),
+            withdrawn: name(WITHDRAWN_VOTES_TABLE),
             disks: name(DISK_LIST_TABLE),
             signals: name(signals::SIGNALS_TABLE),
         };
@@ -279,6 +286,10 @@ impl SystemTableCache {
         &self.decoded.absent_that_count_all
     }
 
+    pub(super) fn withdrawn_votes(&self) -> &BTreeSet<ReplicaId> {
+        &self.decoded.withdrawn
+    }
+
     /// The list of disks, by the id of the directory.
     pub(in crate::engine) fn listed_disks(&self) -> &SortedMap<u64, ListedDisk> {
         &self.decoded.disks
@@ -429,6 +440,11 @@ impl DecodedSystemRows {
                 self.absent_that_count_all.insert(node.clone());
             }
             return self.absent.extend(value.map(|_| node));
+        }
+        if *table == tables.withdrawn {
+            let Ok(member) = key[..].try_into().map(|id| ReplicaId(u64::from_be_bytes(id))) else { return };
+            self.withdrawn.remove(&member);
+            return self.withdrawn.extend(value.map(|_| member));
         }
         if *table == tables.disks {
             let Some(directory) = decode_directory_id(key) else { return };

@@ -57,6 +57,8 @@ pub(in crate::engine) struct PeerSyncStates {
     live_count: usize,
     /// Whether this node has seen all rows of some member, since it was last alone in its roster.
     pub(in crate::engine) has_synced: bool,
+    /// The largest number of this node's writes that any member has ever said it holds.
+    pub(in crate::engine) most_acked_writes: u64,
     pub(in crate::engine) time: ClusterTime,
 }
 
@@ -96,6 +98,7 @@ impl PeerSyncStates {
     ) {
         let peer = self.known.entry(from).or_default();
         if let Some((_, asked)) = digest.in_reply_to.filter(|(asker, asked)| *asker == own && *asked <= now.instant) {
+            self.most_acked_writes = self.most_acked_writes.max(digest.base_of_receiver.unwrap_or(0));
             peer.clock.on_reply(now, asked, digest.wall_ms);
             if let Some(offset) = peer.clock.offset_ms().filter(|_| counts) {
                 self.offsets.insert(from, offset);
@@ -156,6 +159,7 @@ impl PeerSyncStates {
     /// Forgets how many writes of this node each peer holds: they are writes under a former replica id.
     pub(in crate::engine) fn reset_acked_writes(&mut self) {
         self.known.values_mut().for_each(|peer| peer.acked_writes = None);
+        self.most_acked_writes = 0;
     }
 
     /// Keeps only the clock offsets of the members in `live`.

@@ -134,8 +134,10 @@ pub(super) fn engine_parts() -> EngineParts {
 }
 
 impl Context {
-    /// Takes the outputs since the last call.
+    /// Takes the outputs since the last call, even those that wait for a status.
     pub(super) fn take_outputs(&mut self) -> Vec<Output> {
+        self.held.on_roles_processed(false);
+        self.release_processed_outputs();
         self.outputs.drain(..).collect()
     }
 }

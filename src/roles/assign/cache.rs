@@ -64,7 +64,7 @@ impl RoleAssignmentCache {
     }
 
     /// Updates the assignment for a new input. `specs` are the roles with new specs, and `affected` the roles with new
-    /// claims. After a change of `awaits_starts`, all roles are affected.
+    /// claims. After a change of `start_wait`, all roles are affected.
     /// Returns the roles whose hosts have changed.
     pub(crate) fn update(
         &mut self,
@@ -191,7 +191,8 @@ fn hash_relevant_claims(input: &PlacementInput<'_>, role: &str, by_age: bool) ->
     let mut hash = Xxh3::new();
     for holding in claims {
         hash.update(&holding.fingerprint_bytes());
-        hash.update(&[u8::from(spec.is_some_and(|spec| input.is_start_awaited(spec, &holding.claim)))]);
+        let start = spec.and_then(|spec| input.awaited_start(spec, &holding.claim));
+        hash.update(&[start.map_or(u8::MAX, |age| age as u8)]);
         if by_age {
             let started = holding.claim.started;
             hash.update(&started.stamp.0.to_be_bytes());

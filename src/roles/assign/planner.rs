@@ -12,6 +12,7 @@ use super::role_plan::{PlacedInstance, RolePlacementPlan, role_plan_from_claims}
 use super::score;
 use super::{Assignment, AssignmentComputationInfo, Balance, Candidate, InstanceId, PlacementInput, RoleSpec};
 use crate::id::{NodeId, ReplicaId};
+use crate::roles::StartWait;
 use crate::roles::placement_input::split_off_claims;
 use crate::time::Stamp;
 use crate::util::sorted_map::SortedMap;
@@ -41,7 +42,7 @@ pub(super) struct PlacementPlanner<'a> {
     /// The pools of all roles, including those that a partial plan leaves out.
     pub(super) pools: BTreeSet<HostPool>,
     pub(super) balance: Balance,
-    pub(super) awaits_starts: bool,
+    pub(super) start_wait: StartWait,
     /// See [`AssignmentComputationInfo`].
     pub(super) uneven: bool,
     /// The role that [`Balance::Even`] would move next if the cluster were calm.
@@ -105,7 +106,7 @@ impl<'a> PlacementPlanner<'a> {
             eligible_nodes: useful,
             pools: pools.into_iter().collect(),
             balance: input.balance,
-            awaits_starts: input.awaits_starts,
+            start_wait: input.start_wait,
             uneven: false,
             movable_row: None,
             uses_loads: Cell::new(false),
@@ -171,9 +172,7 @@ impl<'a> PlacementPlanner<'a> {
         // An instance that returns to the candidate that it had to leave is an incumbent again.
         let back = self.rows[row].given_up.remove(&candidate_index).is_some();
         let why = if back { PlacementReason::Incumbent } else { why };
-        self.rows[row]
-            .hosts
-            .insert(candidate_index, PlacedInstance { started, why, pinned: false, is_starting: false });
+        self.rows[row].hosts.insert(candidate_index, PlacedInstance { started, why, pinned: false, start: None });
         self.increment_node_instance_count(row, candidate_index);
     }
 

@@ -9,6 +9,7 @@ use super::planner::PlacementPlanner;
 use super::reasons::RemovalReason;
 use super::role_plan::PlacedInstance;
 use super::{Balance, PlacementReason};
+use crate::roles::{StartAge, StartWait};
 use crate::util::sorted_map::SortedMap;
 
 /// The order in which a node gives roles up: the role that suits it least comes first.
@@ -177,15 +178,20 @@ impl PlacementPlanner<'_> {
             .candidates_of_node(to)
             .find(|candidate_index| own.eligible.candidates.binary_search(candidate_index).is_ok())?;
         let may = self.allows_move(row, candidate_index, target)
-            && self.are_other_instances_up(row, candidate_index)
+            && self.do_other_instances_allow_move(row, candidate_index)
             && self.effective_load_of_node(row, target) + 2 <= self.effective_load_of_node(row, candidate_index);
         may.then_some((row, candidate_index, target))
     }
 
-    /// Balancing takes one instance of a role down at a time.
-    pub(super) fn are_other_instances_up(&self, row: usize, moving: CandidateIndex) -> bool {
-        let mut others = self.rows[row].hosts.iter().filter(|(candidate, _)| **candidate != moving);
-        !self.awaits_starts || others.all(|(_, instance)| instance.is_incumbent() && !instance.is_starting)
+    /// Balancing takes one instance of a role down at a time, but does not wait for a start without end.
+    pub(super) fn do_other_instances_allow_move(&self, row: usize, moving: CandidateIndex) -> bool {
+        let hosts = &self.rows[row].hosts;
+        let allows_move = |other: &PlacedInstance| match other.start {
+            None | Some(StartAge::Overdue) => other.is_incumbent(),
+            Some(StartAge::Slow) => hosts.get(&moving).is_some_and(|instance| instance.start.is_some()),
+            Some(StartAge::Recent) => false,
+        };
+        self.start_wait == StartWait::None || hosts.iter().all(|(host, other)| *host == moving || allows_move(other))
     }
 
     /// Whether the zones stay as even, and no role that must be kept apart is in the way.

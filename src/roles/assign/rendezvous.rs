@@ -44,7 +44,7 @@ impl PlacementPlanner<'_> {
             let (&from, instance) = hosts.max_by_key(|(from, _)| rank(**from))?;
             let may_move = rank(to) < rank(from)
                 && instance.can_rebalance()
-                && self.are_other_instances_up(row, from)
+                && self.do_other_instances_allow_move(row, from)
                 && !self.is_candidate_stalled(to);
             may_move.then_some((from, to))
         })

@@ -6,6 +6,7 @@ use super::eligibility::{CandidateIndex, HostPool};
 use super::reasons::{PlacementReason, RemovalReason};
 use super::{ClaimState, ClaimWithHolder, InstanceId, PlacementInput, RoleSpec, has_successor_taken_over};
 use crate::id::ReplicaId;
+use crate::roles::StartAge;
 use crate::util::sorted_map::SortedMap;
 
 /// An instance that the planner has placed on a candidate.
@@ -15,8 +16,8 @@ pub(super) struct PlacedInstance {
     pub(super) started: InstanceId,
     pub(super) why: PlacementReason,
     pub(super) pinned: bool,
-    /// See [`PlacementInput::is_start_awaited`].
-    pub(super) is_starting: bool,
+    /// See [`PlacementInput::awaited_start`].
+    pub(super) start: Option<StartAge>,
 }
 
 impl PlacedInstance {
@@ -31,7 +32,7 @@ impl PlacedInstance {
 
     /// Whether a move to this candidate is under way. The pin expires, so a start that hangs frees its place.
     pub(super) fn is_move_in_flight(&self) -> bool {
-        self.why == PlacementReason::Reserved || (self.pinned && self.is_starting)
+        self.why == PlacementReason::Reserved || (self.pinned && self.start.is_some())
     }
 
     /// Whether the instance may be moved for balance: it is neither pinned nor being handed over.
@@ -106,7 +107,7 @@ pub(super) fn role_plan_from_claims<'a>(
                     started,
                     why: PlacementReason::Incumbent,
                     pinned,
-                    is_starting: input.is_start_awaited(spec, &holding.claim),
+                    start: input.awaited_start(spec, &holding.claim),
                 },
             );
         }
@@ -123,7 +124,7 @@ pub(super) fn role_plan_from_claims<'a>(
                 started,
                 why: PlacementReason::Reserved,
                 pinned: false,
-                is_starting: false,
+                start: None,
             });
             reserved.started = reserved.started.min(started);
         }

@@ -49,7 +49,7 @@ impl InputFixture {
             roster: *roster,
             balance: *balance,
             calm: *calm,
-            awaits_starts: true,
+            start_wait: crate::roles::StartWait::Bounded,
         };
         let mut piece = |section, piece: &[u8]| pieces.push((section, piece.to_vec()));
         input.fingerprint_view(&mut piece);
@@ -141,7 +141,7 @@ fn an_instance_is_surplus_only_if_each_assigned_host_keeps_one() {
             roster,
             balance,
             calm,
-            awaits_starts: true,
+            start_wait: crate::roles::StartWait::Bounded,
         };
         (input.has_surplus_instances("r"), input.is_surplus_instance("r", larry, hosts))
     };

@@ -186,6 +186,11 @@ impl RoleSpec {
         self.count == Self::EVERY_NODE
     }
 
+    /// Whether rebalancing keeps the other instances up while one moves.
+    pub(crate) fn has_fixed_count_above_one(&self) -> bool {
+        self.count > 1 && !self.is_on_every_node()
+    }
+
     /// Sets the revision, see [`RoleSpec::revision`](field@Self::revision).
     #[must_use]
     pub fn revision(mut self, revision: u64) -> Self {

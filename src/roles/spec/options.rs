@@ -80,7 +80,7 @@ pub struct Restarts {
     #[serde(with = "crate::time::span")]
     pub backoff_max: Duration,
     /// How long the node does not get the role again after it gave up. If every node is excluded, the role runs nowhere
-    /// during this time; with the default `Restarts`, only for `backoff_max`.
+    /// during this time; with the default `Restarts`, only until `backoff_max` after a node's last failure.
     #[serde(with = "crate::time::span")]
     pub exclusion: Duration,
 }

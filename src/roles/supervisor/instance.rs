@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::super::{Claim, ClaimState, FencingToken, InstanceId, Restarts, RoleSpec};
+use super::super::{Claim, ClaimState, FencingToken, InstanceId, Restarts, RoleSpec, StartAge};
 use super::failure_history::{AfterFailure, FailureHistory};
 use crate::id::ReplicaId;
 use crate::time::span::saturating_millis;
@@ -35,7 +35,7 @@ pub(super) enum RoleInstancePhase {
     /// The task ended; the claim stays until the successor has claimed the role.
     Stopped { to: ReplicaId },
     /// The task failed too often.
-    Excluded { until: Instant, until_wall_time: WallTime, why: String, is_shortened: bool },
+    Excluded { since: Instant, until: Instant, until_wall_time: WallTime, why: String, is_shortened: bool },
 }
 
 #[derive(Clone, Debug)]
@@ -54,6 +54,9 @@ pub(super) struct RoleInstance {
     pub(super) handed: Option<Bytes>,
     pub(super) failures: FailureHistory,
     pub(super) launched_at: Instant,
+    /// Since when no task of this instance has been up. A restart after a failed start does not reset it.
+    pub(super) starting_since: Option<Instant>,
+    start_age: StartAge,
     /// The claim as last written.
     pub(super) published_claim: Option<Claim>,
     /// The entry of this instance in the supervisor's set of deadlines.
@@ -72,6 +75,8 @@ impl RoleInstance {
             handed: None,
             failures: FailureHistory::default(),
             launched_at: Instant::ZERO,
+            starting_since: None,
+            start_age: StartAge::Recent,
             published_claim: None,
             scheduled_deadline: None,
         }
@@ -90,7 +95,11 @@ impl RoleInstance {
                 ClaimState::Failed { why: why.clone(), until: *shown }
             }
         };
-        let handed = self.handed.clone().filter(|_| matches!(self.phase, RoleInstancePhase::Stopped { .. }));
+        let handed = match state {
+            ClaimState::Stopped { .. } => self.handed.clone(),
+            ClaimState::Starting | ClaimState::Backoff => self.start_age.encode(),
+            _ => None,
+        };
         Claim { started: self.started, token: self.token, state, pinned: self.pinned_until.is_some(), handed }
     }
 
@@ -100,7 +109,25 @@ impl RoleInstance {
             RoleInstancePhase::Backoff { until } | RoleInstancePhase::Excluded { until, .. } => Some(until),
             _ => None,
         };
-        phase.into_iter().chain(self.pinned_until).min()
+        phase.into_iter().chain(self.pinned_until).chain(self.start_ages_at()).min()
+    }
+
+    /// When the start reaches its next [`StartAge`], if other instances wait for it.
+    fn start_ages_at(&self) -> Option<Instant> {
+        let since = self.starting_since.filter(|_| self.spec.has_fixed_count_above_one())?;
+        Some(since + self.start_age.next()?.threshold())
+    }
+
+    pub(super) fn advance_start_age(&mut self, now: Instant) {
+        if self.start_ages_at().is_some_and(|at| at <= now) {
+            self.start_age = self.start_age.next().unwrap_or(self.start_age);
+        }
+    }
+
+    pub(super) fn on_task_up(&mut self) {
+        self.phase = RoleInstancePhase::Running;
+        self.starting_since = None;
+        self.start_age = StartAge::Recent;
     }
 
     /// Replaces the spec. Returns whether the task must restart for it.
@@ -128,6 +155,7 @@ impl RoleInstance {
                 self.pinned_until = None;
                 let length = self.failures.exclusion(restarts);
                 RoleInstancePhase::Excluded {
+                    since: now.instant,
                     until: now.instant + length,
                     until_wall_time: wall_time_after(now, length),
                     why: truncate_failure_reason(why),
@@ -137,16 +165,17 @@ impl RoleInstance {
         };
     }
 
-    /// For a role that lacks an instance: ends an exclusion after the longest backoff. That stands even if another node
-    /// tries first, or the same broken node could be the first each time.
+    /// For a role that lacks an instance: ends an exclusion once the longest backoff has passed since the last failure.
+    /// That stands even if another node tries first, or the same broken node could be the first each time.
     pub(super) fn shorten_exclusion(&mut self, now: Now) {
         let restarts = self.spec.restarts;
-        if let RoleInstancePhase::Excluded { until, until_wall_time, is_shortened, .. } = &mut self.phase
-            && restarts == Restarts::default()
-            && *until > now.instant + restarts.backoff_max
-        {
-            *until = now.instant + restarts.backoff_max;
-            *until_wall_time = wall_time_after(now, restarts.backoff_max);
+        let RoleInstancePhase::Excluded { since, until, until_wall_time, is_shortened, .. } = &mut self.phase else {
+            return;
+        };
+        let retry_at = now.instant.max(*since + restarts.backoff_max);
+        if restarts == Restarts::default() && *until > retry_at {
+            *until = retry_at;
+            *until_wall_time = wall_time_after(now, retry_at.since(now.instant));
             *is_shortened = true;
         }
     }

@@ -159,7 +159,7 @@ impl RoleSupervisor {
             instance.handed.clone_from(handed);
         }
         match (&instance.phase, event) {
-            (RoleInstancePhase::Starting, RoleReport::Running { .. }) => instance.phase = RoleInstancePhase::Running,
+            (RoleInstancePhase::Starting, RoleReport::Running { .. }) => instance.on_task_up(),
             (_, RoleReport::Running { .. }) => return,
             (_, RoleReport::Stays { .. }) => return self.on_move_declined(now, role),
             (RoleInstancePhase::Starting | RoleInstancePhase::Running, RoleReport::Failed { why, .. }) => {
@@ -220,7 +220,7 @@ impl RoleSupervisor {
         running.map(|(role, instance)| (role.as_str(), instance.task, &*instance.spec))
     }
 
-    /// Restarts the tasks that are due, and ends exclusions and pins that are over.
+    /// Restarts the tasks that are due, ends exclusions and pins that are over, and publishes overdue starts.
     pub fn on_deadline(&mut self, now: Now, stamps: &mut dyn FnMut() -> Stamp) {
         let due = self.deadlines.iter().take_while(|(due, _)| *due <= now.instant);
         for role in due.map(|(_, role)| role.clone()).collect::<Vec<_>>() {
@@ -228,6 +228,7 @@ impl RoleSupervisor {
             if instance.pinned_until.is_some_and(|until| until <= now.instant) {
                 instance.pinned_until = None;
             }
+            instance.advance_start_age(now.instant);
             match instance.phase {
                 RoleInstancePhase::Backoff { until } if until <= now.instant => {
                     let (started, token) = self.issue_instance_id(&role, stamps());
@@ -265,6 +266,11 @@ impl RoleSupervisor {
     /// The roles that this node has an instance of, in any state.
     pub fn hosted_role_names(&self) -> impl Iterator<Item = &String> {
         self.instances.keys()
+    }
+
+    /// Whether outputs wait, so that the claims may be behind the instances.
+    pub(crate) fn has_outputs(&self) -> bool {
+        !self.outputs.is_empty()
     }
 
     /// The next output to carry out.
@@ -382,6 +388,7 @@ impl RoleSupervisor {
         (instance.started, instance.task, instance.token) = (started, started, token);
         instance.phase = RoleInstancePhase::Starting;
         instance.launched_at = now.instant;
+        instance.starting_since.get_or_insert(now.instant);
         let (spec, handed) = (Arc::clone(&instance.spec), instance.handed.take());
         self.publish_claim(role);
         self.outputs.push_back(SupervisorOutput::PublishToken { role: role.to_owned(), token, started });

@@ -27,7 +27,7 @@ fn stable_cluster(nodes: u64, roles: usize) -> OwnedPlacementInput {
         roster: 9,
         balance: Balance::Even,
         calm: true,
-        awaits_starts: true,
+        start_wait: crate::roles::StartWait::Bounded,
     };
     let assignment = assign_roles(&cluster.as_input());
     cluster.apply_assignment(&assignment);

@@ -139,6 +139,8 @@ impl SimulatedHostApp for TestClusterApp {
 
     fn on_status(&mut self, status: Arc<Status>) {
         self.channels.publish_status(status);
+        // On one thread, no task runs before the remaining outputs are carried out.
+        self.channels.wake_status_readers();
     }
 
     fn on_event(&mut self, event: Event) {

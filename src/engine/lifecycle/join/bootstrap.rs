@@ -33,7 +33,7 @@ impl JoinState {
         let has_ended = members.swim.member(sponsor).is_none()
             || members.known_dead.contains(&sponsor)
             || members.leavers.contains_key(&sponsor)
-            || members.reported_left.contains(&sponsor);
+            || members.reports.left.contains(&sponsor);
         !has_ended && now.since(lost_at) < LOST_SPONSOR_WAIT
     }
 

@@ -53,7 +53,7 @@ fn assign_with_balance(
         roster: 0,
         balance,
         calm,
-        awaits_starts: true,
+        start_wait: crate::roles::StartWait::Bounded,
     });
     roles.iter().map(|spec| (spec.name.clone(), assignment.hosts(&spec.name)[0])).collect()
 }

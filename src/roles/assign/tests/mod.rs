@@ -27,7 +27,7 @@ const EMPTY_STICKY_INPUT: PlacementInput<'static> = PlacementInput {
     roster: 0,
     balance: Balance::Sticky,
     calm: true,
-    awaits_starts: true,
+    start_wait: crate::roles::StartWait::Bounded,
 };
 
 fn candidate(n: u64, kinds: &[&str]) -> Candidate {

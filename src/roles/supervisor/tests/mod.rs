@@ -87,7 +87,7 @@ impl SupervisorHarness {
             roster: 0,
             balance: Balance::Sticky,
             calm: true,
-            awaits_starts: true,
+            start_wait: crate::roles::StartWait::Bounded,
         };
         let (now, stamp) = (self.now(), &mut self.stamp);
         let mut draw = || {
@@ -182,7 +182,7 @@ impl SupervisorHarness {
             roster: 0,
             balance: Balance::Sticky,
             calm: true,
-            awaits_starts: true,
+            start_wait: crate::roles::StartWait::Bounded,
         };
         self.supervisor.on_task_report(self.now(), event, &without_free_host);
         self.drain_outputs()
