@@ -10,7 +10,7 @@ use unisono::error::CallError;
 use unisono::testkit::TestCluster;
 
 use crate::workloads::SECOND;
-use crate::workloads::traffic::{Caller, Clerk, MILLISECOND, Office, Target, Traffic};
+use crate::workloads::traffic::{Caller, Clerk, DEFAULT_TIMEOUT, MILLISECOND, Office, Target, Traffic};
 
 const SERIAL_TARGETS: [Target; 6] =
     [Target::Role, Target::LocalRole, Target::LocalServer, Target::Entity, Target::LocalEntity, Target::SavedEntity];
@@ -175,4 +175,20 @@ fn a_handler_that_is_too_slow_for_an_outer_timeout_still_answers_patient_callers
     traffic.callers.extend(patient.stream(150, SECOND / 10));
     let tally = traffic.run(1);
     assert!(tally.refused == 0 && tally.answered >= 150, "{tally:?}");
+}
+
+/// The mailbox learns an outer timeout for the calls that have one inner timeout, whoever makes them.
+#[test]
+fn a_longer_timeout_protects_background_calls_beside_impatient_ones() {
+    let background_tally = |timeout| {
+        TestCluster::run(1, |cluster| async move {
+            let office = Office::start(&cluster).await;
+            let caller = Caller::new(SECOND / 10);
+            let impatient = Caller { outer_timeout: Some(SECOND), ..caller }.stream(900, SECOND / 15);
+            let background = Caller { timeout, ..caller }.stream(300, SECOND / 5);
+            tokio::join!(office.offer(Target::Role, impatient), office.offer(Target::Role, background)).1
+        })
+    };
+    assert!(background_tally(DEFAULT_TIMEOUT).refused > 0);
+    assert_eq!(background_tally(2 * DEFAULT_TIMEOUT).answered, 300);
 }
