@@ -2,12 +2,15 @@
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use tokio::time::{sleep, timeout};
-use unisono::entity::{EntityContext, EntitySpec};
-use unisono::error::{CastError, LeaveError};
+use unisono::entity::EntitySpec;
+use unisono::error::{CastError, LeaveError, RemoveRoleError};
 use unisono::job::{JobContext, QueueSpec};
+use unisono::member::Ended;
 use unisono::role::RoleResult;
 use unisono::server::{ServerConfig, ServerContext, ServerResult};
 use unisono::table::{Change, Lagged};
@@ -100,6 +103,92 @@ fn a_leave_that_is_retried_under_a_short_timeout_gives_its_result() {
     });
 }
 
+/// As `futures::executor::block_on`.
+fn block_on<T>(future: impl Future<Output = T>) -> T {
+    struct Unpark(std::thread::Thread);
+    impl Wake for Unpark {
+        fn wake(self: Arc<Self>) {
+            self.0.unpark();
+        }
+    }
+    let waker = Waker::from(Arc::new(Unpark(std::thread::current())));
+    let mut future = std::pin::pin!(future);
+    loop {
+        match future.as_mut().poll(&mut Context::from_waker(&waker)) {
+            Poll::Ready(output) => return output,
+            Poll::Pending => std::thread::park(),
+        }
+    }
+}
+
+#[test]
+fn a_leave_returns_under_a_foreign_executor_that_blocks_the_only_thread() {
+    for was_cancelled in [false, true] {
+        let (sender, result) = std::sync::mpsc::channel();
+        let application = async move {
+            let node = Cluster::builder().name("test-drop-guard").bind("127.0.0.1").port(0).start().await.unwrap();
+            node.wait_ready(LONG).await.unwrap();
+            node.table::<u8, Lww<()>>("rows").unwrap().insert(&1, &()).unwrap();
+            // A task may have spent its whole budget when it drops a guard.
+            while tokio::task::coop::has_budget_remaining() {
+                tokio::task::coop::consume_budget().await;
+            }
+            let early = if was_cancelled { node.leave().now_or_never() } else { None };
+            sender.send(early.unwrap_or_else(|| block_on(node.leave_within(5 * SECOND)))).unwrap();
+        };
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        std::thread::spawn(move || runtime.block_on(application));
+        assert_eq!(result.recv_timeout(LONG).unwrap().unwrap().rows, 1);
+    }
+}
+
+#[test]
+fn a_role_that_finishes_during_a_leave_removes_itself() {
+    static RUNS: AtomicU32 = AtomicU32::new(0);
+    let batch = |context: RoleContext| async move {
+        RUNS.fetch_add(1, Ordering::Relaxed);
+        context.stopped().await;
+        let cluster = context.cluster();
+        assert!(matches!(cluster.remove_role("elsewhere").await, Err(RemoveRoleError::Gone(_))));
+        Ok(cluster.remove_role(context.role()).await.map(drop)?)
+    };
+    TestCluster::run(1, |cluster| async move {
+        let nodes =
+            cluster.start_all(["larry", "gary"], move |builder| builder.role_kind("batch", batch)).await.unwrap();
+        cluster.settle().await.unwrap();
+        nodes[0].add_role(RoleSpec::new("batch")).await.unwrap();
+        cluster.settle().await.unwrap();
+        cluster.node(cluster.running("batch")[0].as_str()).leave().await.unwrap();
+        let state = cluster.converged_state().strict().await.unwrap();
+        assert_eq!((RUNS.load(Ordering::Relaxed), state.instances().len()), (1, 0));
+    });
+}
+
+#[test]
+fn a_replaced_process_loses_only_the_rows_that_no_member_has_acknowledged() {
+    for writes_late in [false, true] {
+        TestCluster::run(1, |cluster| async move {
+            let [larry, _gary] = cluster.start_all(["larry", "gary"], |builder| builder).await.unwrap();
+            larry.wait_ready(LONG).await.unwrap();
+            let cars = larry.table::<u8, Lww<()>>("cars").unwrap();
+            cars.insert(&1, &()).unwrap();
+            cluster.advance(SECOND).await;
+            cluster.freeze("larry");
+            cluster.start_on("spare", "larry", |builder| builder).await.unwrap();
+            cluster.advance(10 * SECOND).await;
+            if writes_late {
+                cars.insert(&2, &()).unwrap();
+            }
+            cluster.resume("larry");
+            assert_eq!(larry.wait_ended().await, Err(Ended::NameTaken));
+            match larry.leave().await {
+                Ok(lost) => assert!(lost.is_empty() && !writes_late),
+                Err(error) => assert!(error.unsaved().unwrap().rows == 1 && writes_late, "{error}"),
+            }
+        });
+    }
+}
+
 #[test]
 fn a_leave_completes_if_a_job_or_a_server_awaits_it() {
     for is_job in [true, false] {
@@ -140,32 +229,21 @@ fn a_local_call_that_expires_as_it_is_dequeued_is_a_timeout() {
     });
 }
 
+/// For servers. `batch_readers` has the bound of roles and entities, which is one mailbox.
 #[test]
 fn a_backlog_lets_other_tasks_run() {
     const BACKLOG: u32 = 1_000;
     static COUNT: OnceLock<Arc<AtomicU32>> = OnceLock::new();
     let count = COUNT.get_or_init(Arc::default);
-    let entity = move |context: EntityContext<u8>| async move {
-        let mut mailbox = context.mailbox::<Meter>();
-        while mailbox.next().await.is_some() {
-            count.fetch_add(1, Ordering::Relaxed);
-        }
-        Ok(())
-    };
     let setup = move |builder: Builder| {
-        builder
-            .entity_kind(EntitySpec::new("meter").shards(1).mailbox_capacity(BACKLOG as usize), entity)
-            .reachable_server_kind("meter", move |_| Meter(Arc::clone(count)))
-            .role(RoleSpec::new("meter"))
+        builder.reachable_server_kind("meter", move |_| Meter(Arc::clone(count))).role(RoleSpec::new("meter"))
     };
     TestCluster::run(1, |cluster| async move {
         let node = cluster.start("larry", setup).await.unwrap();
         cluster.settle().await.unwrap();
-        let sources: [&dyn Fn(u32); 3] = [
-            &|_| node.role::<Meter>("meter").cast(()).unwrap(),
-            &|_| node.entity::<Meter>("meter", &0_u8).unwrap().cast(()).unwrap(),
-            &|key| node.server::<Meter>("meter").unwrap().table().insert(&key, &()).unwrap(),
-        ];
+        let sources: [&dyn Fn(u32); 2] = [&|_| node.role::<Meter>("meter").cast(()).unwrap(), &|key| {
+            node.server::<Meter>("meter").unwrap().table().insert(&key, &()).unwrap()
+        }];
         for send in sources {
             for number in 0..BACKLOG {
                 send(number);

@@ -13,6 +13,7 @@
 mod admin_operations;
 mod architecture;
 mod backup;
+mod batch_readers;
 mod cancellation;
 mod clocks;
 mod config_files;

@@ -69,6 +69,11 @@ fn a_recording_of_an_earlier_build_lists_all_its_steps() {
 }
 
 #[test]
+fn a_recording_of_release_0_1_5_replays_to_its_end() {
+    assert_eq!(lists_all_steps(&fixture("0.1.5", "run"), "0.1.5", "0.1.5 (format 2)"), None);
+}
+
+#[test]
 fn a_recording_that_diverges_names_its_version_and_lists_the_rest() {
     let scratch = ScratchDir::new("earlier");
     for (name, version) in RECORDINGS {

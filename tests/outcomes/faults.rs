@@ -96,11 +96,14 @@ async fn run(cluster: TestCluster, fault: Fault) -> Outcome {
     let began = Instant::now();
     let mut requests = JoinSet::new();
     let mut without_instance = Duration::ZERO;
+    let mut with_surplus = Duration::ZERO;
     tokio::join!(inject(&cluster, fault), async {
         for number in 0..REQUESTS {
             requests.spawn(handle_request(web.clone(), number));
-            if cluster.running("clerk").is_empty() {
-                without_instance += REQUEST_INTERVAL;
+            match cluster.running("clerk").len() {
+                0 => without_instance += REQUEST_INTERVAL,
+                1 => {}
+                _ => with_surplus += REQUEST_INTERVAL,
             }
             sleep(REQUEST_INTERVAL).await;
         }
@@ -114,6 +117,7 @@ async fn run(cluster: TestCluster, fault: Fault) -> Outcome {
         (Metric::Answered, answered.into()),
         (Metric::RowsKept, rows_kept().into()),
         (Metric::SecondsWithoutInstance, without_instance.as_secs_f64()),
+        (Metric::SecondsWithSurplus, with_surplus.as_secs_f64()),
         (Metric::SecondsTaken, began.elapsed().as_secs_f64()),
     ])
 }

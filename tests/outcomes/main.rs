@@ -8,14 +8,26 @@
 
 #![allow(clippy::unwrap_used, clippy::print_stdout, clippy::disallowed_methods, reason = "a test program")]
 
+#[path = "../workloads/batch_readers.rs"]
+mod batch_readers;
 mod calls;
 mod compare;
+#[path = "../workloads/copied_disks.rs"]
+mod copied_disks;
+#[allow(dead_code, reason = "the trials use the rest")]
+#[path = "../workloads/event_mirror.rs"]
+mod event_mirror;
 mod faults;
 mod outcome;
+mod regressions;
 mod roles;
 #[path = "../workloads/slow_roles.rs"]
 mod slow_roles;
+#[path = "../workloads/standbys.rs"]
+mod standbys;
 mod starts;
+#[path = "../workloads/status_readers.rs"]
+mod status_readers;
 #[path = "../workloads/traffic.rs"]
 mod traffic;
 
@@ -24,6 +36,7 @@ use std::process::ExitCode;
 fn main() -> Result<ExitCode, &'static str> {
     let mut workloads = calls::workloads();
     workloads.extend(faults::workloads());
+    workloads.extend(regressions::workloads());
     workloads.extend(roles::workloads());
     workloads.extend(starts::workloads());
     let arguments: Vec<String> = std::env::args().skip(1).collect();

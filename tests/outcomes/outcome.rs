@@ -8,8 +8,16 @@ use serde::{Deserialize, Serialize};
 pub(crate) enum Metric {
     Answered,
     Refused,
+    CastsReceived,
     RowsKept,
+    RemovedRowsBack,
+    /// Events and task starts that came before the status that shows them.
+    StaleReads,
+    /// The difference between the most and the fewest instances on a node, at the end.
+    Imbalance,
     SecondsWithoutInstance,
+    /// With more instances than the role's count.
+    SecondsWithSurplus,
     /// In virtual time.
     SecondsTaken,
 }
@@ -33,8 +41,9 @@ impl Metric {
         match self {
             Self::Answered => new < old * 0.98,
             Self::Refused => old == 0.0 && new > 0.0 && has_fewer_answers,
-            Self::RowsKept => new < old,
-            Self::SecondsWithoutInstance => new > old * 1.1 + 0.5,
+            Self::CastsReceived | Self::RowsKept => new < old,
+            Self::RemovedRowsBack | Self::StaleReads | Self::Imbalance => new > old,
+            Self::SecondsWithoutInstance | Self::SecondsWithSurplus => new > old * 1.1 + 0.5,
             Self::SecondsTaken => new > old * 1.1 + 0.5 && !has_more_answers,
         }
     }

@@ -13,7 +13,7 @@ use crate::workloads::saved::{Order, kept_deposits, ledger, read};
 use crate::workloads::steady_writes::SteadyWrites;
 use crate::workloads::{LONG, SECOND};
 
-async fn voters(site: &Site, name: &str) -> usize {
+pub(crate) async fn voters(site: &Site, name: &str) -> usize {
     site.cluster.node(name).explain("gate").await.unwrap().roster
 }
 
@@ -32,7 +32,7 @@ async fn crash_during_initial_sync(site: &Site, name: &str, is_voter: bool) {
     site.cluster.crash(name);
 }
 
-async fn start_with_volume_of(site: &Site, former: &str, name: &str) -> Cluster {
+pub(crate) async fn start_with_volume_of(site: &Site, former: &str, name: &str) -> Cluster {
     site.cluster.disk(name).put_back(&site.cluster.disk(former).copy());
     site.host(name).start().await.unwrap()
 }

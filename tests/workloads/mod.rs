@@ -3,11 +3,15 @@
 #![allow(dead_code, reason = "each test target uses a part of it")]
 
 pub(crate) mod backups;
+pub(crate) mod batch_readers;
 pub(crate) mod clocks;
+#[cfg(feature = "storage")]
+pub(crate) mod copied_disks;
 pub(crate) mod doctor;
 pub(crate) mod durable;
 pub(crate) mod engines;
 pub(crate) mod entities;
+pub(crate) mod event_mirror;
 pub(crate) mod fleet;
 pub(crate) mod folds;
 #[cfg(feature = "storage")]
@@ -26,6 +30,8 @@ pub(crate) mod scenarios;
 #[cfg(feature = "storage")]
 pub(crate) mod sickness;
 pub(crate) mod slow_roles;
+pub(crate) mod standbys;
+pub(crate) mod status_readers;
 pub(crate) mod steady_writes;
 pub(crate) mod successors;
 pub(crate) mod tables;

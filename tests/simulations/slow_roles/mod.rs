@@ -6,12 +6,14 @@ mod trial;
 
 use std::time::Duration;
 
-use unisono::role::{Balance, Handover, Restarts};
-use unisono::testkit::{StateError, TestCluster};
+use unisono::internal::engine::Features;
+use unisono::role::{Balance, Handover, InstanceId, Restarts};
+use unisono::testkit::{NodeOptions, StateError, TestCluster};
 use unisono::{RoleContext, RoleSpec};
 
 use self::invariants::{assert_bounded_downtime, assert_bounded_moves, missing_instances};
 use crate::workloads::slow_roles::Service;
+use crate::workloads::standbys::{Standbys, gap_after_closed_sessions};
 use crate::workloads::{LONG, SECOND};
 
 const HOSTS: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
@@ -133,6 +135,59 @@ fn balancing_takes_down_a_tenth_of_the_instances_and_one_of_each_role() {
             });
         }
     }
+}
+
+/// The instances that are up, as node `a` sees them.
+fn active_instances(cluster: &TestCluster) -> Vec<InstanceId> {
+    cluster.node("a").roles().iter().flat_map(|role| role.running()).map(|host| host.started).collect()
+}
+
+#[test]
+fn standbys_move_after_a_minute_and_active_instances_after_five() {
+    TestCluster::run_seeds(0..3, async |cluster| {
+        let standbys = Standbys::new(Balance::Even);
+        standbys.start(&cluster, &HOSTS[..3]).await;
+        cluster.advance(5 * SECOND).await;
+        standbys.start(&cluster, &HOSTS[3..]).await;
+        let active = active_instances(&cluster);
+        cluster.advance(50 * SECOND).await;
+        assert_eq!((active.len(), standbys.imbalance(&cluster)), (12, 12));
+        cluster.advance(10 * SECOND).await;
+        assert!(standbys.imbalance(&cluster) < 12);
+        cluster.advance(230 * SECOND).await;
+        assert_eq!(active_instances(&cluster), active);
+        cluster.advance(15 * LONG).await;
+        assert_eq!((active_instances(&cluster).len(), standbys.imbalance(&cluster)), (12, 0));
+    });
+}
+
+#[test]
+fn standbys_reach_their_places_by_hash_once_all_members_are_upgraded() {
+    TestCluster::run(1, async |cluster| {
+        cluster.set_engine_options("f", NodeOptions::named("f").features(Features::RELEASE_0_1_5));
+        let standbys = Standbys::new(Balance::Rendezvous);
+        standbys.start(&cluster, &HOSTS[..3]).await;
+        cluster.advance(5 * SECOND).await;
+        standbys.start(&cluster, &HOSTS[3..]).await;
+        cluster.advance(6 * LONG).await;
+        assert!(cluster.node("f").status().agreed && standbys.imbalance(&cluster) == 12);
+        cluster.node("f").leave().await.unwrap();
+        cluster.set_engine_options("f", NodeOptions::named("f"));
+        standbys.start(&cluster, &["f"]).await;
+        cluster.advance(20 * LONG).await;
+        for role in cluster.node("a").roles() {
+            let mut ranking = cluster.node("a").rendezvous_ranking(&role.spec.name);
+            ranking.truncate(3);
+            ranking.sort();
+            assert_eq!(Vec::from_iter(role.hosts.iter().map(|host| host.node.clone())), ranking);
+        }
+    });
+}
+
+#[test]
+fn a_node_whose_last_failure_is_older_than_the_longest_backoff_takes_over_at_once() {
+    let gap = TestCluster::run(1, async |cluster| gap_after_closed_sessions(&cluster).await);
+    assert!(gap < SECOND / 2, "{gap:?}");
 }
 
 #[test]

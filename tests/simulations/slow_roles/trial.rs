@@ -64,7 +64,8 @@ async fn run_trial(cluster: TestCluster) {
     let hosts = &HOSTS[..rng.between(3, 4)];
     let has_released_node = rng.percent(20);
     if has_released_node {
-        cluster.set_engine_options("b", NodeOptions::named("b").features(Features::RELEASE_0_1_4));
+        let release = if cluster.seed().is_multiple_of(2) { Features::RELEASE_0_1_4 } else { Features::RELEASE_0_1_5 };
+        cluster.set_engine_options("b", NodeOptions::named("b").features(release));
     }
     service.start(&cluster, &hosts[..2]).await;
     let began = Instant::now();

@@ -22,6 +22,7 @@ use super::table_workload::{TableUser, TableWorkload};
 use super::transfers::Payments;
 use super::web_nodes::WebNode;
 use crate::excuses;
+use crate::workloads::event_mirror::EventMirror;
 use crate::workloads::jobs::forget_runs;
 use crate::workloads::steady_writes::{BUSY_TABLE, SteadyWrites};
 use crate::workloads::{LONG, SECOND};
@@ -57,6 +58,8 @@ pub(super) struct Process {
     pub(super) node: Cluster,
     pub(super) number: u32,
     pub(super) user: TableUser,
+    /// `None` on a node of an earlier release.
+    pub(super) mirror: Option<EventMirror>,
     /// Whether it has taken part in the last calm, and has not been hurt since.
     pub(super) holds_all: bool,
     pub(super) pause: Option<Pause>,
@@ -283,6 +286,7 @@ impl World {
         let node = self.cluster.start_on(&self.hosts[host].machine, NAMES[host], configure).await.unwrap();
         self.log(format_args!("n{host} starts as {}", node.replica()));
         self.follow_events(&node);
+        let mirror = (host != 0 || !self.setup.is_mixed()).then(|| EventMirror::follow(&node));
         if self.setup.has_entities {
             self.bystanders.subscribe(&node, number);
         }
@@ -290,7 +294,7 @@ impl World {
             writes.add(&node);
         }
         let user = self.open_tables(host, &node);
-        self.hosts[host].process = Some(Process { node, number, user, holds_all: false, pause: None });
+        self.hosts[host].process = Some(Process { node, number, user, mirror, holds_all: false, pause: None });
         self.hosts[host].has_run = true;
         self.hosts[host].has_left = false;
         self.cut_off_side();
@@ -362,6 +366,7 @@ impl World {
     /// Notes what has happened since the last look, and checks what the processes see.
     pub(super) fn observe(&mut self) {
         self.read_events();
+        self.check_order_of_events();
         self.observe_clocks();
         self.observe_tables();
         if self.checks_entities {
@@ -435,6 +440,7 @@ impl World {
             return false;
         }
         self.cold_start = None;
+        self.check_members_from_events();
         let are_all_there = are_all_there && !self.hosts.iter().any(|host| host.has_disk_fault);
         let have_disks_met = self.running_disks() > 1;
         for (number, host) in self.hosts.iter_mut().enumerate() {

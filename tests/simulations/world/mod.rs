@@ -15,6 +15,7 @@ mod bystanders;
 mod clocks;
 mod disks;
 mod errands;
+mod events;
 mod failovers;
 mod fault_log;
 mod hosts;

@@ -14,6 +14,7 @@ use super::tables::Kind;
 use crate::workloads::jobs::{Reminder, queue_spec, reminder_spec, with_queue};
 use crate::workloads::saved::Ledger;
 use crate::workloads::saved::site::{FIVE_MINUTES, with_gate};
+use crate::workloads::status_readers::with_idle_roles;
 use crate::workloads::transfers::{Account, account_spec, transfer, transfer_spec};
 
 pub(super) const EVICT_AFTER: Duration = Duration::from_secs(20);
@@ -121,6 +122,8 @@ pub(crate) struct Setup {
     pub(super) has_previous_release: bool,
     /// Whether all nodes write through the last heal and the last checks.
     pub(super) is_busy: bool,
+    /// Whether so many roles run that placement is batched.
+    has_many_roles: bool,
     pub(super) commit_interval: Duration,
     /// Whether `wait_for_disks` is longer than any start.
     pub(super) is_patient: bool,
@@ -178,6 +181,7 @@ impl Setup {
             evicts_soon: rng.percent(if has_entities { 65 } else { 20 }),
             has_previous_release: false,
             is_busy: false,
+            has_many_roles: false,
             commit_interval: Duration::ZERO,
             faults: Vec::new(),
         };
@@ -203,7 +207,8 @@ impl Setup {
     pub(super) fn with_turn_of(self, seed: u64) -> Self {
         let has_previous_release = seed.is_multiple_of(7) && !self.has_web_nodes;
         let commit_interval = Duration::from_secs(u64::from(seed.is_multiple_of(3)));
-        Self { is_busy: seed.is_multiple_of(2), has_previous_release, commit_interval, ..self }
+        let has_many_roles = seed % 5 == 1;
+        Self { is_busy: seed.is_multiple_of(2), has_many_roles, has_previous_release, commit_interval, ..self }
     }
 
     pub(super) fn is_mixed(&self) -> bool {
@@ -242,6 +247,9 @@ impl Setup {
         }
         if self.has_entities && !self.is_caller(host) && program != Program::WitnessOnly {
             builder = self.with_entities(with_gate(builder), program);
+        }
+        if self.has_many_roles {
+            builder = with_idle_roles(builder, 20, &Default::default());
         }
         let timing = TimingConfig { evict_after: self.evicts_soon.then_some(EVICT_AFTER), ..TimingConfig::default() };
         builder.timing(timing).stall_timeout(STALL_TIMEOUT).founding(founding)

@@ -1,0 +1,75 @@
+//! A data directory that returns under another name costs its former holder the vote, and nothing else.
+
+use unisono::internal::engine::Features;
+use unisono::testkit::{NodeOptions, TestCluster};
+
+use crate::majority_starts::{start_with_volume_of, voters};
+use crate::web_nodes::{join, with_one_history};
+use crate::workloads::SECOND;
+use crate::workloads::copied_disks::{leaders_among_clones, removed_rows_after_snapshot};
+use crate::workloads::saved::site::{NAMES, Site};
+
+async fn move_all_volumes(site: &Site) {
+    for (former, name) in NAMES.into_iter().zip(["x", "y", "z"]) {
+        site.cluster.unplug(former);
+        start_with_volume_of(site, former, name).await;
+        site.cluster.advance(6 * SECOND).await;
+    }
+}
+
+#[test]
+fn removed_rows_stay_removed_when_the_original_of_a_snapshot_returns() {
+    TestCluster::run_seeds(0..5, async |cluster| assert_eq!(removed_rows_after_snapshot(&cluster).await, 0));
+}
+
+#[test]
+fn hosts_from_one_image_keep_one_majority() {
+    TestCluster::run_seeds(0..5, async |cluster| assert_eq!(leaders_among_clones(&cluster).await, [1; 20]));
+}
+
+#[test]
+fn the_original_votes_again_when_it_returns_and_never_loses_its_vote_again() {
+    with_one_history(async |site| {
+        site.open(&NAMES).await;
+        let _first = site.cluster.partition(&[&["c"]]);
+        site.cluster.advance(10 * SECOND).await;
+        start_with_volume_of(site, "c", "copy").await;
+        let _second = site.cluster.partition(&[&["c"]]);
+        site.cluster.advance(10 * SECOND).await;
+        assert_eq!(voters(site, "a").await, 3);
+        site.cluster.heal();
+        site.cluster.advance(10 * SECOND).await;
+        assert_eq!([voters(site, "a").await, voters(site, "c").await], [4, 4]);
+        let _third = site.cluster.partition(&[&["c"]]);
+        site.cluster.advance(10 * SECOND).await;
+        assert_eq!(voters(site, "a").await, 4);
+    });
+}
+
+#[test]
+fn a_withdrawal_survives_restarts_in_turn_and_a_rollback() {
+    for release in [Features::OURS, Features::RELEASE_0_1_5, Features::RELEASE_0_1_4] {
+        with_one_history(async |site| {
+            site.open(&NAMES).await;
+            move_all_volumes(site).await;
+            for name in ["x", "y", "z"] {
+                site.cluster.node(name).leave().await.unwrap();
+                site.cluster.set_engine_options(name, NodeOptions::named(name).features(release));
+                join(site, site.host(name)).await;
+                site.cluster.advance(5 * SECOND).await;
+                assert_eq!((voters(site, name).await, site.gate_hosts().len()), (3, 1), "{release:?}");
+            }
+            site.audit("x").await;
+        });
+    }
+}
+
+#[test]
+fn containers_regain_their_majority_beside_a_node_of_release_0_1_5() {
+    with_one_history(async |site| {
+        site.cluster.set_engine_options("c", NodeOptions::named("c").features(Features::RELEASE_0_1_5));
+        site.open(&NAMES).await;
+        move_all_volumes(site).await;
+        assert_eq!((voters(site, "x").await, site.gate_hosts().len()), (3, 1));
+    });
+}
