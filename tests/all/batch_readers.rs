@@ -2,6 +2,7 @@
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
+use futures_util::FutureExt as _;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 use unisono::entity::{EntityContext, EntitySpec};
@@ -28,7 +29,8 @@ fn a_mailbox_that_never_runs_empty_yields_after_its_budget_and_its_backlog() {
     let is_first_lap = || COUNT.fetch_add(1, Ordering::Relaxed) < 2 * BACKLOG;
     let role = move |context: RoleContext| async move {
         let mut mailbox = context.mailbox::<Clerk>();
-        while mailbox.next().await.is_some() && is_first_lap() {
+        // `now_or_never` swallows the first request to yield.
+        while (mailbox.next().now_or_never().is_some() || mailbox.next().await.is_some()) && is_first_lap() {
             context.cluster().role::<Clerk>("echo").cast(())?;
         }
         context.stopped().await;
@@ -36,7 +38,7 @@ fn a_mailbox_that_never_runs_empty_yields_after_its_budget_and_its_backlog() {
     };
     let entity = move |context: EntityContext<u8>| async move {
         let mut mailbox = context.mailbox::<Clerk>();
-        while mailbox.next().await.is_some() && is_first_lap() {
+        while (mailbox.next().now_or_never().is_some() || mailbox.next().await.is_some()) && is_first_lap() {
             context.cluster().entity::<Clerk>("echo", &0_u8)?.cast(())?;
         }
         std::future::pending().await

@@ -12,7 +12,13 @@ pub(crate) struct BudgetOverdraft(Option<usize>);
 impl BudgetOverdraft {
     /// Whether the next message is taken without budget. Later arrivals are not covered, so a busy task still yields.
     pub(super) fn covers_next(&mut self, queued: impl FnOnce() -> usize) -> bool {
-        self.0 = if has_budget_remaining() { None } else { self.0.unwrap_or_else(queued).checked_sub(1) };
-        self.0.is_some()
+        if has_budget_remaining() {
+            self.0 = None;
+            return false;
+        }
+        // It stays at 0 until there is budget again: `now_or_never` swallows the yield that is asked for.
+        let left = self.0.unwrap_or_else(queued);
+        self.0 = Some(left.saturating_sub(1));
+        left > 0
     }
 }
