@@ -143,6 +143,15 @@ fn a_leave_returns_under_a_foreign_executor_that_blocks_the_only_thread() {
 }
 
 #[test]
+fn a_leave_returns_an_error_at_once_if_the_runtime_of_the_caller_has_shut_down() {
+    let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let (running, ended) = (runtime(), runtime().handle().clone());
+    let node = running.block_on(Cluster::builder().name("test-late-guard").bind("127.0.0.1").port(0).start()).unwrap();
+    let _context = ended.enter();
+    assert!(matches!(block_on(node.leave()), Err(LeaveError::Gone(Ended::Runtime))));
+}
+
+#[test]
 fn a_role_that_finishes_during_a_leave_removes_itself() {
     static RUNS: AtomicU32 = AtomicU32::new(0);
     let batch = |context: RoleContext| async move {
@@ -242,7 +251,7 @@ fn a_backlog_lets_other_tasks_run() {
         let node = cluster.start("larry", setup).await.unwrap();
         cluster.settle().await.unwrap();
         let sources: [&dyn Fn(u32); 2] = [&|_| node.role::<Meter>("meter").cast(()).unwrap(), &|key| {
-            node.server::<Meter>("meter").unwrap().table().insert(&key, &()).unwrap()
+            node.server::<Meter>("meter").unwrap().table().insert(&key, &()).unwrap();
         }];
         for send in sources {
             for number in 0..BACKLOG {

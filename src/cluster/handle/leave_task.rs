@@ -40,20 +40,25 @@ pub(super) struct LeaveTask {
 impl LeaveTask {
     /// The task runs on the caller's runtime, because that of the node ends before the leave does.
     pub(super) async fn run(node: &Node, leave: BoxFuture<'static, LeaveResult>) -> LeaveResult {
-        // A runtime that is shutting down drops the task at once. `shared` keeps the future then.
         let shared = leave.shared();
         let future = shared.downgrade().expect("the future has not been polled");
-        let leave = SpawnedLeave { task: tokio::spawn(shared.clone()), future };
+        let leave = SpawnedLeave { task: tokio::spawn(shared), future };
         Self { leave: Some(leave), unclaimed: node.extensions.get_or_default() }.join().await
     }
 
     async fn join(mut self) -> LeaveResult {
         let SpawnedLeave { task, future } = self.leave.as_mut().expect("only this method takes the result");
-        // Under a foreign `block_on`, nothing refills the cooperative budget of the blocked task.
-        let joined = match future.upgrade() {
-            Some(future) => Ok(unconstrained(future).await),
-            None => unconstrained(task).await,
+        let joined = async {
+            let Some(future) = future.upgrade() else { return task.await };
+            // A runtime that shuts down cancels the task. Its timers and other tasks would never wake the future.
+            tokio::select! {
+                biased;
+                joined = task => joined,
+                result = future => Ok(result),
+            }
         };
+        // Under a foreign `block_on`, nothing refills the cooperative budget of the blocked task.
+        let joined = unconstrained(joined).await;
         self.leave = None;
         match joined {
             Ok(result) => result,
