@@ -34,8 +34,8 @@ pub(super) enum RoleInstancePhase {
     Draining { to: Option<ReplicaId> },
     /// The task ended; the claim stays until the successor has claimed the role.
     Stopped { to: ReplicaId },
-    /// The task failed too often.
-    Excluded { since: Instant, until: Instant, until_wall_time: WallTime, why: String, is_shortened: bool },
+    /// The task failed too often. `since` is `None` if its last start failed only after the longest backoff.
+    Excluded { since: Option<Instant>, until: Instant, until_wall_time: WallTime, why: String, is_shortened: bool },
 }
 
 #[derive(Clone, Debug)]
@@ -147,6 +147,7 @@ impl RoleInstance {
     pub(super) fn on_task_failed(&mut self, now: Now, why: &str, chance: u8, has_free_host: impl FnOnce() -> bool) {
         let restarts = self.spec.restarts;
         let run_time = now.instant.since(self.launched_at);
+        let was_slow_start = matches!(self.phase, RoleInstancePhase::Starting) && run_time > restarts.backoff_max;
         self.phase = match self.failures.record(now.instant, run_time, restarts, has_free_host) {
             AfterFailure::Restart { failures_in_window } => RoleInstancePhase::Backoff {
                 until: now.instant + restart_backoff(restarts, failures_in_window, chance),
@@ -155,7 +156,7 @@ impl RoleInstance {
                 self.pinned_until = None;
                 let length = self.failures.exclusion(restarts);
                 RoleInstancePhase::Excluded {
-                    since: now.instant,
+                    since: (!was_slow_start).then_some(now.instant),
                     until: now.instant + length,
                     until_wall_time: wall_time_after(now, length),
                     why: truncate_failure_reason(why),
@@ -172,7 +173,8 @@ impl RoleInstance {
         let RoleInstancePhase::Excluded { since, until, until_wall_time, is_shortened, .. } = &mut self.phase else {
             return;
         };
-        let retry_at = now.instant.max(*since + restarts.backoff_max);
+        // Another slow start would hold the role for longer than it takes a healthy host to restart.
+        let retry_at = now.instant.max(since.unwrap_or(now.instant) + restarts.backoff_max);
         if restarts == Restarts::default() && *until > retry_at {
             *until = retry_at;
             *until_wall_time = wall_time_after(now, retry_at.since(now.instant));

@@ -9,9 +9,10 @@ use std::time::Duration;
 use unisono::internal::engine::Features;
 use unisono::role::{Balance, Handover, InstanceId, Restarts};
 use unisono::testkit::{NodeOptions, StateError, TestCluster};
-use unisono::{RoleContext, RoleSpec};
+use unisono::{Builder, RoleContext, RoleSpec};
 
 use self::invariants::{assert_bounded_downtime, assert_bounded_moves, missing_instances};
+use crate::workloads::jobs::holds_within;
 use crate::workloads::slow_roles::Service;
 use crate::workloads::standbys::{Standbys, gap_after_closed_sessions};
 use crate::workloads::{LONG, SECOND};
@@ -233,5 +234,32 @@ fn an_error_of_the_last_flush_is_reported() {
         cluster.settle().await.unwrap();
         node.leave().await.unwrap();
         assert!(node.story().to_string().contains("role writer failed while it was stopping: disk full"));
+    });
+}
+
+#[test]
+fn a_node_whose_starts_time_out_does_not_take_the_role_while_the_healthy_host_restarts() {
+    let feed = |context: RoleContext| async move {
+        let starting = context.starting();
+        if context.cluster().node().as_str() == "broken" {
+            tokio::time::sleep(30 * SECOND).await;
+            return Err("the connection timed out".into());
+        }
+        drop(starting);
+        context.stopped().await;
+        Ok(())
+    };
+    TestCluster::run(1, |cluster| async move {
+        let setup = move |builder: Builder| builder.role_kind("feed", feed).role(RoleSpec::new("feed"));
+        let runs_on_healthy = || cluster.running("feed").iter().any(|node| node.as_str() == "healthy");
+        cluster.start("broken", setup).await.unwrap();
+        cluster.advance(2 * SECOND).await;
+        cluster.start("healthy", setup).await.unwrap();
+        assert!(holds_within(400 * SECOND, runs_on_healthy).await);
+        cluster.advance(20 * SECOND).await;
+        cluster.crash("healthy");
+        cluster.advance(2 * SECOND).await;
+        cluster.restart("healthy").await.unwrap();
+        assert!(holds_within(SECOND, runs_on_healthy).await);
     });
 }
