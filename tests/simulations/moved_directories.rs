@@ -73,3 +73,40 @@ fn containers_regain_their_majority_beside_a_node_of_release_0_1_5() {
         assert_eq!((voters(site, "x").await, site.gate_hosts().len()), (3, 1));
     });
 }
+
+#[test]
+fn later_holders_of_a_directory_that_was_once_shared_regain_their_majority() {
+    with_one_history(async |site| {
+        site.open(&["a", "b", "c", "d", "e"]).await;
+        site.cluster.freeze("c");
+        site.cluster.advance(10 * SECOND).await;
+        start_with_volume_of(site, "c", "twin").await;
+        site.cluster.advance(10 * SECOND).await;
+        site.cluster.resume("c");
+        site.cluster.advance(10 * SECOND).await;
+        site.cluster.unplug("c");
+        for [former, name] in [["twin", "x"], ["x", "y"], ["y", "z"]] {
+            site.cluster.unplug(former);
+            site.cluster.advance(10 * SECOND).await;
+            start_with_volume_of(site, former, name).await;
+            site.cluster.advance(10 * SECOND).await;
+            assert_eq!((voters(site, "a").await, site.gate_hosts().len()), (7, 1), "{name}");
+        }
+    });
+}
+
+#[test]
+fn the_last_leave_does_not_wait_for_the_former_holder_of_a_directory() {
+    with_one_history(async |site| {
+        site.open(&NAMES).await;
+        site.cluster.unplug("c");
+        start_with_volume_of(site, "c", "d").await;
+        site.cluster.advance(20 * SECOND).await;
+        for name in ["a", "b"] {
+            site.cluster.node(name).leave().await.unwrap();
+        }
+        let began = site.cluster.elapsed();
+        site.cluster.node("d").leave().await.unwrap();
+        assert!(site.cluster.elapsed() - began < SECOND);
+    });
+}

@@ -80,7 +80,8 @@ impl LeaveState {
         let Some(leaving) = &self.progress else { return false };
         // A process that ends during the leave may be restarting, and its successor can take the rows.
         let had_ended = |member: &ReplicaId| {
-            members.known_dead.contains(member) && members.down_since.get(member).is_some_and(|at| *at <= leaving.since)
+            let was_down = members.down_since.get(member).is_some_and(|at| *at <= leaving.since);
+            (was_down && members.known_dead.contains(member)) || members.withdrawn.contains(member)
         };
         let mut others = members.roster.members().filter(|member| *member != cx.own_id && !had_ended(member));
         // A process that was refused, because a live member has its name, takes over nothing.

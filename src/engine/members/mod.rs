@@ -62,6 +62,8 @@ pub(in crate::engine) struct Members {
     pub(in crate::engine) eager_to_all: usize,
     /// The features that this node and all members of the view have.
     pub(in crate::engine) common_features: Features,
+    /// The members outside the view whose data directories run under other names.
+    pub(in crate::engine) withdrawn: BTreeSet<ReplicaId>,
     /// Whether the sets below are out of date.
     pub(in crate::engine) stale: bool,
     /// Members of the roster that are not Down, this node excluded.
@@ -125,6 +127,7 @@ impl Members {
             hubs: Vec::new(),
             eager_to_all: config.eager_to_all,
             common_features: config.features,
+            withdrawn: BTreeSet::new(),
         }
     }
 

@@ -239,7 +239,8 @@ impl RoleManager {
                     && members.swim.member(replica).is_some_and(|(_, liveness)| liveness != SwimState::Down))
         };
         let in_view: BTreeSet<ReplicaId> = self.system.members().keys().copied().filter(|it| alive(*it)).collect();
-        self.update_non_voters(members, &in_view);
+        members.withdrawn = self.withdrawn_voters(&in_view);
+        self.update_non_voters(members);
         let system = &self.system;
         let living: Vec<(&ReplicaId, &MemberInfo)> =
             system.members().iter().filter(|(owner, _)| in_view.contains(owner)).collect();

@@ -5,9 +5,9 @@
 //! 1. **The member stays in the roster**, and the others keep their tombstones for it.
 //! 2. **An agreed majority withdraws one vote at a time**, with that member counted. Majorities intersect only if their
 //!    electorates differ by one voter. The withdrawal is a row in a system table, with the replica id as its key.
-//! 3. **A directory that two live members have held at once never counts as moved.** Hosts that booted from one image
-//!    are separate voters. Only a holder declares that, and only after a datagram from the other one: a third member
-//!    may just not have found the former holder Down yet.
+//! 3. **A directory never counts as moved from or to a member that has held it beside another live one.** Hosts that
+//!    booted from one image are separate voters. Only a holder declares that, and only after a datagram from the other
+//!    one: a third member may just not have found the former holder Down yet.
 //! 4. **A member that is in the view votes**, and removes its own row.
 //! 5. **Earlier releases ignore the rows**, so none counts while such a member is in the view. If that costs the
 //!    majority, the members without a vote are evicted.
@@ -66,16 +66,12 @@ impl RoleManager {
     /// The next member to lose its vote. All members pick the same one.
     fn member_with_moved_directory(&mut self, cx: &Context, members: &Members) -> Option<ReplicaId> {
         let directories = self.system.directories();
-        let is_shared = |directory: &u64| {
-            cx.member_rows(SHARED_DIRECTORY_ROW_KEY)
-                .iter()
-                .any(|(holder, _)| directories.get(holder) == Some(directory))
-        };
+        let has_had_twin = |member| cx.member_rows(SHARED_DIRECTORY_ROW_KEY).iter().any(|(it, _)| *it == member);
         let has_moved = |member: ReplicaId, directory: &u64| {
             !self.is_in_view(member)
                 && !self.system.withdrawn_votes().contains(&member)
                 && self.holders_in_view(*directory).next().is_some()
-                && !is_shared(directory)
+                && !self.holders_in_view(*directory).chain([member]).any(has_had_twin)
         };
         let (&former, _) = directories.iter().find(|(member, directory)| has_moved(**member, directory))?;
         (is_down(cx, members, former) && self.agreement.is_agreed() && self.has_majority(cx, members)).then_some(former)

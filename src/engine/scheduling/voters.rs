@@ -19,7 +19,7 @@ impl RoleManager {
         members.roster.members().filter(|member| self.is_voter(*member))
     }
 
-    pub(super) fn update_non_voters(&mut self, members: &Members, view: &BTreeSet<ReplicaId>) {
+    pub(super) fn update_non_voters(&mut self, members: &Members) {
         let rule = if !self.nodes_that_count_all().is_empty() {
             VotingRule::AllVote
         } else if self.input.roster_features.contains(Features::NON_VOTER_IDS) {
@@ -30,7 +30,7 @@ impl RoleManager {
         let known = members.roster.members().chain(self.system.members_with(Features::IS_NON_VOTER));
         self.input.non_voters =
             known.filter(|member| !rule.is_voter(*member, self.system.is_non_voting(*member))).collect();
-        self.input.non_voters.extend(self.withdrawn_voters(view));
+        self.input.non_voters.extend(&members.withdrawn);
         self.input.voting_rule = rule;
     }
 
