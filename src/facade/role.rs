@@ -117,6 +117,17 @@
 //! other instances: those that are starting too, such as standbys, for a minute, and running ones for five minutes.
 //! Failovers, graceful shutdowns and moves between zones are not throttled.
 //!
+//! # Anti-affinity
+//!
+//! Roles that are [apart from](method@RoleSpec::apart_from) each other never share a node. If such roles block all
+//! nodes of a missing instance, up to eight of their instances move to make room, except with `Off`. The search is
+//! bounded, so it can miss a placement among many roles. No role moves for a role that has just failed.
+//!
+//! A role with a fixed count never loses an instance to another role. So with a leader and three workers on four nodes,
+//! the leader stays down if its host dies; [`Cluster::explain`] and the doctor name the blocking role. Declare the
+//! workers with `on_every_node().apart_from("leader")` instead: such a role yields one node, but never its last, to the
+//! first instance of a role that it lists.
+//!
 //! # Network partitions
 //!
 //! A role's [`PartitionPolicy`] decides which sides of a network partition run the role:

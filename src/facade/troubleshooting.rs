@@ -72,6 +72,7 @@
 //! |---|---|---|
 //! | No node can run a role (`RoleUnplaced`). | Register its role kind, or give a node the required labels. For an entity type deleted from your code, run `unisono remove-entity-type NAME`. | `role_unplaced` |
 //! | A role has too few or too many instances (`RoleGap`, `RoleOverlap`). | `unisono explain ROLE` shows why. | `role_count` |
+//! | A role uses fewer zones than it could. | `unisono explain ROLE` shows why. Roles that are kept apart can block each other's zones. | `role_zones` |
 //! | A role keeps failing (`RoleGaveUp`). | Read its error. A role that returns `Ok` without being asked to stop also counts as failed. | `role_fails` |
 //! | A role hangs during startup (`RoleStartSlow`). | Find what it is waiting for, or set `role_start_deadline`. | `role_start_slow` |
 //! | Quorum is lost because nodes are missing (`MajorityLost`, `EvictedStillCount`). | Start them, or run `unisono forget` for permanently lost nodes. | `majority_lost`, `evicted_still_count` |

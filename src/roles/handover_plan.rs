@@ -27,7 +27,8 @@ impl HandoverPlan {
         // Promised: a claim names this replica as successor, and the replica has not yet answered with a newer claim.
         let promises = holdings.iter().filter_map(|h| {
             let to = h.claim.successor()?;
-            let open = hosts.contains(&to) && !has_successor_taken_over(holdings, h.claim.started, to);
+            let open =
+                assignment.allows_successor(role, to) && !has_successor_taken_over(holdings, h.claim.started, to);
             open.then_some((to, matches!(h.claim.state, ClaimState::Stopped { .. } | ClaimState::Yielding { .. })))
         });
         let promised: BTreeSet<_> = promises.clone().map(|(to, _)| to).collect();
@@ -38,6 +39,8 @@ impl HandoverPlan {
         let count = input.spec(role).map_or(0, |spec| spec.count as usize);
         let mut new = hosts.iter().copied().filter(|host| !holding.contains(host) && !promised.contains(host));
         let free: Vec<_> = new.by_ref().take(count.saturating_sub(occupied)).collect();
+        let awaited = assignment.awaited(role).iter().copied().filter(|next| !promised.contains(next));
+        let mut new = new.chain(awaited);
         let leaving = holding
             .iter()
             .copied()

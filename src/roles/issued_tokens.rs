@@ -224,6 +224,7 @@ mod tests {
             balance,
             calm: true,
             start_wait: crate::roles::StartWait::Bounded,
+            makes_room: true,
         };
         given.highest_token_of_ended_instance(&input, outside, &assign_roles(&input), "r").map(|token| token.stamp.0)
     }

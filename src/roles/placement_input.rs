@@ -68,6 +68,8 @@ pub struct PlacementInput<'a> {
     pub calm: bool,
     /// How moves for balance wait for instances that are starting.
     pub start_wait: StartWait,
+    /// Whether all members move several instances to make room for one that is kept apart from them.
+    pub makes_room: bool,
 }
 
 impl<'a> PlacementInput<'a> {
@@ -242,6 +244,11 @@ impl Claim {
     /// Whether a task may be running under this claim, or will be started again.
     pub(crate) fn is_occupying_node(&self) -> bool {
         !matches!(self.state, ClaimState::Stopped { .. } | ClaimState::Failed { .. })
+    }
+
+    /// Whether the holder has given the role up after failures.
+    pub(super) fn has_failed(&self) -> bool {
+        matches!(self.state, ClaimState::Failed { .. })
     }
 
     /// Whether the task of the claimed instance may be running.

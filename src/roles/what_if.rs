@@ -182,6 +182,9 @@ pub struct OwnedPlacementInput {
     balance: Balance,
     calm: bool,
     start_wait: StartWait,
+    /// Recordings hash the other fields by position.
+    #[serde(skip)]
+    makes_room: bool,
 }
 
 impl OwnedPlacementInput {
@@ -195,11 +198,12 @@ impl OwnedPlacementInput {
             balance: input.balance,
             calm: input.calm,
             start_wait: input.start_wait,
+            makes_room: input.makes_room,
         }
     }
 
     pub(crate) fn as_input(&self) -> PlacementInput<'_> {
-        let Self { candidates, roles, holdings, roster, balance, calm, start_wait } = self;
+        let Self { candidates, roles, holdings, roster, balance, calm, start_wait, makes_room } = self;
         PlacementInput {
             candidates,
             roles,
@@ -208,6 +212,7 @@ impl OwnedPlacementInput {
             balance: *balance,
             calm: *calm,
             start_wait: *start_wait,
+            makes_room: *makes_room,
         }
     }
 
@@ -275,7 +280,7 @@ impl OwnedPlacementInput {
         let failed = |h: &&ClaimWithHolder| matches!(h.claim.state, ClaimState::Failed { .. });
         let mut after: Vec<ClaimWithHolder> = self.holdings.iter().filter(failed).cloned().collect();
         for role in self.roles.iter().map(|spec| &spec.name) {
-            for host in assignment.hosts(role) {
+            for host in assignment.hosts(role).iter().chain(assignment.awaited(role)) {
                 let stays =
                     |h: &&ClaimWithHolder| h.role == *role && h.holder == *host && h.claim.intends_to_keep_role();
                 let started = self.as_input().claims_on_role(role).iter().find(stays).map(|h| h.claim.started);
@@ -288,6 +293,19 @@ impl OwnedPlacementInput {
         }
         after.sort_by(|a, b| (&a.role, a.holder).cmp(&(&b.role, b.holder)));
         self.holdings = after;
+    }
+
+    /// Carries assignments out until no host changes, at most `steps` times. Returns the next assignment.
+    fn assign_until_stable(&mut self, steps: usize) -> Assignment {
+        for _ in 0..steps {
+            let assignment = assign_roles(&self.as_input());
+            let before: Vec<(String, ReplicaId)> = self.hosts().into_iter().map(|(r, h)| (r.to_owned(), h)).collect();
+            self.apply_assignment(&assignment);
+            if before.iter().map(|(role, holder)| (role.as_str(), *holder)).eq(self.hosts()) {
+                break;
+            }
+        }
+        assign_roles(&self.as_input())
     }
 
     fn hosts(&self) -> BTreeSet<(&str, ReplicaId)> {
@@ -310,17 +328,8 @@ pub(crate) fn predict_role_moves(
     for change in &change.changes {
         hypothetical.apply_change(change)?;
     }
-    for _ in 0..MAX_WHAT_IF_STEPS {
-        let assignment = assign_roles(&hypothetical.as_input());
-        let before: Vec<(String, ReplicaId)> =
-            hypothetical.hosts().into_iter().map(|(r, h)| (r.to_owned(), h)).collect();
-        hypothetical.apply_assignment(&assignment);
-        if before.iter().map(|(role, holder)| (role.as_str(), *holder)).eq(hypothetical.hosts()) {
-            break;
-        }
-    }
-    let mut then =
-        host_names_by_role(&hypothetical.candidates, &hypothetical.roles, &assign_roles(&hypothetical.as_input()));
+    let last = hypothetical.assign_until_stable(MAX_WHAT_IF_STEPS);
+    let mut then = host_names_by_role(&hypothetical.candidates, &hypothetical.roles, &last);
     let mut moves = Vec::new();
     let roles: BTreeSet<String> = now.keys().chain(then.keys()).cloned().collect();
     for role in roles {
@@ -340,6 +349,11 @@ pub(crate) fn predict_role_moves(
     Ok(moves)
 }
 
+/// The assignment after as many steps as it takes to move all instances for balance.
+pub(super) fn assignment_after_rebalancing(input: &PlacementInput<'_>) -> Assignment {
+    OwnedPlacementInput { calm: true, ..OwnedPlacementInput::copy_from(input) }.assign_until_stable(10)
+}
+
 /// The nodes that should host each role.
 fn host_names_by_role(
     candidates: &[Candidate],
@@ -347,7 +361,9 @@ fn host_names_by_role(
     assignment: &Assignment,
 ) -> BTreeMap<String, BTreeSet<NodeId>> {
     let node = |replica: &ReplicaId| candidates.iter().find(|c| c.replica == *replica).map(|c| c.node.clone());
-    let hosts = |spec: &RoleSpec| assignment.hosts(&spec.name).iter().filter_map(node).collect();
+    let hosts = |spec: &RoleSpec| {
+        assignment.hosts(&spec.name).iter().chain(assignment.awaited(&spec.name)).filter_map(node).collect()
+    };
     roles.iter().map(|spec| (spec.name.clone(), hosts(spec))).collect()
 }
 

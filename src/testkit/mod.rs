@@ -36,6 +36,7 @@
 //! exactly reproducible.
 
 mod cluster;
+mod exhaustive_placement;
 mod fake_tasks;
 mod host;
 mod hosted_app;

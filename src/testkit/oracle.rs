@@ -7,6 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::exhaustive_placement::{Demand, find_placement};
 use super::{NodeIndex, Simulation};
 use crate::id::ReplicaId;
 use crate::roles::{Balance, Candidate, ClaimState, ClaimWithHolder, PartitionPolicy, PlacementInput, RoleSpec};
@@ -137,14 +138,51 @@ impl<'a> PlacementOracle<'a> {
         self.eligible_nodes(spec).find(is_free)
     }
 
-    /// Describes a wrong number of instances: too many, or too few although a node could take another one.
-    pub(crate) fn describe_wrong_instance_count(&self, hosts: &HostsByRole, spec: &RoleSpec) -> Option<String> {
+    /// Describes a wrong number of instances: too many, or too few although another one could run.
+    pub(crate) fn describe_wrong_instance_count(&self, hosts: &HostsByRole, spec: &'a RoleSpec) -> Option<String> {
         let (running, wanted) = (hosts.get(&spec.name).map_or(0, BTreeSet::len), self.expected_instances(spec));
         if running > wanted {
             return Some(format!("{running} instances of {:?} run, not {wanted}", spec.name));
         }
         let room = if running < wanted { self.find_free_node(hosts, spec) } else { None };
         room.map(|node| format!("{running} instances of {:?} run, not {wanted}, and {node:?} could", spec.name))
+            .or_else(|| self.input.makes_room.then(|| self.describe_better_placement(hosts, spec))?)
+    }
+
+    /// Describes a placement with one more instance of a role, and as many of each other role as now. Only free nodes
+    /// count under [`Balance::Off`], for a role on every node, and beside a role that has failed.
+    pub(crate) fn describe_better_placement(&self, hosts: &HostsByRole, spec: &'a RoleSpec) -> Option<String> {
+        let running = hosts[&spec.name].len();
+        if running >= self.expected_instances(spec) || self.input.balance == Balance::Off || spec.is_on_every_node() {
+            return None;
+        }
+        let related = self.roles_linked_by_anti_affinity(spec);
+        let has_failed = |holding: &&ClaimWithHolder| matches!(holding.claim.state, ClaimState::Failed { .. });
+        if self.input.holdings.iter().filter(has_failed).any(|it| related.iter().any(|role| role.name == it.role)) {
+            return None;
+        }
+        let demand = |role: &&RoleSpec| Demand {
+            instances: hosts[&role.name].len() + usize::from(role.name == spec.name),
+            eligible: self.eligible_nodes(role).collect(),
+            apart_from: (0..related.len()).filter(|it| self.are_anti_affine(&role.name, &related[*it].name)).collect(),
+        };
+        let nodes = find_placement(&related.iter().map(demand).collect::<Vec<_>>())?;
+        let better: Vec<_> = related.iter().map(|role| &role.name).zip(nodes).collect();
+        Some(format!("{running} instances of {:?} run in {hosts:?}, but the roles fit as {better:?}", spec.name))
+    }
+
+    /// This role, the roles that exclude it, those that exclude them, and so on.
+    fn roles_linked_by_anti_affinity(&self, spec: &'a RoleSpec) -> Vec<&'a RoleSpec> {
+        let (mut linked, mut visited) = (vec![spec], 0);
+        while let Some(&role) = linked.get(visited) {
+            for other in self.input.roles {
+                if self.are_anti_affine(&role.name, &other.name) && !linked.contains(&other) {
+                    linked.push(other);
+                }
+            }
+            visited += 1;
+        }
+        linked
     }
 
     /// How many instances run on each node.

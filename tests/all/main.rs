@@ -11,6 +11,7 @@
 #![allow(clippy::disallowed_methods, reason = "the ban on reading clocks is for the library's core")]
 
 mod admin_operations;
+mod anti_affinity;
 mod architecture;
 mod backup;
 mod batch_readers;

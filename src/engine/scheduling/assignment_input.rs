@@ -55,6 +55,7 @@ pub(in crate::engine) struct RoleAssignmentInput {
     pub(in crate::engine) balance: Balance,
     pub(in crate::engine) allows_rebalance: bool,
     pub(in crate::engine) start_wait: StartWait,
+    pub(in crate::engine) makes_room: bool,
     /// Whether all members of the view have [`Features::ROLE_AGREEMENT`].
     pub(in crate::engine) has_role_agreement: bool,
     /// The features that all declared members have, Down ones included.
@@ -66,9 +67,10 @@ pub(in crate::engine) struct RoleAssignmentInput {
 
 impl RoleAssignmentInput {
     pub(in crate::engine) fn placement_input(&self) -> PlacementInput<'_> {
-        let Self { ref candidates, ref roles, ref holdings, balance, allows_rebalance, start_wait, .. } = *self;
+        let Self { ref candidates, ref roles, ref holdings, balance, allows_rebalance, start_wait, makes_room, .. } =
+            *self;
         let roster = self.electorate.protocol_size();
-        PlacementInput { candidates, roles, holdings, roster, balance, calm: allows_rebalance, start_wait }
+        PlacementInput { candidates, roles, holdings, roster, balance, calm: allows_rebalance, start_wait, makes_room }
     }
 
     pub(in crate::engine) fn assignment(&self) -> &Assignment {
@@ -302,7 +304,8 @@ impl RoleManager {
         } else {
             StartWait::None
         };
-        let has_same_rules = input.start_wait == start_wait
+        let makes_room = common.contains(Features::REVISION_0_1_6);
+        let has_same_rules = (input.start_wait, input.makes_room) == (start_wait, makes_room)
             && input.has_role_agreement == had_role_agreement
             && input.has_majority_only_with_newcomers == has_majority_only_with_newcomers
             && !becomes_first;
@@ -317,7 +320,7 @@ impl RoleManager {
         (input.electorate, input.balance, input.allows_rebalance) = (electorate, balance, calm);
         (input.candidates, input.live_outside_view) = (candidates, outside);
         input.has_majority_only_with_newcomers = has_majority_only_with_newcomers;
-        input.start_wait = start_wait;
+        (input.start_wait, input.makes_room) = (start_wait, makes_room);
         let before = std::mem::replace(&mut input.in_view, in_view);
         input.stalled.retain(|replica| input.in_view.contains(replica));
         let system = &self.system;

@@ -141,7 +141,11 @@ impl PlacementFingerprints {
         let named =
             input.claims_on_role(role).iter().flat_map(|holding| [Some(holding.holder), holding.claim.successor()]);
         for node in named.flatten().chain([actor]) {
-            hash.update(&[u8::from(assignment.wants(role, node))]);
+            hash.update(&[if assignment.awaited(role).contains(&node) {
+                2
+            } else {
+                u8::from(assignment.wants(role, node))
+            }]);
         }
         hash.digest()
     }
@@ -193,6 +197,7 @@ mod tests {
                 balance: Balance::Even,
                 calm: false,
                 start_wait: crate::roles::StartWait::Bounded,
+                makes_room: true,
             };
             fingerprints.update_input(&input, affected, affected);
             fingerprints.fingerprint()

@@ -183,6 +183,8 @@ pub enum Check {
     UnwantedVoters,
     /// A role still runs with a spec that no current member's configuration declares.
     RoleUndeclared,
+    /// A role that is spread over zones uses fewer zones than its count and its eligible nodes allow.
+    RoleZones,
 }
 
 impl Check {

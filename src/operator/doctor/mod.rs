@@ -8,6 +8,7 @@ mod message_types;
 mod network_paths;
 mod overload;
 mod peers;
+mod placement;
 mod problems;
 mod roles;
 mod running_node;

@@ -3,25 +3,37 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::finding::{Check, Finding, Severity};
+use super::placement::{blocking_roles, diagnose_zones};
 use crate::cluster::role::SLOW_ROLE_START;
 use crate::engine::{Event, Liveness, RoleHost, RoleStatus, Status, Unplaced, describe_spec_differences};
-use crate::roles::{ClaimState, RoleOrigin, ShardName};
+use crate::roles::{ClaimState, PlacementInput, RoleOrigin, ShardName};
 use crate::time::{Timeline, WallTime};
 use crate::util::text::Escaped;
 
 /// `problems` are those that last, and `now` is the time of the cluster.
-pub(crate) fn diagnose_roles(status: &Status, problems: &[Event], now: WallTime, timeline: &Timeline) -> Vec<Finding> {
+pub(crate) fn diagnose_roles(
+    status: &Status,
+    input: Option<&PlacementInput<'_>>,
+    problems: &[Event],
+    now: WallTime,
+    timeline: &Timeline,
+) -> Vec<Finding> {
     let has_down_member = status.members.iter().any(|member| member.liveness == Liveness::Down);
     let of_status = status.roles.iter().flat_map(|role| {
         let name = role.spec.name.as_str();
         let of_hosts = role.hosts.iter().filter_map(move |host| diagnose_instance(name, host, now, timeline));
-        diagnose_placement(role, has_down_member).into_iter().chain(of_hosts).map(move |finding| (name, finding))
+        let of_zones = input.and_then(|input| diagnose_zones(input, &role.spec));
+        diagnose_placement(role, input, has_down_member)
+            .into_iter()
+            .chain(of_zones)
+            .chain(of_hosts)
+            .map(move |finding| (name, finding))
     });
     let of_problems = problems.iter().filter_map(|event| Some((event.role()?, diagnose_role_problem(status, event)?)));
     merge_shards(of_status.chain(of_problems))
 }
 
-fn diagnose_placement(role: &RoleStatus, has_down_member: bool) -> Option<Finding> {
+fn diagnose_placement(role: &RoleStatus, input: Option<&PlacementInput<'_>>, has_down_member: bool) -> Option<Finding> {
     let (why, spec) = (role.unplaced?, &role.spec);
     let is_configured = role.origin == RoleOrigin::Configuration && ShardName::parse(&spec.name).is_none();
     let may_be_stranded = is_configured && has_down_member && matches!(why, Unplaced::NoKind | Unplaced::NoLabels);
@@ -45,7 +57,12 @@ fn diagnose_placement(role: &RoleStatus, has_down_member: bool) -> Option<Findin
         remedy +=
             &format!("; if only a Down node declared this spec, run `unisono reset-role {name}` or `unisono forget`");
     }
-    let problem = format!("role {} of kind {} is not running on any node: {why}", spec.name, spec.kind);
+    let mut problem = format!("role {} of kind {} is not running on any node: {why}", spec.name, spec.kind);
+    let blockers = input.filter(|_| why == Unplaced::Apart).map(|input| blocking_roles(input, spec));
+    if let Some(blockers) = blockers.filter(|roles| !roles.is_empty()) {
+        problem += &format!(" (blocked by {})", blockers.join(", "));
+        remedy += "; a role with `on_every_node` that lists this one would yield a node";
+    }
     Some(Check::RoleUnplaced.finding(Severity::Error, problem, remedy))
 }
 

@@ -9,6 +9,7 @@ use crate::engine::{Command, Event, Reply};
 use crate::operator::doctor;
 use crate::operator::doctor::{Check, DoctorLocalNode, Finding, Severity};
 use crate::patterns::timer::OpenTimers;
+use crate::roles::OwnedPlacementInput;
 use crate::util::sync::IgnorePoison as _;
 
 impl Cluster {
@@ -28,12 +29,12 @@ impl Cluster {
         let examined = tokio::time::timeout(PROBE_REPLY_TIMEOUT, async {
             Some((self.diagnose_network().await?, self.problems_of_engine().await?))
         });
-        let examined = async { tokio::join!(examined, self.diagnose_table_types()) };
+        let examined = async { tokio::join!(examined, self.diagnose_table_types(), self.placement_input_if_needed()) };
         #[cfg(feature = "clouds")]
         let (examined, provider) = tokio::join!(examined, self.diagnose_cloud_metadata());
         #[cfg(not(feature = "clouds"))]
         let (examined, provider) = (examined.await, None);
-        let (examined, table_types) = examined;
+        let (examined, table_types, placement) = examined;
         let taken =
             self.status().name_taken_by.map(|other| doctor::duplicate_name_finding(self.node(), self.address(), other));
         let (mut findings, problems) = match examined {
@@ -59,7 +60,7 @@ impl Cluster {
         findings.extend(self.diagnose_storage());
         findings.extend(table_types);
         findings.extend(doctor::diagnose_memory(self).await);
-        findings.extend(self.diagnose_state(problems, &findings));
+        findings.extend(self.diagnose_state(problems, placement.as_ref(), &findings));
         Ok(doctor::sort_by_severity(findings))
     }
 
@@ -69,12 +70,23 @@ impl Cluster {
         self.query_engine(Duration::MAX, |request| Command::Problems { request }, answer).await.ok()
     }
 
+    async fn placement_input_if_needed(&self) -> Option<OwnedPlacementInput> {
+        let asked = super::placement::needs_placement_input(&self.status()).then(|| self.placement_input())?;
+        tokio::time::timeout(PROBE_REPLY_TIMEOUT, asked).await.ok()?.ok()
+    }
+
     /// What this node knows without probes.
-    fn diagnose_state(&self, mut problems: Vec<Event>, probed: &[Finding]) -> Vec<Finding> {
+    fn diagnose_state(
+        &self,
+        mut problems: Vec<Event>,
+        placement: Option<&OwnedPlacementInput>,
+        probed: &[Finding],
+    ) -> Vec<Finding> {
         let (node, status, now) = (&self.node, self.status(), self.node.cluster_time());
         problems.extend(node.event_log.problems());
         let mut findings = doctor::diagnose_members(&status, &problems, probed);
-        findings.extend(doctor::diagnose_roles(&status, &problems, now, &node.context.store.timeline()));
+        let (input, timeline) = (placement.map(OwnedPlacementInput::as_input), node.context.store.timeline());
+        findings.extend(doctor::diagnose_roles(&status, input.as_ref(), &problems, now, &timeline));
         findings.extend(problems.iter().filter_map(doctor::problem_finding));
         for (timer, owed) in OpenTimers::of(node).owed.lock().ignore_poison().iter() {
             findings.extend(doctor::overdue_timer_finding(timer, *owed, now));

@@ -64,7 +64,7 @@ impl RoleAssignmentCache {
     }
 
     /// Updates the assignment for a new input. `specs` are the roles with new specs, and `affected` the roles with new
-    /// claims. After a change of `start_wait`, all roles are affected.
+    /// claims. After a change of `start_wait` or `makes_room`, all roles are affected.
     /// Returns the roles whose hosts have changed.
     pub(crate) fn update(
         &mut self,
@@ -174,6 +174,8 @@ impl Assignment {
                 moved.add(role);
             }
         }
+        let awaiting = self.awaited.keys().chain(before.awaited.keys());
+        awaiting.filter(|role| self.awaited(role) != before.awaited(role)).for_each(|role| moved.add(role));
         self.policy_block.symmetric_difference(&before.policy_block).for_each(|role| moved.add(role));
         moved
     }

@@ -28,7 +28,7 @@ impl fmt::Display for RemovalReason {
         match self {
             Self::TooMany => write!(f, "releases the role: more instances are running than wanted"),
             Self::Beside { role } => {
-                write!(f, "releases the role: it must not share a node with the older role {role} (anti-affinity)")
+                write!(f, "releases the role: it must not share a node with the role {role} (anti-affinity)")
             }
             Self::Evened { to } => write!(f, "hands the role over to {to}, which runs at least two fewer instances"),
             Self::Outranked { to } => write!(f, "hands the role over to {to}, which has a higher rendezvous hash"),

@@ -31,7 +31,8 @@
 //!    highest hash breaks ties. Roles that fewer nodes can host are placed first, then by name. So a node that suits
 //!    several roles is left to the role that can run nowhere else. If only a role that must be kept apart blocks a
 //!    node, that role moves if it can (with [`Balance::Off`] only if it does not run yet), and the orphan waits until
-//!    its task has ended.
+//!    its task has ended. If an instance still has no node after steps 4 and 6, a [search](displacement) moves
+//!    several. Only a role on every node ever loses an instance to another role.
 //! 4. **Zones** that differ by two or more instances of a role are evened out. A node without the label is a zone of
 //!    its own. [`Balance::Off`] skips this step.
 //! 5. [`Balance::Even`]: while the cluster is **calm** and nothing else changes, the node with the most instances gives
@@ -58,10 +59,12 @@
 //! old host) to find a move for balance.
 
 mod cache;
+mod displacement;
 mod eligibility;
 mod explain;
 mod explanation_table;
 mod incremental;
+mod make_room;
 mod place_missing;
 mod planner;
 mod reasons;
@@ -95,6 +98,8 @@ use crate::util::sorted_map::SortedMap;
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Assignment {
     hosts: SortedMap<String, Vec<ReplicaId>>,
+    /// Successors of displaced instances. They become hosts once the roles that exclude them have stopped there.
+    awaited: SortedMap<String, Vec<ReplicaId>>,
     missing: SortedMap<String, u32>,
     policy_block: BTreeSet<String>,
     cap: usize,
@@ -109,6 +114,16 @@ impl Assignment {
     /// Whether a replica should host a role.
     pub fn wants(&self, role: &str, replica: ReplicaId) -> bool {
         self.hosts(role).contains(&replica)
+    }
+
+    /// The replicas to which a role may be handed over although they must not start it yet.
+    pub(crate) fn awaited(&self, role: &str) -> &[ReplicaId] {
+        self.awaited.get(role).map_or(&[], Vec::as_slice)
+    }
+
+    /// Whether an instance that has stopped, or stops first, may name a replica as its successor.
+    pub(crate) fn allows_successor(&self, role: &str, replica: ReplicaId) -> bool {
+        self.wants(role, replica) || self.awaited(role).contains(&replica)
     }
 
     /// The roles with fewer instances than wanted, and how many are missing. Too few members can build their kind, have
@@ -141,10 +156,13 @@ impl Assignment {
     /// Passes to `piece`, in order, the byte strings that a fingerprint of the assignment must cover; see
     /// [`PlacementInput::fingerprint_view`].
     pub fn describe(&self, mut piece: impl FnMut(bool, &[u8])) {
-        piece(true, b"assigned");
-        for (role, hosts) in &self.hosts {
-            piece(false, role.as_bytes());
-            hosts.iter().for_each(|host| piece(false, &host.0.to_be_bytes()));
+        let awaited = (!self.awaited.is_empty()).then_some(("awaited", &self.awaited));
+        for (section, roles) in [("assigned", &self.hosts)].into_iter().chain(awaited) {
+            piece(true, section.as_bytes());
+            for (role, hosts) in roles {
+                piece(false, role.as_bytes());
+                hosts.iter().for_each(|host| piece(false, &host.0.to_be_bytes()));
+            }
         }
     }
 }
@@ -186,23 +204,34 @@ fn run_placement_planner<R>(input: &PlacementInput<'_>, make: impl FnOnce(Placem
     }
     let sorted = PlacementInput { holdings: &holdings, ..*input };
     let mut board = PlacementPlanner::new(&candidates, &roles, &sorted);
-    run_placement_steps(&mut board, input);
+    run_placement_steps(&mut board, &sorted);
     make(board)
 }
 
 fn run_placement_steps(board: &mut PlacementPlanner<'_>, input: &PlacementInput<'_>) {
     board.remove_surplus_instances();
     board.enforce_anti_affinity();
-    board.place_missing_instances();
-    // A move can free a node for an instance that had none. Each round places at least one instance, or is the last.
-    match input.balance {
-        Balance::Off => {}
-        Balance::Sticky => {
-            while (board.rebalance_zones() | board.shed_overloaded_nodes()) && board.place_missing_instances() {}
-        }
-        Balance::Even | Balance::Rendezvous => {
-            while board.rebalance_zones() && board.place_missing_instances() {}
-            board.rebalance_nodes(input.calm);
+    board.place_and_spread();
+    if input.makes_room {
+        board.make_room(input);
+    }
+    if matches!(input.balance, Balance::Even | Balance::Rendezvous) {
+        board.rebalance_nodes(input.calm);
+    }
+}
+
+impl PlacementPlanner<'_> {
+    /// Steps 3, 4 and 6.
+    fn place_and_spread(&mut self) {
+        self.place_missing_instances();
+        // A move can free a node for an instance that had none. Each round places at least one instance, or is the
+        // last.
+        match self.balance {
+            Balance::Off => {}
+            Balance::Sticky => {
+                while (self.rebalance_zones() | self.shed_overloaded_nodes()) && self.place_missing_instances() {}
+            }
+            Balance::Even | Balance::Rendezvous => while self.rebalance_zones() && self.place_missing_instances() {},
         }
     }
 }

@@ -22,7 +22,7 @@ impl PlacementPlanner<'_> {
     pub(super) fn place_missing_instances(&mut self) -> bool {
         let mut placed = false;
         for row in self.order.clone() {
-            while self.rows[row].hosts.len() + self.rows[row].waits.len() < self.rows[row].wanted {
+            while self.rows[row].lacks_node() {
                 if let Some(candidate_index) = self.best_candidate(row) {
                     self.place_instance(row, candidate_index, PlacementReason::Placed);
                 } else if let Some(candidate_index) = self.best_candidate_once_conflicts_end(row) {
@@ -42,7 +42,11 @@ impl PlacementPlanner<'_> {
         self.best_candidate_where(row, |candidate_index| self.anti_affinity_conflict(row, candidate_index).is_none())
     }
 
-    fn best_candidate_where(&self, row: usize, fits: impl Fn(CandidateIndex) -> bool) -> Option<CandidateIndex> {
+    pub(super) fn best_candidate_where(
+        &self,
+        row: usize,
+        fits: impl Fn(CandidateIndex) -> bool,
+    ) -> Option<CandidateIndex> {
         let counts = self.instances_per_zone(row);
         let candidate_indexes = self.candidates_not_hosting_role(row).filter(|candidate_index| fits(*candidate_index));
         candidate_indexes.min_by_key(|candidate_index| self.rank_candidate(row, &counts, *candidate_index))
@@ -91,7 +95,7 @@ impl PlacementPlanner<'_> {
             .or_else(|| self.anti_affinity.conflicting_roles_running_on(row, node).next())
     }
 
-    fn conflicting_roles_assigned_to(&self, row: usize, node: usize) -> impl Iterator<Item = usize> + '_ {
+    pub(super) fn conflicting_roles_assigned_to(&self, row: usize, node: usize) -> impl Iterator<Item = usize> + '_ {
         self.anti_affinity
             .conflicting_roles(row)
             .iter()
@@ -110,8 +114,7 @@ impl PlacementPlanner<'_> {
     }
 
     /// Moves the only instance that blocks a role on a node, if that instance can go elsewhere without moving another
-    /// one. The search is only one step deep, so it misses some counts that a deeper search would meet. Instances that
-    /// are on their way are not moved.
+    /// one. Instances that are on their way are not moved.
     fn displace_conflicting_role(&mut self, row: usize) -> bool {
         let counts = self.instances_per_zone(row);
         let mut best: Option<(InstanceDisplacementCost, CandidateIndex, CandidateIndex, CandidateIndex)> = None;
@@ -122,7 +125,9 @@ impl PlacementPlanner<'_> {
             let there = |(at, _): &(&CandidateIndex, _)| self.node_of[**at] == node;
             let Some((at, host)) = self.rows[other].hosts.iter().find(there) else { continue };
             let stays = self.balance == Balance::Off && host.is_incumbent();
-            if stays || host.why == PlacementReason::Reserved {
+            // It would start on the other node before it stops here, and then keep both. The search hands it over.
+            let needs_search = self.makes_room && host.is_incumbent() && self.rows[other].spec.is_on_every_node();
+            if stays || needs_search || host.why == PlacementReason::Reserved {
                 continue;
             }
             let Some(to) = self.best_candidate(other) else { continue };
@@ -140,13 +145,18 @@ impl PlacementPlanner<'_> {
             to,
             if runs { PlacementReason::MadeWay { from, role } } else { PlacementReason::Placed },
         );
+        self.place_or_wait(row, candidate_index, PlacementReason::Placed);
+        true
+    }
+
+    /// Places an instance on a node that no excluding role is assigned to. It waits while the task of one may run.
+    pub(super) fn place_or_wait(&mut self, row: usize, candidate_index: CandidateIndex, why: PlacementReason) {
         // If this role itself had to leave the candidate, its task still runs there and need not wait.
         let there = self.rows[row].given_up.contains_key(&candidate_index);
         if !there && self.anti_affinity_conflict(row, candidate_index).is_some() {
             self.reserve_node_for_role(row, candidate_index);
         } else {
-            self.place_instance(row, candidate_index, PlacementReason::Placed);
+            self.place_instance(row, candidate_index, why);
         }
-        true
     }
 }

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::eligibility::{self, AntiAffinity, CandidateIndex, HostPool};
+use super::make_room::HeldNode;
 use super::reasons::{PlacementReason, RemovalReason};
 use super::role_plan::{PlacedInstance, RolePlacementPlan, role_plan_from_claims};
 use super::score;
@@ -43,11 +44,14 @@ pub(super) struct PlacementPlanner<'a> {
     pub(super) pools: BTreeSet<HostPool>,
     pub(super) balance: Balance,
     pub(super) start_wait: StartWait,
+    /// See [`PlacementInput::makes_room`].
+    pub(super) makes_room: bool,
+    pub(super) held_nodes: Vec<HeldNode>,
     /// See [`AssignmentComputationInfo`].
     pub(super) uneven: bool,
     /// The role that [`Balance::Even`] would move next if the cluster were calm.
     pub(super) movable_row: Option<usize>,
-    uses_loads: Cell<bool>,
+    pub(super) uses_loads: Cell<bool>,
     /// Whether a step looked among all roles of a node for one to move.
     pub(super) has_searched_for_move: Cell<bool>,
 }
@@ -107,6 +111,8 @@ impl<'a> PlacementPlanner<'a> {
             pools: pools.into_iter().collect(),
             balance: input.balance,
             start_wait: input.start_wait,
+            makes_room: input.makes_room,
+            held_nodes: Vec::new(),
             uneven: false,
             movable_row: None,
             uses_loads: Cell::new(false),
@@ -182,6 +188,12 @@ impl<'a> PlacementPlanner<'a> {
         self.increment_node_instance_count(row, candidate_index);
     }
 
+    pub(super) fn cancel_reservation(&mut self, row: usize, candidate_index: CandidateIndex) {
+        assert!(self.rows[row].waits.remove(&candidate_index), "the role waits for this candidate");
+        self.instance_counts[self.node_of[candidate_index]] -= 1;
+        self.roles_on_node[self.node_of[candidate_index]].remove(&row);
+    }
+
     fn increment_node_instance_count(&mut self, row: usize, candidate_index: CandidateIndex) {
         self.instance_counts[self.node_of[candidate_index]] += 1;
         self.roles_on_node[self.node_of[candidate_index]].insert(row);
@@ -237,8 +249,11 @@ impl<'a> PlacementPlanner<'a> {
             } else if short > 0 {
                 assignment.missing.insert(name.clone(), short);
             }
-            let hosts = row.hosts.keys().map(|candidate_index| self.candidates[*candidate_index].replica).collect();
-            all.push((name.clone(), hosts));
+            let replica = |candidate_index: &CandidateIndex| self.candidates[*candidate_index].replica;
+            if self.makes_room && !row.waits.is_empty() && (row.is_displaced || !row.blocked_successors.is_empty()) {
+                assignment.awaited.insert(name.clone(), row.waits.iter().map(replica).collect());
+            }
+            all.push((name.clone(), row.hosts.keys().map(replica).collect()));
         }
         assignment.hosts = all.into_iter().collect();
         assignment

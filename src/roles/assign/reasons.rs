@@ -52,10 +52,10 @@ pub enum PlacementReason {
 pub enum RemovalReason {
     /// There are more instances than wanted, and others have priority.
     TooMany,
-    /// An older role on the node must be kept apart from this one.
+    /// A role that must be kept apart from this one gets the node: it is older, or this role yields to it.
     #[doc(alias = "AntiAffinity")]
     Beside {
-        /// The older role.
+        /// The other role.
         role: String,
     },
     /// The node has too many instances.

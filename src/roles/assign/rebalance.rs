@@ -43,13 +43,13 @@ impl PlacementPlanner<'_> {
                 });
                 let free = self
                     .candidates_not_hosting_role(row)
-                    .filter(|candidate_index| self.anti_affinity_conflict(row, *candidate_index).is_none());
+                    .filter(|candidate_index| self.is_open_to_move(row, *candidate_index));
                 let emptiest = free.map(|candidate_index| self.instances_in_zone(row, &counts, candidate_index)).min();
                 let (Some(candidate_index), Some(least)) = (fullest, emptiest) else { break };
                 if self.instances_in_zone(row, &counts, candidate_index) < least + 2 {
                     break;
                 }
-                let Some(to) = self.best_candidate(row) else { break };
+                let Some(to) = self.best_candidate_where(row, |to| self.is_open_to_move(row, to)) else { break };
                 let (from, target) = (self.node_name(candidate_index), self.node_name(to));
                 self.move_instance(
                     row,
@@ -200,7 +200,12 @@ impl PlacementPlanner<'_> {
             let counts = self.instances_per_zone(row);
             zones[from] == zones[to] || counts[zones[to]] < counts[zones[from]]
         });
-        keeps_zones && self.anti_affinity_conflict(row, to).is_none()
+        keeps_zones && self.is_open_to_move(row, to)
+    }
+
+    /// Whether no role that must be kept apart has the node, or holds it.
+    fn is_open_to_move(&self, row: usize, to: CandidateIndex) -> bool {
+        self.anti_affinity_conflict(row, to).is_none() && !self.is_held_against(row, to)
     }
 
     /// Nodes above the cap give up the roles that suit them least, as long as a move is worthwhile. Returns
@@ -276,7 +281,7 @@ impl PlacementPlanner<'_> {
         let candidate_indexes = self
             .candidates_not_hosting_role(row)
             .filter(gains)
-            .filter(|to| self.anti_affinity_conflict(row, *to).is_none() && !self.is_candidate_stalled(*to));
+            .filter(|to| self.is_open_to_move(row, *to) && !self.is_candidate_stalled(*to));
         candidate_indexes.min_by_key(|to| {
             let (_, full, busy, suits, at) = self.rank_candidate(row, &counts, *to);
             (full, busy, suits, at)

@@ -87,6 +87,9 @@ impl PlacementPlanner<'_> {
             if let Some(other) = older.or(running) {
                 let role = self.role_name(other);
                 self.remove_instance(row, candidate_index, RemovalReason::Beside { role });
+                if late {
+                    self.rows[row].blocked_successors.push(candidate_index);
+                }
             } else {
                 stay.insert((row, node));
             }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::eligibility::{CandidateIndex, HostPool};
 use super::reasons::{PlacementReason, RemovalReason};
-use super::{ClaimState, ClaimWithHolder, InstanceId, PlacementInput, RoleSpec, has_successor_taken_over};
+use super::{ClaimWithHolder, InstanceId, PlacementInput, RoleSpec, has_successor_taken_over};
 use crate::id::ReplicaId;
 use crate::roles::StartAge;
 use crate::util::sorted_map::SortedMap;
@@ -57,6 +57,10 @@ pub(super) struct RolePlacementPlan<'a> {
     pub(super) hosts: SortedMap<CandidateIndex, PlacedInstance>,
     /// Candidates that get the role as soon as another role has left their node.
     pub(super) waits: BTreeSet<CandidateIndex>,
+    /// Successors on whose nodes a role that must be kept apart is still in the way.
+    pub(super) blocked_successors: Vec<CandidateIndex>,
+    /// Whether the [search](super::displacement) has moved one of its instances.
+    pub(super) is_displaced: bool,
     /// Candidates that have the role and must give it up, each with the reason.
     pub(super) given_up: SortedMap<CandidateIndex, RemovalReason>,
     /// The index of its label in `PlacementPlanner::zones`, if the role is spread.
@@ -64,6 +68,16 @@ pub(super) struct RolePlacementPlan<'a> {
 }
 
 impl RolePlacementPlan<'_> {
+    /// Whether an instance that an eligible node could run neither has a node nor waits for one.
+    pub(super) fn lacks_node(&self) -> bool {
+        self.hosts.len() + self.waits.len() < self.wanted
+    }
+
+    /// How many instances of a fixed count neither have a node nor wait for one.
+    pub(super) fn unplaced(&self) -> usize {
+        (self.spec.count as usize).saturating_sub(self.hosts.len() + self.waits.len())
+    }
+
     /// How many instances are asked for and have no node. A role on every node does not ask for the nodes that it is
     /// kept apart from.
     pub(super) fn missing_instances(&self) -> u32 {
@@ -85,7 +99,7 @@ pub(super) fn role_plan_from_claims<'a>(
     node_of: &[usize],
     policy_block: bool,
 ) -> RolePlacementPlan<'a> {
-    let failed = claims.iter().filter(|holding| matches!(holding.claim.state, ClaimState::Failed { .. }));
+    let failed = claims.iter().filter(|holding| holding.claim.has_failed());
     let excluded: Vec<CandidateIndex> = failed.filter_map(|holding| seat_of.get(&holding.holder).copied()).collect();
     let able = if excluded.is_empty() {
         suited.clone()
@@ -140,6 +154,8 @@ pub(super) fn role_plan_from_claims<'a>(
         policy_block,
         hosts,
         waits,
+        blocked_successors: Vec::new(),
+        is_displaced: false,
         given_up,
         spread_label: None,
     }

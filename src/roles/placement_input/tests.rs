@@ -50,6 +50,7 @@ impl InputFixture {
             balance: *balance,
             calm: *calm,
             start_wait: crate::roles::StartWait::Bounded,
+            makes_room: true,
         };
         let mut piece = |section, piece: &[u8]| pieces.push((section, piece.to_vec()));
         input.fingerprint_view(&mut piece);
@@ -142,6 +143,7 @@ fn an_instance_is_surplus_only_if_each_assigned_host_keeps_one() {
             balance,
             calm,
             start_wait: crate::roles::StartWait::Bounded,
+            makes_room: true,
         };
         (input.has_surplus_instances("r"), input.is_surplus_instance("r", larry, hosts))
     };

@@ -298,7 +298,7 @@ impl RoleSupervisor {
         let wanted = assignment.wants(role, own);
         // The reservation is void if the successor has left the view, or if the converged assignment prefers
         // another replica.
-        let void = |to: &ReplicaId| !input.is_in_view(*to) || (settled && !assignment.wants(role, *to));
+        let void = |to: &ReplicaId| !input.is_in_view(*to) || (settled && !assignment.allows_successor(role, *to));
         match &instance.phase {
             RoleInstancePhase::Stopped { to } => {
                 let started = instance.started;
@@ -319,7 +319,7 @@ impl RoleSupervisor {
                 self.outputs.push_back(SupervisorOutput::Stop { role: role.to_owned(), started });
             }
             // The handover is cancelled: the instance runs as before, and the present assignment applies.
-            RoleInstancePhase::Yielding { to } if void(to) => {
+            RoleInstancePhase::Yielding { to } if void(to) || (settled && !assignment.wants(role, *to)) => {
                 instance.phase = RoleInstancePhase::Running;
                 self.publish_claim(role);
                 self.reconcile_role(role, supervisor_input);
@@ -348,8 +348,9 @@ impl RoleSupervisor {
     /// Moves the role to another node: at once, or, with make before break, when the successor runs.
     fn begin_handover(&mut self, role: &str, supervisor_input: &SupervisorInput<'_>) {
         let to = HandoverPlan::new(supervisor_input.placement, supervisor_input.assignment, role).successor(self.own);
-        let gently =
-            supervisor_input.placement.spec(role).is_some_and(|spec| spec.handover == Handover::MakeBeforeBreak);
+        // A successor that waits for its node may wait for this very instance to stop, as when two roles swap nodes.
+        let gently = to.is_some_and(|to| supervisor_input.assignment.wants(role, to))
+            && supervisor_input.placement.spec(role).is_some_and(|spec| spec.handover == Handover::MakeBeforeBreak);
         match (self.instances.get_mut(role), to) {
             (Some(instance), Some(to)) if gently && matches!(instance.phase, RoleInstancePhase::Running) => {
                 instance.phase = RoleInstancePhase::Yielding { to };

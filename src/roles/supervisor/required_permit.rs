@@ -18,9 +18,10 @@ impl RoleSupervisor {
         let has_other_spec = || input.spec(role).map(|spec| self.own_specs.instead_of(spec)) != Some(&*instance.spec);
         let is_misplaced = || !assignment.wants(role, self.own) || has_other_spec();
         let is_due = match instance.phase {
-            RoleInstancePhase::Stopped { to }
-            | RoleInstancePhase::Draining { to: Some(to) }
-            | RoleInstancePhase::Yielding { to } => !assignment.wants(role, to),
+            RoleInstancePhase::Stopped { to } | RoleInstancePhase::Draining { to: Some(to) } => {
+                !assignment.allows_successor(role, to)
+            }
+            RoleInstancePhase::Yielding { to } => !assignment.wants(role, to),
             RoleInstancePhase::Draining { to: None } => false,
             RoleInstancePhase::Excluded { .. } => has_other_spec(),
             RoleInstancePhase::Backoff { .. } | RoleInstancePhase::Restarting => is_misplaced(),

@@ -28,6 +28,7 @@ fn stable_cluster(nodes: u64, roles: usize) -> OwnedPlacementInput {
         balance: Balance::Even,
         calm: true,
         start_wait: crate::roles::StartWait::Bounded,
+        makes_room: true,
     };
     let assignment = assign_roles(&cluster.as_input());
     cluster.apply_assignment(&assignment);

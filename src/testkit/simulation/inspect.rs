@@ -139,4 +139,16 @@ impl Simulation {
         names.sort();
         digests.all(|digest| Some(digest) == first) && nodes.iter().all(|node| self.view(*node) == names)
     }
+
+    /// Describes a role that lacks an instance, although all roles would fit with it. The live nodes must be converged.
+    #[doc(hidden)]
+    pub fn needlessly_missing(&self) -> Option<String> {
+        let oracle = crate::testkit::oracle::PlacementOracle::new(self, &self.alive())?;
+        let hosts = oracle.hosts_by_role(self);
+        oracle.input.roles.iter().find_map(|spec| {
+            oracle
+                .describe_wrong_instance_count(&hosts, spec)
+                .or_else(|| oracle.describe_better_placement(&hosts, spec))
+        })
+    }
 }

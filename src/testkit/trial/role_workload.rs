@@ -53,6 +53,7 @@ impl RoleWorkload {
         let mut other = Rng::new(seed ^ 0x00ba_1a9c_e000);
         let balance = *other.pick(&[Balance::Even, Balance::Even, Balance::Even, Balance::Sticky, Balance::Off]);
         let left_alone = other.percent(25);
+        let balance = if balance == Balance::Even && other.percent(20) { Balance::Rendezvous } else { balance };
         let mut actions = Self { rng, roles: Vec::new(), share, habits, balance, left_alone };
         let count = *actions.rng.pick(&[3, 3, 3, 3, 3, 3, 4, 4, 6, 12]);
         actions.roles = vec![RoleSpec::new("one"), RoleSpec::new("two").count(2)];

@@ -109,6 +109,9 @@ impl SettledPlacement {
     /// Describes an instance that left a node without a reason, although the node is still there. The last argument
     /// says whether the rebalance delay passed in between, so that roles may have moved for balance.
     pub(crate) fn find_unjustified_move(&self, after: &Self, calm: bool) -> Option<String> {
+        if self.balance == Balance::Rendezvous && calm {
+            return None;
+        }
         let may_balance = self.balance == Balance::Even && calm;
         let squares = |of: &Self| of.loads.values().map(|load| load * load).sum::<usize>();
         let alike = self.nodes == after.nodes && self.movable_roles.is_empty() && after.movable_roles.is_empty();

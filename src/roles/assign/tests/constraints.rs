@@ -104,6 +104,52 @@ fn a_role_that_blocks_another_moves_if_it_can() {
     assert_ne!(assign_sticky(&candidates, &roles, &[pinned_claim("b", 1, 10)]).hosts("b"), replica_ids(&[1]));
 }
 
+/// `c` fits only on node 1, and only if `a` and `b` swap their nodes.
+fn swap_case() -> ([Candidate; 2], [RoleSpec; 3]) {
+    let roles = [role("a").apart_from("b"), role("b"), role("c").apart_from("a").only_on("only", "1")];
+    ([node(1, &[("only", "1")]), node(2, &[])], roles)
+}
+
+#[test]
+fn two_roles_that_swap_their_nodes_keep_their_successors_at_each_step() {
+    let (candidates, roles) = swap_case();
+    let stops = |role, from, to| {
+        [
+            ClaimState::Running,
+            ClaimState::Draining { to: some_successor(to) },
+            ClaimState::Stopped { to: some_successor(to) },
+        ]
+        .map(|state| claim(role, from, 10, state))
+    };
+    for a in stops("a", 1, 2) {
+        for b in stops("b", 2, 1) {
+            let holdings = [a.clone(), b];
+            let assignment = assign_sticky(&candidates, &roles, &holdings);
+            assert!(assignment.allows_successor("a", ReplicaId(2)), "{holdings:?}");
+            assert!(assignment.allows_successor("b", ReplicaId(1)), "{holdings:?}");
+            assert_eq!(assignment.wants("c", ReplicaId(1)), !a.claim.is_occupying_node(), "{holdings:?}");
+        }
+    }
+}
+
+#[test]
+fn no_role_makes_room_with_balance_off_on_a_stalled_node_or_for_a_failed_role() {
+    let (candidates, roles) = swap_case();
+    let holdings = [running_claim("a", 1, 10), running_claim("b", 2, 10)];
+    let input = PlacementInput { candidates: &candidates, roles: &roles, holdings: &holdings, ..EMPTY_STICKY_INPUT };
+    let moves = |input: PlacementInput<'_>| !assign_roles(&input).wants("a", ReplicaId(1));
+    assert!(moves(input));
+    assert!(!moves(PlacementInput { balance: Balance::Off, ..input }));
+    let stalled = [candidates[0].clone(), Candidate { load: u8::MAX, ..candidates[1].clone() }];
+    assert!(!moves(PlacementInput { candidates: &stalled, ..input }));
+    let mut three = candidates.to_vec();
+    three.push(Candidate { kinds: ["c".to_owned()].into(), ..node(3, &[("only", "1")]) });
+    three[0].kinds.insert("c".to_owned());
+    let roles = [roles[0].clone(), roles[1].clone(), roles[2].clone().kind("c")];
+    let failed = [&holdings[..], &[claim("c", 3, 10, failed_state())]].concat();
+    assert!(!moves(PlacementInput { candidates: &three, roles: &roles, holdings: &failed, ..input }));
+}
+
 #[test]
 fn instances_are_spread_over_the_zones() {
     let mut candidates = vec![

@@ -28,6 +28,7 @@ const EMPTY_STICKY_INPUT: PlacementInput<'static> = PlacementInput {
     balance: Balance::Sticky,
     calm: true,
     start_wait: crate::roles::StartWait::Bounded,
+    makes_room: true,
 };
 
 fn candidate(n: u64, kinds: &[&str]) -> Candidate {

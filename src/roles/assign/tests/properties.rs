@@ -161,6 +161,16 @@ proptest! {
         prop_assert_eq!(assign_roles(&world.placement_input()), assign_roles(&shuffled.placement_input()));
     }
 
+    #[test]
+    fn the_search_only_adds_missing_instances(world in any_constrained_case(true, true, true), mode in 0_usize..4) {
+        let balance = [Balance::Even, Balance::Sticky, Balance::Off, Balance::Rendezvous][mode];
+        let input = PlacementInput { balance, ..world.placement_input() };
+        let [without, with] = [false, true].map(|makes_room| assign_roles(&PlacementInput { makes_room, ..input }));
+        if without.missing().next().is_none() {
+            prop_assert_eq!(&without, &with);
+        }
+    }
+
     /// Without roles that exclude each other, the assignment is stable at once; with them, after some steps.
     #[test]
     fn an_assignment_becomes_stable(world in any_constrained_case(false, true, true), apart in any_constrained_case(true, true, true)) {

@@ -88,6 +88,7 @@ impl SupervisorHarness {
             balance: Balance::Sticky,
             calm: true,
             start_wait: crate::roles::StartWait::Bounded,
+            makes_room: true,
         };
         let (now, stamp) = (self.now(), &mut self.stamp);
         let mut draw = || {
@@ -183,6 +184,7 @@ impl SupervisorHarness {
             balance: Balance::Sticky,
             calm: true,
             start_wait: crate::roles::StartWait::Bounded,
+            makes_room: true,
         };
         self.supervisor.on_task_report(self.now(), event, &without_free_host);
         self.drain_outputs()

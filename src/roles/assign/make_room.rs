@@ -1,0 +1,211 @@
+//! Places instances for which [`place_missing`](super::place_missing) found no node, with the help of the
+//! [search](super::displacement).
+
+use super::displacement::{Displacement, DisplacementSearch, Goal, Slot};
+use super::eligibility::CandidateIndex;
+use super::planner::PlacementPlanner;
+use super::reasons::{PlacementReason, RemovalReason};
+use super::{Balance, PlacementInput, RoleSpec};
+use crate::roles::what_if::assignment_after_rebalancing;
+
+/// How many nodes and blockers the searches of one plan may examine. The roles that lack an instance share them.
+const STEPS_PER_PLAN: usize = 120_000;
+
+/// A node that a failed role needs again after its exclusion.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct HeldNode {
+    row: usize,
+    candidate: CandidateIndex,
+    /// False if moves for balance lead to another node for the role. Then only roles on every node are kept away.
+    blocks_moves: bool,
+}
+
+impl PlacementPlanner<'_> {
+    /// Runs after the cheaper steps, and changes nothing if they have placed every instance.
+    pub(super) fn make_room(&mut self, input: &PlacementInput<'_>) {
+        let waiting = self.roles_that_wait_for_exclusions();
+        if self.short_roles().next().is_none() && waiting.is_empty() {
+            return;
+        }
+        if !waiting.is_empty() || self.rows.iter().any(|row| !row.blocked_successors.is_empty()) {
+            // The cheaper steps may have given away nodes that an earlier plan has freed.
+            self.start_again(input);
+            self.keep_blocked_handovers();
+            self.hold_nodes_of_failed_roles(&waiting, input);
+            self.place_and_spread();
+        }
+        let short: Vec<usize> = self.short_roles().filter(|row| self.rows[*row].excluded_nodes == 0).collect();
+        if !short.is_empty() {
+            let mut search = DisplacementSearch::new(self);
+            for &row in &short {
+                while self.rows[row].lacks_node() && self.make_room_for(row, &mut search, STEPS_PER_PLAN / short.len())
+                {
+                }
+            }
+        }
+        self.clear_held_nodes();
+    }
+
+    /// The roles with a fixed count that could have another instance but for anti-affinity, in the order of placement.
+    fn short_roles(&self) -> impl Iterator<Item = usize> + '_ {
+        self.order.iter().copied().filter(|row| self.rows[*row].lacks_node() && self.is_fixed_and_kept_apart(*row))
+    }
+
+    /// The roles that lack an instance until a node that gave them up may try again.
+    fn roles_that_wait_for_exclusions(&self) -> Vec<usize> {
+        let waits = |row: &usize| {
+            let role = &self.rows[*row];
+            role.excluded_nodes > 0 && !role.policy_block && role.unplaced() > 0 && self.is_fixed_and_kept_apart(*row)
+        };
+        if self.balance == Balance::Off { Vec::new() } else { (0..self.rows.len()).filter(waits).collect() }
+    }
+
+    fn is_fixed_and_kept_apart(&self, row: usize) -> bool {
+        !self.rows[row].spec.is_on_every_node() && !self.anti_affinity.conflicting_roles(row).is_empty()
+    }
+
+    /// Whether the role `row` runs on every node, and gives one of them up for the first instance of `other`.
+    pub(super) fn yields_nodes_to(&self, row: usize, other: usize) -> bool {
+        let spec = self.rows[row].spec;
+        spec.is_on_every_node() && spec.apart_from.contains(&self.rows[other].spec.name)
+    }
+
+    /// Returns to the state before any instance was placed.
+    fn start_again(&mut self, input: &PlacementInput<'_>) {
+        let specs: Vec<&RoleSpec> = self.rows.iter().map(|row| row.spec).collect();
+        let before = std::mem::replace(self, Self::new(self.candidates, &specs, input));
+        self.uses_loads = before.uses_loads;
+        self.remove_surplus_instances();
+        self.enforce_anti_affinity();
+    }
+
+    /// An instance that has stopped to make room keeps its successor, while the blockers there move on.
+    fn keep_blocked_handovers(&mut self) {
+        let of_role = |row: usize| self.rows[row].blocked_successors.iter().map(move |to| Slot { row, candidate: *to });
+        let handovers: Vec<Slot> = (0..self.rows.len()).flat_map(of_role).collect();
+        let mut search = DisplacementSearch::new(self);
+        for &Slot { row, candidate } in &handovers {
+            search.steps_left = STEPS_PER_PLAN / handovers.len();
+            let goal = Goal { row, only: Some(candidate), takes_from_every_node_roles: false, avoids_stalled: false };
+            if self.rows[row].lacks_node()
+                && let Some(found) = search.find(self, goal)
+            {
+                self.apply_displacement(&found, &mut search);
+            }
+        }
+    }
+
+    /// Searches for one more instance of a role. Returns whether it got one.
+    fn make_room_for(&mut self, row: usize, search: &mut DisplacementSearch, steps: usize) -> bool {
+        let is_first = self.rows[row].hosts.is_empty() && self.rows[row].waits.is_empty();
+        let mut conflicts = self.anti_affinity.conflicting_roles(row).range(..self.rows.len());
+        let may_take = is_first && conflicts.any(|other| self.yields_nodes_to(*other, row));
+        let attempts: &[bool] = if may_take { &[false, true] } else { &[false] };
+        let found = attempts.iter().find_map(|&takes_from_every_node_roles| {
+            let goal = Goal { row, only: None, takes_from_every_node_roles, avoids_stalled: false };
+            search.steps_left = steps;
+            // Loads are read only if there is a solution, so a failed search is not repeated when they change.
+            let found = search.find(self, goal)?;
+            if !found.placed.iter().any(|slot| self.is_candidate_stalled(slot.candidate)) {
+                return Some(found);
+            }
+            search.steps_left = steps;
+            search.find(self, Goal { avoids_stalled: true, ..goal })
+        });
+        found.is_some_and(|found| {
+            self.apply_displacement(&found, search);
+            true
+        })
+    }
+
+    fn apply_displacement(&mut self, found: &Displacement, search: &mut DisplacementSearch) {
+        let role = self.role_name(found.placed[0].row);
+        for slot in &found.yielded {
+            self.remove_instance_or_wait(*slot, RemovalReason::Beside { role: role.clone() });
+        }
+        let mut reasons = vec![PlacementReason::Placed];
+        for (from, to) in found.displaced.iter().zip(&found.placed[1..]) {
+            assert_eq!(from.row, to.row, "each displaced instance gets another node");
+            let why = RemovalReason::MakesWay { to: self.node_name(to.candidate), role: role.clone() };
+            reasons.push(match self.remove_instance_or_wait(*from, why) {
+                PlacementReason::Incumbent => {
+                    PlacementReason::MadeWay { from: self.node_name(from.candidate), role: role.clone() }
+                }
+                planned => planned,
+            });
+            self.rows[from.row].is_displaced = true;
+        }
+        for (slot, why) in found.placed.iter().zip(reasons) {
+            // Otherwise a role on every node would start there at once, and keep its old node too.
+            if matches!(why, PlacementReason::MadeWay { .. }) && self.rows[slot.row].spec.is_on_every_node() {
+                self.reserve_node_for_role(slot.row, slot.candidate);
+            } else {
+                self.place_or_wait(slot.row, slot.candidate, why);
+            }
+        }
+        for slot in found.placed.iter().chain(&found.yielded) {
+            search.refresh(self, slot.row);
+        }
+    }
+
+    /// Returns why the role was to run there.
+    fn remove_instance_or_wait(&mut self, Slot { row, candidate }: Slot, why: RemovalReason) -> PlacementReason {
+        match self.remove_instance(row, candidate, why) {
+            Some(host) => host.why,
+            None => {
+                self.cancel_reservation(row, candidate);
+                PlacementReason::Placed
+            }
+        }
+    }
+
+    /// A role that has failed gets no search. So that it needs none after its exclusion either, it holds a node that
+    /// gave it up. Otherwise a role that fails everywhere would stop healthy ones after each exclusion.
+    fn hold_nodes_of_failed_roles(&mut self, rows: &[usize], input: &PlacementInput<'_>) {
+        if rows.is_empty() {
+            return;
+        }
+        self.uses_loads.set(true);
+        let rebalanced = assignment_after_rebalancing(&PlacementInput { makes_room: false, ..*input });
+        for &row in rows {
+            let blocks_moves = rebalanced.missing_of(&self.rows[row].spec.name) >= self.rows[row].missing_instances();
+            let failed = input.claims_on_role(&self.rows[row].spec.name).iter().filter(|it| it.claim.has_failed());
+            let candidates = failed.filter_map(|it| self.candidates.iter().position(|one| one.replica == it.holder));
+            let free =
+                candidates.filter(|it| self.conflicting_roles_assigned_to(row, self.node_of[*it]).next().is_none());
+            let held: Vec<HeldNode> = free
+                .take(self.rows[row].unplaced())
+                .map(|candidate| HeldNode { row, candidate, blocks_moves })
+                .collect();
+            self.held_nodes.extend(held);
+        }
+    }
+
+    /// Whether no instance of a role may move to a candidate for balance: a role that excludes it holds the node.
+    pub(super) fn is_held_against(&self, row: usize, candidate: CandidateIndex) -> bool {
+        self.held_nodes.iter().any(|held| {
+            (held.blocks_moves || self.yields_nodes_to(row, held.row))
+                && self.node_of[held.candidate] == self.node_of[candidate]
+                && self.anti_affinity.conflicting_roles(row).contains(&held.row)
+        })
+    }
+
+    /// Roles on every node do not start on a node that they would have to yield again.
+    fn clear_held_nodes(&mut self) {
+        for held in self.held_nodes.clone() {
+            let node = self.node_of[held.candidate];
+            let others: Vec<usize> = self.conflicting_roles_assigned_to(held.row, node).collect();
+            let is_first = self.rows[held.row].hosts.is_empty() && self.rows[held.row].waits.is_empty();
+            for row in others {
+                let hosts = &self.rows[row].hosts;
+                let planned =
+                    self.candidates_of_node(node).find(|it| hosts.get(it).is_some_and(|it| !it.is_incumbent()));
+                if let Some(candidate) = planned.filter(|_| is_first && hosts.len() > 1)
+                    && self.yields_nodes_to(row, held.row)
+                {
+                    self.remove_instance(row, candidate, RemovalReason::Beside { role: self.role_name(held.row) });
+                }
+            }
+        }
+    }
+}

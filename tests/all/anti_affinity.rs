@@ -1,0 +1,61 @@
+//! What `explain`, `what_if` and the doctor say about roles that are kept apart.
+
+use std::time::Duration;
+
+use unisono::doctor::Check;
+use unisono::role::{Balance, Obstacle, WhatIf};
+use unisono::testkit::TestCluster;
+use unisono::{Builder, RoleContext, RoleSpec};
+
+use crate::workloads::doctor::assert_finds;
+
+fn with_roles(builder: Builder, specs: &[RoleSpec]) -> Builder {
+    let idle = |context: RoleContext| async move {
+        context.stopped().await;
+        Ok(())
+    };
+    specs.iter().fold(builder.role_kind("idle", idle), |builder, spec| builder.role(spec.clone().kind("idle")))
+}
+
+#[test]
+fn explain_and_the_doctor_name_the_blocking_role() {
+    TestCluster::run(0, |cluster| async move {
+        let specs = [RoleSpec::new("workers").count(2).apart_from("leader")];
+        let [node, _] = cluster.start_all(["a", "b"], move |builder| with_roles(builder, &specs)).await.unwrap();
+        cluster.settle().await.unwrap();
+        node.add_role(RoleSpec::new("leader").kind("idle")).await.unwrap();
+        cluster.advance(Duration::from_secs(2)).await;
+        let blocked = Some(Obstacle::Beside { role: "workers".to_owned() });
+        assert!(node.explain("leader").await.unwrap().candidates.iter().all(|it| it.obstacle == blocked));
+        assert_finds(&node.doctor().await.unwrap(), &[(Check::RoleUnplaced, "(blocked by workers)")]);
+    });
+}
+
+#[test]
+fn what_if_foresees_that_a_worker_yields() {
+    TestCluster::run(0, |cluster| async move {
+        let specs = [RoleSpec::new("leader"), RoleSpec::new("workers").on_every_node().apart_from("leader")];
+        cluster.start_all(["a", "b", "c"], move |builder| with_roles(builder, &specs)).await.unwrap();
+        cluster.settle().await.unwrap();
+        let host = cluster.running("leader").remove(0);
+        let moves = cluster.node("a").what_if(WhatIf::new().without_node(host.clone())).await.unwrap();
+        cluster.node(host.as_str()).leave().await.unwrap();
+        cluster.settle().await.unwrap();
+        let next = cluster.running("leader").pop();
+        let moves: Vec<_> = moves.into_iter().map(|it| (it.role, it.from, it.to)).collect();
+        assert_eq!(moves, [("leader".to_owned(), Some(host), next.clone()), ("workers".to_owned(), next, None)]);
+    });
+}
+
+#[test]
+fn the_doctor_notes_a_role_that_leaves_a_zone_unused() {
+    TestCluster::run(0, |cluster| async move {
+        let specs = [RoleSpec::new("cache").count(2).spread_over("zone")];
+        for (name, zone, findings) in [("a", "east", 0), ("b", "east", 0), ("c", "west", 1)] {
+            let builder = with_roles(cluster.builder(name).label("zone", zone).balance(Balance::Off), &specs);
+            let node = builder.start().await.unwrap();
+            cluster.settle().await.unwrap();
+            assert_finds(&node.doctor().await.unwrap(), &[(Check::RoleZones, "uses 1 of 2 possible")][..findings]);
+        }
+    });
+}
