@@ -28,6 +28,7 @@ mod folds;
 mod hostile_links;
 mod job_soak;
 mod joins;
+mod long_partitions;
 mod majority_starts;
 mod moved_directories;
 mod old_clusters;

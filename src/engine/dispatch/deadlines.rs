@@ -120,7 +120,9 @@ impl Engine {
         );
         if self.cx.is_ready() {
             self.roles.prune_tokens_of_removed_roles(&mut self.cx);
-            self.roles.maintain_absent_nodes(&mut self.cx, &self.members);
+            let (replication, members) = (&self.replication, &self.members);
+            let is_roster_shared = || replication.do_all_know_all_admissions(members);
+            self.roles.maintain_absent_nodes(&mut self.cx, members, is_roster_shared);
             self.roles.follow_configurations(&mut self.cx);
             self.report_lasting_problems();
             self.remove_late_initial_rows();

@@ -7,6 +7,7 @@ mod commands;
 mod datagrams;
 mod deadlines;
 pub(super) mod doctor;
+mod foreign_evictions;
 mod hello;
 mod lifecycle;
 mod members;

@@ -27,9 +27,7 @@ impl Engine {
             // A leaver repeats its goodbye to each member, unless the members have to forward it.
             let reaches_all = why == EvictionReason::Left && self.members.uses_direct_broadcast();
             self.merge_and_spread_roster(None, &evicted, reaches_all);
-            if !self.members.roster.is_admitted(replica) {
-                self.cx.emit_event(Event::Evicted { replica, why });
-            }
+            self.report_eviction(replica, why);
         }
     }
 
@@ -59,12 +57,30 @@ impl Engine {
             self.evict_from_roster(replica, EvictionReason::DirectoryMoved);
         }
         for replica in self.members.due_for_eviction(&self.cx) {
-            self.roles.keep_evictee_in_quorum_if_minority(&mut self.cx, &self.members, replica);
-            self.evict_from_roster(replica, EvictionReason::DownTooLong);
+            self.evict_down_member(replica, EvictionReason::DownTooLong);
         }
         if let Some(replica) = self.members.pick_evictee_for_tombstone_quota(&self.cx) {
-            self.roles.keep_evictee_in_quorum_if_minority(&mut self.cx, &self.members, replica);
-            self.evict_from_roster(replica, EvictionReason::Quota);
+            self.evict_down_member(replica, EvictionReason::Quota);
+        }
+    }
+
+    /// Evicts a member that may still run elsewhere.
+    fn evict_down_member(&mut self, replica: ReplicaId, why: EvictionReason) {
+        let still_counts = self.roles.keep_evictee_in_quorum_if_minority(&mut self.cx, &self.members, replica);
+        if !still_counts || !self.cx.config.features.contains(Features::REVISION_0_1_6) {
+            return self.evict_from_roster(replica, why);
+        }
+        // A datagram could overtake the row that keeps it counted, and its receiver would then see a majority. So the
+        // others evict it themselves, or learn of it in a session.
+        if let Some(evicted) = self.members.eviction_delta(replica) {
+            self.merge_roster(&evicted);
+            self.report_eviction(replica, why);
+        }
+    }
+
+    fn report_eviction(&mut self, replica: ReplicaId, why: EvictionReason) {
+        if !self.members.roster.is_admitted(replica) {
+            self.cx.emit_event(Event::Evicted { replica, why });
         }
     }
 
@@ -101,7 +117,8 @@ impl Engine {
         let unconfirmed = members.unverified_admissions_in(cx, delta);
         let has_room = unconfirmed.is_empty() || members.can_admit_unverified();
         if has_room && transport.rate_limiter.allow_roster_change(cx.now.instant, delta.len()) {
-            self.merge_and_spread_roster(Some(sender), delta, reaches_all);
+            let delta = self.without_evictions_of_live_members(Some(sender), delta);
+            self.merge_and_spread_roster(Some(sender), &delta, reaches_all);
             let Members { roster, unverified: noted, .. } = &mut self.members;
             noted.extend(unconfirmed.into_iter().filter(|replica| roster.is_admitted(*replica)));
         } else {

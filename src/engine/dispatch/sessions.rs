@@ -26,7 +26,7 @@ impl Engine {
         let theirs = roster.as_ref().map(Roster::fingerprint);
         let tells_members = members.is_some();
         let members = members.map(|records| self.filter_trusted_member_records(stream, peer, records));
-        self.merge_peer_membership(peer, roster, members);
+        self.merge_peer_membership(stream, peer, roster, members);
         self.replication.begin_pull(net!(self), stream, peer, theirs, tells_members);
     }
 
@@ -64,6 +64,7 @@ impl Engine {
     /// of a session. Each is `None` if both sides have the same.
     pub(in crate::engine) fn merge_peer_membership(
         &mut self,
+        stream: StreamId,
         peer: ReplicaId,
         roster: Option<Roster>,
         members: Option<Vec<MemberRecord>>,
@@ -91,12 +92,13 @@ impl Engine {
                 self.replication.uncompared_members.insert(peer, now);
             }
             let is_known_to_others = cluster_size::is_large(roster.member_count()) && is_same_cluster;
-            self.merge_roster_if_new(is_known_to_others.then_some(peer), &roster);
+            self.merge_roster_of_session(stream, is_known_to_others.then_some(peer), &roster);
         }
     }
 
     /// Ends a session after its last row.
     pub(in crate::engine) fn on_session_end(&mut self, stream: StreamId, context: &CausalContext, floor: Stamp) {
+        let evictions = self.streams.open.get_mut(&stream).map(|state| std::mem::take(&mut state.deferred_evictions));
         let ended = self.replication.finish_pull(&mut self.cx, &mut self.streams, stream, context, floor);
         let Some(PullOutcome {
             peer,
@@ -111,6 +113,9 @@ impl Engine {
         };
         if id_is_copied {
             self.names.on_duplicate_id_detected();
+        }
+        if let Some(evictions) = evictions.filter(|_| mode != PullMode::Audit) {
+            self.adopt_deferred_evictions(peer, &evictions);
         }
         match purpose {
             // An audit takes no row with an unknown dot, and only a sample of the others.

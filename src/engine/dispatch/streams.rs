@@ -212,7 +212,7 @@ impl Engine {
             (StreamMessage::Roster(roster), StreamPhase::Pulling(_)) => {
                 let member = state.peer.filter(|_| !state.is_with_island && self.members.is_large_cluster());
                 self.replication.adopt_sponsor_time(&self.cx, &roster);
-                self.merge_roster_if_new(member, &roster);
+                self.merge_roster_of_session(stream, member, &roster);
             }
             (StreamMessage::End { context, floor }, StreamPhase::Pulling(_)) => {
                 self.on_session_end(stream, &context, floor);
@@ -225,7 +225,7 @@ impl Engine {
             ) => {
                 if let Some(peer) = state.peer {
                     let members = members.map(|records| self.filter_trusted_member_records(stream, peer, records));
-                    self.merge_peer_membership(peer, roster, members);
+                    self.merge_peer_membership(stream, peer, roster, members);
                 }
                 self.on_pull_request(stream, PullRequest { roster_fingerprint, have: *have, pushing_authors });
             }

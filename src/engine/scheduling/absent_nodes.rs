@@ -4,10 +4,10 @@
 //! and run the same roles. So each of them gets a row in a system table, with its name as the key. Members that join
 //! this side later count the same nodes.
 //!
-//! A row does not count while a member has that name, and is removed when that member is in the view. An operator can
-//! remove it with `forget`. A side that has had a majority for `evict_after` removes all rows, as it would evict Down
-//! members. So the rows that a returning minority brings to such a side go at once: they may name nodes that have left
-//! long ago. No row is written or counted while a member of the view lacks
+//! A row does not count while a member has that name, and is removed when that member is in the view and in the rosters
+//! of live members. An operator can remove it with `forget`. A side that has had a majority for `evict_after` removes
+//! all rows, as it would evict Down members. So the rows that a returning minority brings to such a side go at once:
+//! they may name nodes that have left long ago. No row is written or counted while a member of the view lacks
 //! [`Features::ROLE_AGREEMENT`]: that member would compute another assignment.
 //!
 //! A node whose disk is [listed](super::disk_list) counts in the same way while it is not in the roster.
@@ -123,12 +123,13 @@ impl RoleManager {
     }
 
     /// Lets a Down member count after its eviction, if this side has no majority. Call this before the eviction.
+    /// Returns whether it will count.
     pub(in crate::engine) fn keep_evictee_in_quorum_if_minority(
         &mut self,
         cx: &mut Context,
         members: &Members,
         replica: ReplicaId,
-    ) {
+    ) -> bool {
         let applies = cx.is_ready() && self.input.has_role_agreement && self.is_voter(replica);
         // Non-voters keep it Down through a stop of all. A disk that is missing then gets all of `evict_after` anew.
         let may_have_stopped = self.has_met_non_voter() && !self.has_lasting_majority(cx, members);
@@ -136,15 +137,15 @@ impl RoleManager {
             || (self.has_majority(cx, members) && !may_have_stopped)
             || self.system.absent_nodes().len() >= MAX_MEMBERS
         {
-            return;
+            return false;
         }
         // A member that never declared itself ready, or that only a datagram names, may not exist.
         let exists = self.member_info(replica).is_some() && !members.unverified.contains(&replica);
-        if let Some(admission) = members.roster.get(replica).filter(|_| exists) {
-            let knows_non_voters = self.system.protocol_features_of(replica).contains(Features::NON_VOTERS);
-            let value = if knows_non_voters { KNOWS_NON_VOTERS } else { &[] };
-            self.write_absent_node_row(cx, &admission.node, Some(value));
-        }
+        let Some(admission) = members.roster.get(replica).filter(|_| exists) else { return false };
+        let knows_non_voters = self.system.protocol_features_of(replica).contains(Features::NON_VOTERS);
+        let value = if knows_non_voters { KNOWS_NON_VOTERS } else { &[] };
+        self.write_absent_node_row(cx, &admission.node, Some(value));
+        true
     }
 
     /// Stops counting an evicted node. Returns whether it was absent.
@@ -182,7 +183,13 @@ impl RoleManager {
     }
 
     /// Reports absent nodes that keep a role from running, and removes obsolete rows. Called once a second.
-    pub(in crate::engine) fn maintain_absent_nodes(&mut self, cx: &mut Context, members: &Members) {
+    /// `is_roster_shared`: whether all live members know all admissions that this node knows.
+    pub(in crate::engine) fn maintain_absent_nodes(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        is_roster_shared: impl FnOnce() -> bool,
+    ) {
         let has_majority = self.has_majority(cx, members);
         self.absent.track_majority(cx, has_majority, !self.disks.has_missing());
         if (self.system.absent_nodes().is_empty() && !self.disks.has_missing()) || cx.is_leaving() {
@@ -199,8 +206,11 @@ impl RoleManager {
         let is_first = self.view().find(|member| self.is_voter(*member)) == Some(cx.own_id);
         // The first may be the member that has just returned.
         if is_first || is_over {
+            // A member that got the removal of the row before the readmission would count one voter too few.
+            let may_be_back = !cx.config.features.contains(Features::REVISION_0_1_6) || is_roster_shared();
             let is_back = |node: &NodeId| {
-                members.roster.replica_holding_node_name(node).is_some_and(|holder| self.is_in_view(holder))
+                may_be_back
+                    && members.roster.replica_holding_node_name(node).is_some_and(|holder| self.is_in_view(holder))
             };
             let recent = recently_alive(cx, members);
             let obsolete: Vec<NodeId> = self

@@ -95,6 +95,12 @@ impl Replication {
         }
     }
 
+    /// Whether each other live member has had this node's roster since the last admission.
+    pub(in crate::engine) fn do_all_know_all_admissions(&self, members: &Members) -> bool {
+        let mut others = members.live_roster_peers().iter();
+        others.all(|member| self.peers.get(*member).is_some_and(|peer| peer.knows_all_admissions))
+    }
+
     /// Whether the rows of a member may differ in a way that no causal context shows.
     pub(in crate::engine) fn awaits_bucket_repair(&self, member: ReplicaId) -> bool {
         self.needs_bucket_repair.contains(&member) || self.uncompared_members.contains_key(&member)

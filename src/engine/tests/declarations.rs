@@ -37,7 +37,7 @@ fn declare_gary(larry: &mut Engine, seq: u64) {
 #[track_caller]
 fn assert_gary_in_view(larry: &mut Engine, expected: bool) {
     let Engine { cx, members, roles, .. } = larry;
-    roles.maintain_absent_nodes(cx, members);
+    roles.maintain_absent_nodes(cx, members, || true);
     assert!(roles.system.matches_store(&cx.store));
     roles.reconcile(cx, members);
     assert_eq!(roles.is_in_view(PEER), expected);

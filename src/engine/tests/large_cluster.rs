@@ -331,7 +331,7 @@ fn admissions_from_a_session_are_passed_on_only_if_an_island_brings_them() {
         }
         let mut theirs = engine.members.roster.clone();
         theirs.join(&engine.members.admission_delta(&engine.cx, &identity(OUTSIDER, 99), DepartureProof::Left));
-        engine.merge_peer_membership(peer, Some(theirs), None);
+        engine.merge_peer_membership(StreamId(0), peer, Some(theirs), None);
         assert!(engine.members.roster.is_admitted(OUTSIDER));
         let sent = engine.cx.take_outputs().into_iter().filter(|output| matches!(output, Output::Datagram { .. }));
         assert_eq!(sent.count(), datagrams, "from {peer}, burst: {is_in_burst}");
@@ -343,6 +343,6 @@ fn a_node_that_learns_of_its_eviction_tells_all_that_it_is_back() {
     let mut engine = engine_with_members(20, true);
     let mut theirs = engine.members.roster.clone();
     theirs.join(&engine.members.eviction_delta(OWN).unwrap());
-    engine.merge_peer_membership(ReplicaId(1_000), Some(theirs), None);
+    engine.merge_peer_membership(StreamId(0), ReplicaId(1_000), Some(theirs), None);
     assert_eq!(engine.cx.take_outputs().iter().filter(|output| matches!(output, Output::Datagram { .. })).count(), 20);
 }

@@ -9,6 +9,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use crate::crdt::Roster;
 use crate::engine::context::Context;
 use crate::engine::members::FormerNameHolder;
 use crate::engine::members::Members;
@@ -52,6 +53,8 @@ pub(in crate::engine) struct Stream {
     /// Whether the session repairs a difference that keeps changing.
     pub(in crate::engine) has_changing_difference: bool,
     pub(in crate::engine) reassembler: RosterReassembler,
+    /// The other end's evictions of Down members. They apply only after its rows.
+    pub(in crate::engine) deferred_evictions: Roster,
 }
 
 /// What the requester of a session compares.
@@ -78,6 +81,7 @@ impl Stream {
             slow_frame_reports: 0,
             mode: PullMode::Contexts,
             is_with_island: false,
+            deferred_evictions: Roster::new(),
             has_changing_difference: false,
             reassembler: RosterReassembler::default(),
         }

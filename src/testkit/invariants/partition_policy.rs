@@ -1,9 +1,9 @@
 //! A role that needs a majority does not start on a side without one. During a partition, all sides
 //! together run no more instances than requested.
 //!
-//! The policy promises nothing more, and it holds from convergence plus the stop grace on. Before that, a side may not
-//! know yet that it is cut off. Two sides with different rosters may both have the majority: each side admitted its
-//! own newcomers, or evicted the other side.
+//! Each start is checked against the voters that the simulator has counted. The number of instances is right only from
+//! convergence plus the stop grace on. Before that, a side may not know yet that it is cut off. Two sides with
+//! different rosters may both have the majority: each side admitted its own newcomers, or evicted the other side.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ pub(crate) struct PartitionPolicyInvariant {
     /// Number of events already checked, by node.
     events: BTreeMap<NodeIndex, usize>,
     /// The roster of each node at the last tick. A start is checked against the roster at that time. If the roster has
-    /// changed since, for example because the node met an island, the start is not checked.
+    /// changed since, for example because the node met an island, only the simulator's count applies.
     rosters: BTreeMap<NodeIndex, u64>,
 }
 
@@ -29,6 +29,7 @@ impl Invariant for PartitionPolicyInvariant {
     }
 
     fn on_tick(&mut self, cluster: ObservedCluster<'_>) -> InvariantResult {
+        cluster.simulation.start_without_majority().map_or(Ok(()), |start| Err(start.to_owned()))?;
         self.check_no_forbidden_start(cluster)?;
         check_count_across_partitions(cluster)
     }

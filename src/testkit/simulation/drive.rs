@@ -152,6 +152,9 @@ impl Simulation {
             if let Some(recorder) = &mut self.recorder {
                 recorder.record_step(self.now, now, host, || TraceStep::Input(input.clone()));
             }
+            if let Some(voters) = &mut self.voters {
+                voters.on_input(self.hosts[host].store.replica(), &input);
+            }
             if let SimulatedHost { engine: Some(engine), recorder, .. } = &mut self.hosts[host] {
                 recorder.run_and_record_input(engine, now, input);
             }
@@ -164,6 +167,9 @@ impl Simulation {
         self.hosts[index].booted = self.now;
         let now = self.now_at(NodeIndex(index));
         let config = self.hosts[index].boot(now, replica, seed);
+        if let Some(voters) = &mut self.voters {
+            voters.on_boot(&self.hosts[index].options.node, self.hosts[index].store.replica());
+        }
         if let Some(recorder) = &mut self.recorder {
             let packing = self.hosts[index].options.packing;
             recorder.record_step(self.now, now, index, || TraceStep::Boot { config: Box::new(config), packing });
@@ -257,6 +263,10 @@ impl Simulation {
             );
             if is_hashed {
                 self.trace_hash = hash_engine_output(self.trace_hash, &output);
+            }
+            let (now, there) = (self.elapsed(), &self.hosts[host]);
+            if let Some((voters, engine)) = self.voters.as_mut().zip(there.engine.as_ref()) {
+                voters.on_output(now, there.store.replica(), engine, &output);
             }
             self.process_output(host, output);
         }

@@ -19,6 +19,7 @@ mod process_clones;
 mod queue;
 mod streams;
 mod tasks;
+mod voters;
 mod wiretap;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -127,6 +128,7 @@ pub struct Simulation {
     aliases: BTreeMap<SocketAddr, usize>,
     bottleneck: bottleneck::DatagramBottleneckQueue,
     wiretap: Option<wiretap::Wiretap>,
+    voters: Option<voters::VoterLedger>,
 }
 
 /// Number of datagrams sent, and their total length in bytes, by kind.
@@ -158,6 +160,7 @@ impl Simulation {
             aliases: BTreeMap::new(),
             bottleneck: bottleneck::DatagramBottleneckQueue::default(),
             wiretap: None,
+            voters: None,
         }
     }
 

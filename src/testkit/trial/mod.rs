@@ -211,6 +211,7 @@ impl TrialRun {
         let drawn = Plan::random(&mut rng);
         let profile = TrialProfile::new(&mut rng, trial.plan.unwrap_or(drawn));
         let mut simulation = Simulation::new(trial.seed);
+        simulation.count_voters();
         if trial.records {
             simulation.record();
         }

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use unisono::config::FoundingConfig;
 use unisono::internal::engine::Features;
 use unisono::member::{Events, Phase};
-use unisono::testkit::{DiskImage, NodeOptions, Rng, RuleGuard, TestCluster};
+use unisono::testkit::{DiskImage, NodeOptions, Rng, RuleGuard, Simulation, TestCluster};
 use unisono::{Cluster, Event};
 
 use super::bystanders::Bystanders;
@@ -84,6 +84,7 @@ pub(super) struct World {
     pub(super) side: Vec<usize>,
     pub(super) split: Vec<RuleGuard>,
     pub(super) bad_links: Vec<RuleGuard>,
+    pub(super) zone_latency: Option<RuleGuard>,
     /// From a stop of all until the next calm of all.
     pub(super) cold_start: Option<ColdStart>,
     pub(super) disk_copy: Option<(DiskImage, Promises)>,
@@ -132,6 +133,7 @@ impl Host {
 impl World {
     pub(super) fn new(cluster: TestCluster, setup: Setup, rng: Rng) -> Self {
         forget_runs();
+        cluster.with_simulation(Simulation::count_voters);
         let mut hosts = Vec::new();
         for (host, name) in NAMES[..setup.nodes].iter().enumerate() {
             hosts.push(Host {
@@ -151,6 +153,7 @@ impl World {
             side: Vec::new(),
             split: Vec::new(),
             bad_links: Vec::new(),
+            zone_latency: None,
             cold_start: None,
             disk_copy: None,
             tables: TableWorkload::default(),
@@ -298,6 +301,7 @@ impl World {
         self.hosts[host].has_run = true;
         self.hosts[host].has_left = false;
         self.cut_off_side();
+        self.delay_links_between_zones();
     }
 
     pub(super) fn lacks_majority(&self) -> bool {

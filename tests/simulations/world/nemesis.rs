@@ -89,6 +89,9 @@ impl World {
             self.open_accounts().await;
         }
         let noise = self.add_noise();
+        if self.setup.has_long_split {
+            self.split_past_eviction().await;
+        }
         let steps = match self.setup.focus.fault() {
             Some(_) => self.rng.between(1, 2),
             None => self.rng.between(3, if self.setup.has_entities { 8 } else { 12 }),
@@ -114,6 +117,7 @@ impl World {
             self.correct_clocks().await;
             self.check_that_disks_have_all().await;
         }
+        self.check_starts_of_majority_roles();
     }
 
     async fn step(&mut self) {

@@ -1,9 +1,10 @@
 //! The faults of the network: noise, splits and bad links.
 
-use unisono::testkit::{NetworkRule, NodeIndex, RuleGuard};
+use unisono::testkit::{Delay, NetworkRule, NodeIndex, RuleGuard};
 
 use super::fault_log::HurtKind;
 use super::hosts::{Host, MS, World};
+use super::setup::EVICT_AFTER;
 
 impl World {
     pub(super) fn index(&self, host: usize) -> [NodeIndex; 1] {
@@ -23,19 +24,50 @@ impl World {
         guards
     }
 
+    /// Steady latency, which must do no harm. Call this when a node has started.
+    pub(super) fn delay_links_between_zones(&mut self) {
+        if self.setup.zone_latency.is_zero() {
+            return;
+        }
+        let (even, odd): (Vec<_>, _) = self.hosts_where(Host::runs).into_iter().partition(|host| host % 2 == 0);
+        let [even, odd]: [Vec<_>; 2] = [even, odd].map(|zone| zone.into_iter().flat_map(|it| self.index(it)).collect());
+        let rule = NetworkRule::delay(Delay::Fixed(self.setup.zone_latency)).between(&even, &odd);
+        self.zone_latency = Some(self.cluster.network().add(rule));
+    }
+
     pub(super) async fn split_for_a_while(&mut self, host: usize) {
         if !self.side.is_empty() {
             return self.heal_split();
         }
+        self.split_off_some(host);
+        self.wait().await;
+        if self.rng.percent(40) {
+            self.heal_split();
+        }
+    }
+
+    /// It heals after the evictions, while the smaller side still counts the other.
+    pub(super) async fn split_past_eviction(&mut self) {
+        let host = self.rng.below(self.hosts.len());
+        self.split_off_some(host);
+        self.pass(EVICT_AFTER * 3 / 2).await;
+        self.heal_split();
+        self.wait().await;
+    }
+
+    fn split_off_some(&mut self, host: usize) {
         let size = self.rng.between(1, self.hosts.len() / 2);
         self.split((0..size).map(|step| (host + step) % self.hosts.len()).collect());
         for host in self.side.clone() {
             self.faults.note_hurt(host, HurtKind::Pause);
         }
-        self.wait().await;
-        if self.rng.percent(40) {
-            self.heal_split();
-        }
+    }
+
+    /// An earlier release adopts the evictions of the other side, and may start such a role in a heal.
+    pub(super) fn check_starts_of_majority_roles(&self) {
+        self.faults.note_check("a majority role starts only with a majority", !self.setup.is_mixed());
+        let start = self.cluster.with_simulation(|simulation| simulation.start_without_majority().map(str::to_owned));
+        assert_eq!(start.filter(|_| !self.setup.is_mixed()), None);
     }
 
     /// A split outlasts restarts, so nodes also start as islands.

@@ -124,6 +124,10 @@ pub(crate) struct Setup {
     pub(super) is_busy: bool,
     /// Whether so many roles run that placement is batched.
     has_many_roles: bool,
+    /// Of each packet between the zone of the even hosts and that of the odd ones.
+    pub(super) zone_latency: Duration,
+    /// Whether the first split lasts until the sides have evicted each other.
+    pub(super) has_long_split: bool,
     pub(super) commit_interval: Duration,
     /// Whether `wait_for_disks` is longer than any start.
     pub(super) is_patient: bool,
@@ -182,6 +186,8 @@ impl Setup {
             has_previous_release: false,
             is_busy: false,
             has_many_roles: false,
+            zone_latency: Duration::ZERO,
+            has_long_split: false,
             commit_interval: Duration::ZERO,
             faults: Vec::new(),
         };
@@ -208,7 +214,17 @@ impl Setup {
         let has_previous_release = seed.is_multiple_of(7) && !self.has_web_nodes;
         let commit_interval = Duration::from_secs(u64::from(seed.is_multiple_of(3)));
         let has_many_roles = seed % 5 == 1;
-        Self { is_busy: seed.is_multiple_of(2), has_many_roles, has_previous_release, commit_interval, ..self }
+        let zone_latency = Duration::from_millis(if seed % 11 >= 8 { 20 } else { 0 });
+        let has_long_split = seed % 13 >= 9 && self.evicts_soon && self.focus == Focus::Entities;
+        Self {
+            is_busy: seed.is_multiple_of(2),
+            has_many_roles,
+            zone_latency,
+            has_long_split,
+            has_previous_release,
+            commit_interval,
+            ..self
+        }
     }
 
     pub(super) fn is_mixed(&self) -> bool {
