@@ -74,8 +74,7 @@ fn only_an_eviction_that_takes_effect_is_reported() {
     for replica in [OWN, PEER, PEER, OWN] {
         engine.evict_from_roster(replica, EvictionReason::Forgotten);
     }
-    let outputs = std::iter::from_fn(|| engine.poll_output());
-    let evicted = outputs.filter_map(|output| match output {
+    let evicted = engine.cx.take_outputs().into_iter().filter_map(|output| match output {
         Output::Event(Event::Evicted { replica, .. }) => Some(replica),
         _ => None,
     });

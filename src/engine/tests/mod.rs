@@ -90,7 +90,7 @@ pub(super) fn engine(formed: bool) -> Engine {
     if formed {
         engine.become_member(false);
     }
-    while engine.poll_output().is_some() {}
+    engine.cx.take_outputs();
     engine
 }
 
