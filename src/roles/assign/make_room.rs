@@ -3,22 +3,13 @@
 
 use super::displacement::{Displacement, DisplacementSearch, Goal, Slot};
 use super::eligibility::CandidateIndex;
-use super::planner::PlacementPlanner;
+use super::planner::{HeldNode, PlacementPlanner};
 use super::reasons::{PlacementReason, RemovalReason};
 use super::{Balance, PlacementInput, RoleSpec};
 use crate::roles::what_if::assignment_after_rebalancing;
 
 /// How many nodes and blockers the searches of one plan may examine. The roles that lack an instance share them.
 const STEPS_PER_PLAN: usize = 120_000;
-
-/// A node that a failed role needs again after its exclusion.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct HeldNode {
-    row: usize,
-    candidate: CandidateIndex,
-    /// False if moves for balance lead to another node for the role. Then only roles on every node are kept away.
-    blocks_moves: bool,
-}
 
 impl PlacementPlanner<'_> {
     /// Runs after the cheaper steps, and changes nothing if they have placed every instance.

@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::eligibility::{self, AntiAffinity, CandidateIndex, HostPool};
-use super::make_room::HeldNode;
 use super::reasons::{PlacementReason, RemovalReason};
 use super::role_plan::{PlacedInstance, RolePlacementPlan, role_plan_from_claims};
 use super::score;
@@ -17,6 +16,15 @@ use crate::roles::StartWait;
 use crate::roles::placement_input::split_off_claims;
 use crate::time::Stamp;
 use crate::util::sorted_map::SortedMap;
+
+/// A node that a failed role needs again after its exclusion.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct HeldNode {
+    pub(super) row: usize,
+    pub(super) candidate: CandidateIndex,
+    /// False if moves for balance lead to another node for the role. Then only roles on every node are kept away.
+    pub(super) blocks_moves: bool,
+}
 
 /// The working state while an [`Assignment`] is computed. The sibling modules add the steps of the algorithm.
 pub(super) struct PlacementPlanner<'a> {
