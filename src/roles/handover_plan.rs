@@ -37,10 +37,10 @@ impl HandoverPlan {
         // An instance counts until it has stopped, wherever it runs: the first rule is never to exceed the count.
         let occupied = holdings.iter().filter(|h| h.claim.counts_as_instance(hosts)).count() + handed.len();
         let count = input.spec(role).map_or(0, |spec| spec.count as usize);
-        let mut new = hosts.iter().copied().filter(|host| !holding.contains(host) && !promised.contains(host));
+        let is_new = |host: &ReplicaId| !holding.contains(host) && !promised.contains(host);
+        let mut new = hosts.iter().copied().filter(is_new);
         let free: Vec<_> = new.by_ref().take(count.saturating_sub(occupied)).collect();
-        let awaited = assignment.awaited(role).iter().copied().filter(|next| !promised.contains(next));
-        let mut new = new.chain(awaited);
+        let mut new = new.chain(assignment.awaited(role).iter().copied().filter(is_new));
         let leaving = holding
             .iter()
             .copied()

@@ -257,6 +257,12 @@ fn drawn_histories_leave_no_instance_missing_that_could_run() {
     crate::seeds::run_all(40, |seed| assert_eq!(run_history(seed, Features::OURS), None));
 }
 
+/// Two searches of one plan move an instance away from its node, and another one back there.
+#[test]
+fn no_instance_is_handed_over_to_its_own_node() {
+    assert_eq!(run_history(4_000_849, Features::OURS), None);
+}
+
 #[test]
 fn the_oracle_finds_missing_instances_in_release_0_1_5() {
     let fault = (0..200).find_map(|seed| run_history(seed, Features::RELEASE_0_1_5)).unwrap();

@@ -128,7 +128,9 @@ impl PlacementPlanner<'_> {
         }
         for (slot, why) in found.placed.iter().zip(reasons) {
             // Otherwise a role on every node would start there at once, and keep its old node too.
-            if matches!(why, PlacementReason::MadeWay { .. }) && self.rows[slot.row].spec.is_on_every_node() {
+            let role = &self.rows[slot.row];
+            let moves = matches!(why, PlacementReason::MadeWay { .. }) && !role.given_up.contains_key(&slot.candidate);
+            if moves && role.spec.is_on_every_node() {
                 self.reserve_node_for_role(slot.row, slot.candidate);
             } else {
                 self.place_or_wait(slot.row, slot.candidate, why);
