@@ -40,6 +40,7 @@ pub(super) struct Ledgers {
     clock: Arc<AtomicU64>,
     /// The acknowledged deposits that a restore has removed.
     undone: BTreeSet<u32>,
+    restores: Vec<Instant>,
     /// The deposits that were behind a split when a host with a faulty disk returned from a stop of all, and when.
     pub(super) out_of_reach: BTreeMap<u32, Instant>,
     /// The lines for `tests/histories`.
@@ -155,7 +156,12 @@ impl World {
                 self.check_answer(call, &held);
                 self.check_counts_once(call, &held);
             }
-            assert!(!held.iter().any(|id| self.ledgers.undone.contains(id)), "a restore is undone: {held:?}");
+            if held.iter().any(|id| self.ledgers.undone.contains(id)) {
+                // Like any write, a restore is lost if the power fails before its commit.
+                let mut risks = self.ledgers.restores.iter().filter_map(|at| self.faults.risk(Harm::Loss, *at, *at));
+                let excuse = risks.find(|excuse| *excuse == excuses::POWER_CUT);
+                self.faults.require(excuse, || format!("a restore is undone: {held:?}"));
+            }
             let risk = self.faults.any_risk(Harm::Conflict);
             let conflict = risk.or(self.faults.any_risk(Harm::FalseConflict));
             self.faults.note_check("no conflict is reported", conflict.is_none());
@@ -276,6 +282,7 @@ impl World {
         }
         node.restore(Cursor::new(backup), &["entity:ledger"]).await.unwrap();
         node.wait_replicated(ReplicateTo::All, LONG).await.unwrap();
+        self.ledgers.restores.push(Instant::now());
         self.faults.note_check("a restore of entities holds", true);
         for (key, deposits) in KEYS.into_iter().zip(saved) {
             let now = Instant::now();

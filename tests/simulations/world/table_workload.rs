@@ -94,7 +94,10 @@ impl World {
         let promised = sponsors.first().and(neighbours.clone().next()).map(|sponsor| &sponsor.promises.writes);
         // A frozen node may wake in time to be the sponsor.
         let is_any_frozen = self.processes().any(Process::is_frozen);
-        let are_united = !is_any_frozen && (sponsors.iter().all(|sponsor| sponsor.holds_all) || sponsors.len() == 1);
+        // So may a node that is still pulling, and with latency it lacks the latest writes then.
+        let may_lag = !self.setup.zone_latency.is_zero() && self.processes().any(|it| !it.is_ready());
+        let are_united =
+            !is_any_frozen && !may_lag && (sponsors.iter().all(|sponsor| sponsor.holds_all) || sponsors.len() == 1);
         TableUser {
             known_removals: promised
                 .into_iter()
