@@ -6,7 +6,8 @@ use super::*;
 const GUIDE: &str = include_str!("../../../src/facade/troubleshooting.rs");
 
 /// The conditions that need real time, the feature `storage` or a real interface, and the test that provokes each.
-const PROVOKED_ELSEWHERE: [(&str, Check, &str); 23] = [
+const PROVOKED_ELSEWHERE: [(&str, Check, &str); 24] = [
+    ("role_zones", Check::RoleZones, include_str!("../../all/anti_affinity.rs")),
     ("LoopbackOnly", Check::Subnet, include_str!("../../hosts/misconfiguration.rs")),
     ("RolesUndeclared", Check::RoleUndeclared, include_str!("../deployments.rs")),
     ("MajorityLost", Check::MajorityLost, include_str!("../web_nodes.rs")),
