@@ -338,7 +338,14 @@ impl World {
         // The answer of the keeper was still on its way when the worker woke.
         let was_paused = self.hurts_of(later).any(|hurt| hurt.kind == HurtKind::Pause && is_during_run(hurt));
         let is_overtaken = was_paused && later.attempt < earlier.attempt;
+        let had_started = |hurt: &Hurt| {
+            let attempts = self.faults.attempts_at_freeze.get(&(hurt.host, hurt.began));
+            let saved = attempts.and_then(|attempts| attempts.get(&errand.id.to_string()));
+            hurt.began <= earlier.began && saved == Some(&earlier.attempt)
+        };
+        let is_rescued = is_unreported && self.hurts_of(earlier).any(had_started);
         let excuses = [
+            is_rescued.then_some(excuses::HOST_FAILS),
             is_overtaken.then_some(excuses::PAUSED_HOST_GOES_ON),
             self.excuse_for_late_run(errand, later),
             self.excuse_for_late_run(errand, earlier),

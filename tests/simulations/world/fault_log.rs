@@ -4,6 +4,7 @@
 //! go beyond the promise put only the calls of a certain time at *risk*: all others are still checked.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -89,6 +90,8 @@ pub(super) struct FaultLog {
     pub(super) crashes_of_ledger_hosts: Vec<(usize, Instant)>,
     /// The host, the time of its crash, and the id of the job.
     pub(super) unreplicated_attempts: Vec<(usize, Instant, String)>,
+    /// The number of attempts of each job, by the host that has saved them and the time at which it froze.
+    pub(super) attempts_at_freeze: BTreeMap<(usize, Instant), BTreeMap<String, u32>>,
     risks: Vec<Risk>,
     period: Period,
     calms: Vec<Instant>,
@@ -135,6 +138,7 @@ impl FaultLog {
             hurts: Vec::new(),
             crashes_of_ledger_hosts: Vec::new(),
             unreplicated_attempts: Vec::new(),
+            attempts_at_freeze: BTreeMap::new(),
             risks: Vec::new(),
             period: Period::new(0),
             calms: Vec::new(),

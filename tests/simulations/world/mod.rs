@@ -25,6 +25,7 @@ mod nemesis;
 mod network_faults;
 mod old_disks;
 mod process_faults;
+mod saved_attempts;
 mod setup;
 mod starts;
 mod stranger;
@@ -32,7 +33,6 @@ mod table_history;
 mod table_workload;
 mod tables;
 mod transfers;
-mod unreplicated_attempts;
 mod web_nodes;
 
 use unisono::internal::sabotage::break_rules;

@@ -167,6 +167,7 @@ impl World {
             return false;
         }
         self.log(format_args!("n{host} is frozen"));
+        self.note_started_attempts(host);
         self.cluster.freeze(&self.hosts[host].machine);
         self.faults.note_loss(host, HurtKind::Pause);
         true

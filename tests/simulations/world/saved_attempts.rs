@@ -1,6 +1,4 @@
-//! The attempts of jobs that only a crashing node has saved.
-//!
-//! If its disk returns after its eviction, the finished job has no row left, and no member has seen that save.
+//! The attempts of jobs that a node has saved when a fault hits it.
 
 use std::collections::BTreeMap;
 
@@ -34,7 +32,16 @@ fn attempts_by_job(node: &Cluster) -> BTreeMap<String, u32> {
 }
 
 impl World {
-    /// Call this just before a host crashes.
+    /// Call this just before a host freezes. An attempt has started when it is saved, which precedes its handler.
+    pub(super) fn note_started_attempts(&mut self, host: usize) {
+        let Some(victim) = &self.hosts[host].process else { return };
+        if self.checks_entities && self.hosts_entities(host) {
+            self.faults.attempts_at_freeze.insert((host, Instant::now()), attempts_by_job(&victim.node));
+        }
+    }
+
+    /// Call this just before a host crashes. If its disk returns after its eviction, the finished job has no row left,
+    /// and no member has seen that save.
     pub(super) fn note_unreplicated_attempts(&mut self, host: usize) {
         let Some(victim) = &self.hosts[host].process else { return };
         if !self.checks_entities
