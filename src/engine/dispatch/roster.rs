@@ -198,9 +198,8 @@ impl Engine {
             self.cx.coalescer.on_members_joined(self.cx.now.instant, count);
         }
         if !news.evicted.is_empty() {
+            // This reads the rows that say that a member is leaving, which the store is about to delete.
             self.roles.on_evictions(&self.cx, &self.members, &news.evicted);
-            // The store is about to delete the row that says that a member is leaving.
-            self.roles.refresh_system_tables(&self.cx);
             for member in news.evicted.iter().filter(|member| self.roles.system.is_member_leaving(**member)) {
                 self.members.report_evicted_leaver(&mut self.cx, *member);
             }

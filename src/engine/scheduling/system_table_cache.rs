@@ -212,6 +212,10 @@ impl SystemTableCache {
                 self.deferred_members.insert(member);
             }
         }
+        if !cx.has_joined_or_founded_cluster() {
+            // `Store::start_over` drops the rows of an interrupted join without notice.
+            self.invalidate_all();
+        }
     }
 
     /// Whether the decoded rows still match the store, in the tables that only engines write. Reads all their rows.

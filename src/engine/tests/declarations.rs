@@ -79,3 +79,15 @@ fn a_readmitted_node_rewrites_its_features_before_its_declaration() {
     assert!(writes_before < features.seq);
     assert!(features.seq < larry.cx.dot_of_declaration(OWN).unwrap().seq);
 }
+
+#[test]
+fn rows_of_an_interrupted_join_are_not_kept_decoded() {
+    let info = MemberInfo { node: gary().node, ..ready_larry().roles.member_info(OWN).unwrap().clone() };
+    let larry = &mut engine(false);
+    receive(larry, 1, member_row(b"", &info));
+    larry.roles.refresh_system_tables(&larry.cx);
+    assert!(larry.roles.member_info(PEER).is_some());
+    larry.cx.store.start_over();
+    larry.roles.refresh_system_tables(&larry.cx);
+    assert!(larry.roles.member_info(PEER).is_none());
+}
