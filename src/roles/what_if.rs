@@ -295,7 +295,7 @@ impl OwnedPlacementInput {
         self.holdings = after;
     }
 
-    /// Carries assignments out until no host changes, at most `steps` times. Returns the next assignment.
+    /// Applies assignments until no host changes, at most `steps` times. Returns the next assignment.
     fn assign_until_stable(&mut self, steps: usize) -> Assignment {
         for _ in 0..steps {
             let assignment = assign_roles(&self.as_input());

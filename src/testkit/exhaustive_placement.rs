@@ -19,7 +19,7 @@ pub(crate) fn find_placement(demands: &[Demand]) -> Option<Vec<Vec<NodeIndex>>> 
     complete(demands, &mut chosen, 0, 0).then_some(chosen)
 }
 
-/// Tries all ways to go on. The role at `role` takes only eligible nodes from position `first` on.
+/// Tries all completions. The role at `role` takes only eligible nodes at position `first` or later.
 fn complete(demands: &[Demand], chosen: &mut [Vec<NodeIndex>], role: usize, first: usize) -> bool {
     let Some(demand) = demands.get(role) else { return true };
     if chosen[role].len() == demand.instances {

@@ -32,6 +32,40 @@ fn explain_and_the_doctor_name_the_blocking_role() {
 }
 
 #[test]
+fn two_roles_that_swap_their_nodes_keep_their_handover_states() {
+    TestCluster::run(0, |cluster| async move {
+        let (sender, mut received) = tokio::sync::mpsc::unbounded_channel();
+        let relay = move |context: RoleContext| {
+            let sender = sender.clone();
+            async move {
+                if let Some(state) = context.handed_over() {
+                    sender.send((context.name().to_owned(), state.to_vec()))?;
+                }
+                context.stopped().await;
+                context.hand_over(context.name().to_owned())?;
+                Ok(())
+            }
+        };
+        let specs = [RoleSpec::new("left").apart_from("right"), RoleSpec::new("right")];
+        for name in ["a", "b"] {
+            let builder = with_roles(cluster.builder(name), &[]).label("host", name).role_kind("relay", relay.clone());
+            let builder = specs.iter().fold(builder, |builder, spec| builder.role(spec.clone().kind("relay")));
+            builder.start().await.unwrap();
+        }
+        cluster.settle().await.unwrap();
+        while received.try_recv().is_ok() {}
+        let before = [cluster.running("left"), cluster.running("right")];
+        let third = RoleSpec::new("third").kind("idle").apart_from("left").only_on("host", before[0][0].as_str());
+        cluster.node("a").add_role(third).await.unwrap();
+        cluster.settle().await.unwrap();
+        assert_eq!([cluster.running("right"), cluster.running("left")], before);
+        let mut states = [received.try_recv().unwrap(), received.try_recv().unwrap()];
+        states.sort();
+        assert_eq!(states, ["left", "right"].map(|role| (role.to_owned(), role.as_bytes().to_vec())));
+    });
+}
+
+#[test]
 fn what_if_foresees_that_a_worker_yields() {
     TestCluster::run(0, |cluster| async move {
         let specs = [RoleSpec::new("leader"), RoleSpec::new("workers").on_every_node().apart_from("leader")];

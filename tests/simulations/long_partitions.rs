@@ -151,30 +151,42 @@ fn a_second_partition_during_the_heal_leaves_one_majority() {
     }
 }
 
+/// Panics if a deposit during the heal is lost, or is reported as a conflict.
+fn deposit_during_a_heal(seed: u64, features: Features) {
+    const NAMES: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
+    TestCluster::run(seed, |cluster| async move {
+        let _latency = cluster.network().add(NetworkRule::delay(Delay::Fixed(Duration::from_millis(75))));
+        let mut site = Site::new(cluster);
+        site.spec = EntitySpec::new("ledger").shards(1).partition(PartitionPolicy::Majority);
+        site.timing.evict_after = Some(EVICT_AFTER);
+        for name in NAMES {
+            site.cluster.set_engine_options(name, NodeOptions::named(name).features(features));
+            let builder = site.caller(name).preset(Preset::Wan).saved_entity::<Ledger>(site.spec.clone());
+            builder.start().await.unwrap().wait_ready(LONG).await.unwrap();
+        }
+        site.cluster.settle().await.unwrap();
+        let cut = site.cluster.partition(&[&NAMES[..2]]);
+        site.cluster.advance(EVICT_AFTER * 3 / 2).await;
+        cut.heal();
+        for name in NAMES[2..].iter().cycle().take(600) {
+            site.begin_deposit(name);
+            site.cluster.advance(SECOND / 20).await;
+        }
+        site.audit("c").await;
+    });
+}
+
 #[test]
 fn saved_entities_without_disks_keep_all_deposits() {
-    const NAMES: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
-    crate::seeds::run_all(4, |seed| {
-        TestCluster::run(seed, |cluster| async move {
-            let _latency = cluster.network().add(NetworkRule::delay(Delay::Fixed(Duration::from_millis(75))));
-            let mut site = Site::new(cluster);
-            site.spec = EntitySpec::new("ledger").shards(1).partition(PartitionPolicy::Majority);
-            site.timing.evict_after = Some(EVICT_AFTER);
-            for name in NAMES {
-                let builder = site.caller(name).preset(Preset::Wan).saved_entity::<Ledger>(site.spec.clone());
-                builder.start().await.unwrap().wait_ready(LONG).await.unwrap();
-            }
-            site.cluster.settle().await.unwrap();
-            let cut = site.cluster.partition(&[&NAMES[..2]]);
-            site.cluster.advance(EVICT_AFTER * 3 / 2).await;
-            cut.heal();
-            for name in NAMES[2..].iter().cycle().take(600) {
-                site.begin_deposit(name);
-                site.cluster.advance(SECOND / 20).await;
-            }
-            site.audit("c").await;
-        });
-    });
+    crate::seeds::run_all(4, |seed| deposit_during_a_heal(seed, Features::OURS));
+}
+
+#[test]
+#[should_panic(expected = "is lost")]
+fn release_0_1_5_loses_deposits() {
+    for seed in 0..12 {
+        deposit_during_a_heal(seed, Features::RELEASE_0_1_5);
+    }
 }
 
 /// All nodes evict in the same millisecond. An eviction must not overtake the row that keeps its node counted.

@@ -53,7 +53,7 @@ fn groups_too_large() -> Vec<RoleSpec> {
     (0..ROLES).map(|number| earlier(number).fold(spec(number), |spec, other| spec.apart_from(name(other)))).collect()
 }
 
-/// The claims once the plan has been carried out.
+/// The claims once the plan has been applied.
 fn running_claims(input: &PlacementInput<'_>) -> Vec<ClaimWithHolder> {
     let (assignment, mut claims) = (assign_roles(input), Vec::new());
     for spec in input.roles {

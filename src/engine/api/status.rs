@@ -64,7 +64,7 @@ pub struct Member {
     /// Whether it has begun to leave. It stays in the view until its roles have ended.
     #[serde(default)]
     pub leaving: bool,
-    /// Whether it is a [non-voting member](crate::guide#non-voting-members), and that is in force. A Down member
+    /// Whether it is a [non-voting member](crate::guide#non-voting-members), and that applies. A Down member
     /// also loses its vote if [its data directory has moved](crate::storage#move-or-copy-a-directory).
     #[serde(default)]
     pub non_voting: bool,

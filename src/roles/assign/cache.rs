@@ -174,8 +174,11 @@ impl Assignment {
                 moved.add(role);
             }
         }
-        let awaiting = self.awaited.keys().chain(before.awaited.keys());
-        awaiting.filter(|role| self.awaited(role) != before.awaited(role)).for_each(|role| moved.add(role));
+        for role in self.awaited.keys().chain(before.awaited.keys()) {
+            if self.awaited(role) != before.awaited(role) {
+                moved.add(role);
+            }
+        }
         self.policy_block.symmetric_difference(&before.policy_block).for_each(|role| moved.add(role));
         moved
     }

@@ -139,7 +139,7 @@ impl SimulatedHostApp for TestClusterApp {
 
     fn on_status(&mut self, status: Arc<Status>) {
         self.channels.publish_status(status);
-        // On one thread, no task runs before the remaining outputs are carried out.
+        // On one thread, no task runs before the remaining outputs are executed.
         self.channels.wake_status_readers();
     }
 

@@ -177,7 +177,7 @@ fn a_handler_that_is_too_slow_for_an_outer_timeout_still_answers_patient_callers
     assert!(tally.refused == 0 && tally.answered >= 150, "{tally:?}");
 }
 
-/// The mailbox learns an outer timeout for the calls that have one inner timeout, whoever makes them.
+/// The mailbox infers one outer timeout for all calls with the same inner timeout, whichever task makes them.
 #[test]
 fn a_longer_timeout_protects_background_calls_beside_impatient_ones() {
     let background_tally = |timeout| {

@@ -151,6 +151,21 @@ fn no_role_makes_room_with_balance_off_on_a_stalled_node_or_for_a_failed_role() 
 }
 
 #[test]
+fn at_most_eight_instances_move_for_a_missing_one() {
+    let candidates = [node(1, &[("only", "1")]), node(2, &[])];
+    for (blockers, makes_room) in [(8, true), (9, false)] {
+        let mut roles: Vec<_> = (0..blockers).map(|n| role(&format!("blocker-{n}")).apart_from("missing")).collect();
+        let holdings: Vec<_> = roles.iter().map(|spec| running_claim(&spec.name, 1, 10)).collect();
+        roles.push(role("missing").only_on("only", "1"));
+        let input =
+            PlacementInput { candidates: &candidates, roles: &roles, holdings: &holdings, ..EMPTY_STICKY_INPUT };
+        let assignment = assign_roles(&PlacementInput { balance: Balance::Even, calm: false, ..input });
+        let moved = holdings.iter().filter(|holding| assignment.wants(&holding.role, ReplicaId(2))).count();
+        assert_eq!(moved, if makes_room { blockers } else { 0 });
+    }
+}
+
+#[test]
 fn instances_are_spread_over_the_zones() {
     let mut candidates = vec![
         node_in_zone(1, "a"),
