@@ -28,17 +28,17 @@ fn a_mailbox_that_never_runs_empty_yields_after_its_budget_and_its_backlog() {
     static COUNT: AtomicU32 = AtomicU32::new(0);
     let is_first_lap = || COUNT.fetch_add(1, Ordering::Relaxed) < 2 * BACKLOG;
     let role = move |context: RoleContext| async move {
-        let mut mailbox = context.mailbox::<Clerk>();
-        // `now_or_never` swallows the first request to yield.
-        while (mailbox.next().now_or_never().is_some() || mailbox.next().await.is_some()) && is_first_lap() {
+        let mailbox = || context.mailbox::<Clerk>();
+        // `now_or_never` swallows the first request to yield, and each call has a new mailbox.
+        while (mailbox().next().now_or_never().is_some() || mailbox().next().await.is_some()) && is_first_lap() {
             context.cluster().role::<Clerk>("echo").cast(())?;
         }
         context.stopped().await;
         Ok(())
     };
     let entity = move |context: EntityContext<u8>| async move {
-        let mut mailbox = context.mailbox::<Clerk>();
-        while (mailbox.next().now_or_never().is_some() || mailbox.next().await.is_some()) && is_first_lap() {
+        let mailbox = || context.mailbox::<Clerk>();
+        while (mailbox().next().now_or_never().is_some() || mailbox().next().await.is_some()) && is_first_lap() {
             context.cluster().entity::<Clerk>("echo", &0_u8)?.cast(())?;
         }
         std::future::pending().await

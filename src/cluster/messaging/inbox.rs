@@ -18,6 +18,7 @@ use tokio::time::Instant;
 
 use super::body::MessageBody;
 use super::message_key::MessageKey;
+use super::overdraft::BudgetOverdraft;
 use super::overload_log::OverloadLog;
 use super::packet::UndeliveredReason;
 use super::shedding::Shedder;
@@ -94,6 +95,7 @@ pub(super) trait CallDispatcher: Send + Sync {
 pub(crate) struct Inbox {
     state: Mutex<InboxState>,
     filled: Notify,
+    pub(super) overdraft: BudgetOverdraft,
     name: String,
     overloads: OverloadLog,
 }
@@ -270,6 +272,7 @@ impl Inbox {
         Arc::new(Self {
             state: Mutex::new(state),
             filled: Notify::new(),
+            overdraft: BudgetOverdraft::default(),
             name: name.to_owned(),
             overloads: overloads.clone(),
         })

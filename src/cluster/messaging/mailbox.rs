@@ -11,7 +11,6 @@ use serde::Serialize;
 use super::endpoint::Endpoint;
 use super::error::TryNextError;
 use super::inbox::{CallReplyGuard, Inbox, InboxItem};
-use super::overdraft::BudgetOverdraft;
 use super::packet::{AppMessageHeader, UndeliveredReason, encode_app_message};
 use super::protocol::{RoleProtocol, encode_cast};
 use super::router::{MessageRouter, check_body_size};
@@ -37,7 +36,6 @@ pub struct Mailbox<P: RoleProtocol> {
     control: RoleTaskControl,
     /// Of the last message.
     span: MessageSpan,
-    overdraft: BudgetOverdraft,
     protocol: PhantomData<fn() -> P>,
 }
 
@@ -74,7 +72,6 @@ impl<P: RoleProtocol> Mailbox<P> {
             inbox,
             control: line,
             span: MessageSpan::default(),
-            overdraft: BudgetOverdraft::default(),
             protocol: PhantomData,
         }
     }
@@ -121,7 +118,7 @@ impl<P: RoleProtocol> Mailbox<P> {
         self.span = MessageSpan::default();
         loop {
             // Before a message is taken, so that a cancellation here loses none.
-            if !self.overdraft.covers_next(|| self.inbox.queued()) {
+            if !self.inbox.overdraft.covers_next(|| self.inbox.queued()) {
                 tokio::task::coop::consume_budget().await;
             }
             let waiting = if self.control.is_stop_requested() { Poll::Pending } else { self.inbox.try_next() };

@@ -4,6 +4,7 @@ use std::fmt;
 use std::future::poll_fn;
 use std::marker::PhantomData;
 use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
 use std::task::{Poll, Waker};
 
 use crate::cluster::handle::Cluster;
@@ -54,6 +55,7 @@ pub struct EntityContext<K> {
     pub(super) token: FencingToken,
     pub(super) cluster: Cluster,
     pub(super) receiver: KeyReceiver,
+    pub(super) overdraft: Arc<BudgetOverdraft>,
 }
 
 /// The calls to an entity, one after the other; from [`EntityContext::mailbox`].
@@ -63,7 +65,7 @@ pub struct EntityMailbox<P: RoleProtocol> {
     receiver: AssertUnwindSafe<KeyReceiver>,
     /// Of the last message.
     span: MessageSpan,
-    overdraft: BudgetOverdraft,
+    overdraft: Arc<BudgetOverdraft>,
     protocol: PhantomData<fn() -> P>,
 }
 
@@ -93,7 +95,7 @@ impl<K> EntityContext<K> {
         EntityMailbox {
             receiver: AssertUnwindSafe(self.receiver.clone()),
             span: MessageSpan::default(),
-            overdraft: BudgetOverdraft::default(),
+            overdraft: Arc::clone(&self.overdraft),
             protocol: PhantomData,
         }
     }
@@ -107,7 +109,7 @@ impl<P: RoleProtocol> EntityMailbox<P> {
     /// go to the successor. A call with other types than those of `P` is refused.
     pub async fn next(&mut self) -> Option<Message<P>> {
         self.span = MessageSpan::default();
-        let next = poll_fn(|context| self.receiver.poll_next_with_overdraft(&mut self.overdraft, context));
+        let next = poll_fn(|context| self.receiver.poll_next_with_overdraft(&self.overdraft, context));
         let (message, receipt) = next.await?;
         self.span = receipt.span;
         Some(message)

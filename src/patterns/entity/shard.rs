@@ -185,7 +185,13 @@ impl RunningShard {
             return Err(ReceiverEnd::Misrouted);
         }
         let key = receiver.key().decode().map_err(ReceiverEnd::KeyNotUnderstood)?;
-        Ok(EntityContext { key, token: self.context.token(), cluster: cluster.clone(), receiver })
+        Ok(EntityContext {
+            key,
+            token: self.context.token(),
+            cluster: cluster.clone(),
+            receiver,
+            overdraft: Arc::default(),
+        })
     }
 
     /// The line does not name the key, which may be personal data.

@@ -64,7 +64,7 @@ impl KeyReceiver {
     /// As [`Self::poll_next`], for the application, which may drain its mailbox without awaiting.
     pub(crate) fn poll_next_with_overdraft<P: RoleProtocol>(
         &self,
-        overdraft: &mut BudgetOverdraft,
+        overdraft: &BudgetOverdraft,
         context: &mut Context<'_>,
     ) -> Poll<Option<(Message<P>, Receipt)>> {
         let queued = || self.inbox.lock().queues.get(&self.key).map_or(0, |queue| queue.calls.len());

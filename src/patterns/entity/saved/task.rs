@@ -48,7 +48,7 @@ async fn run_entity<E: SavedEntity>(
     entity: EntityContext<E::Key>,
 ) -> RoleResult {
     let mailbox = entity.mailbox::<SavedProtocol>();
-    let EntityContext { key, token, cluster, receiver } = entity;
+    let EntityContext { key, token, cluster, receiver, .. } = entity;
     let table_key = encode_key_for_layout(&key, Some(SAVED_LAYOUT))?.to_vec();
     let entity = Arc::clone(&shard.saved.name);
     let saver = Saver::new(shard, table_key, Named::bytes(&key, false)?.to_vec());
