@@ -219,3 +219,34 @@ fn nodes_that_leave_after_a_heal_with_a_crash_do_not_count() {
         assert_eq!(ROLES.map(|role| simulation.running(role).len()), [1; 4], "seed {seed}");
     }
 }
+
+/// In a cluster of this size, it takes seconds until each member knows that all others know of the return.
+#[test]
+fn nodes_that_leave_soon_after_their_return_do_not_count() {
+    for seed in 0..3 {
+        let mut simulation = Simulation::new(seed);
+        let mut timing = Timing::lan();
+        timing.evict_after = EVICT_AFTER;
+        let spec = RoleSpec::new("gate").partition(PartitionPolicy::Majority);
+        let options = |number| NodeOptions::named(&format!("n{number}")).roles([spec.clone()]).timing(timing.clone());
+        let nodes: Vec<_> = (0..12).map(|number| simulation.add(options(number))).collect();
+        simulation.run_for(30 * SECOND);
+        let cut = simulation.network().cut(&nodes[..5], &nodes[5..]);
+        for node in &nodes[5..] {
+            simulation.kill(*node);
+        }
+        simulation.run_for(EVICT_AFTER * 3 / 2);
+        drop(cut);
+        for node in &nodes[5..] {
+            simulation.restart(*node);
+        }
+        let see_all = |simulation: &Simulation| nodes.iter().all(|node| simulation.view(*node).len() == 12);
+        simulation.run_until(EVICT_AFTER, see_all).unwrap();
+        simulation.run_for(2 * SECOND);
+        for node in &nodes[5..] {
+            simulation.leave(*node, 5 * SECOND);
+        }
+        simulation.run_for(20 * SECOND);
+        assert_eq!(simulation.running("gate").len(), 1, "seed {seed}");
+    }
+}

@@ -200,6 +200,7 @@ impl Engine {
         if !news.evicted.is_empty() {
             // This reads the rows that say that a member is leaving, which the store is about to delete.
             self.roles.on_evictions(&self.cx, &self.members, &news.evicted);
+            self.roles.forget_absent_leavers(&mut self.cx, &self.members, &news.evicted);
             for member in news.evicted.iter().filter(|member| self.roles.system.is_member_leaving(**member)) {
                 self.members.report_evicted_leaver(&mut self.cx, *member);
             }

@@ -5,10 +5,10 @@
 //! this side later count the same nodes.
 //!
 //! A row does not count while a member has that name, and is removed when that member is in the view and in the rosters
-//! of live members. An operator can remove it with `forget`. A side that has had a majority for `evict_after` removes
-//! all rows, as it would evict Down members. So the rows that a returning minority brings to such a side go at once:
-//! they may name nodes that have left long ago. No row is written or counted while a member of the view lacks
-//! [`Features::ROLE_AGREEMENT`]: that member would compute another assignment.
+//! of live members, or leaves. An operator can remove it with `forget`. A side that has had a majority for
+//! `evict_after` removes all rows, as it would evict Down members. So the rows that a returning minority brings to such
+//! a side go at once: they may name nodes that have left long ago. No row is written or counted while a member of the
+//! view lacks [`Features::ROLE_AGREEMENT`]: that member would compute another assignment.
 //!
 //! A node whose disk is [listed](super::disk_list) counts in the same way while it is not in the roster.
 
@@ -156,6 +156,28 @@ impl RoleManager {
             self.write_absent_node_row(cx, node, None);
         }
         is_absent
+    }
+
+    /// Removes the row of a node that has returned, and leaves before all members know of its return. Call this before
+    /// the store deletes the rows of the evicted members.
+    pub(in crate::engine) fn forget_absent_leavers(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        evicted: &[ReplicaId],
+    ) {
+        if !cx.is_ready() || !cx.config.features.contains(Features::REVISION_0_1_6) {
+            return;
+        }
+        for &member in evicted {
+            let has_left = members.leavers.contains_key(&member) || self.system.is_member_leaving(member);
+            if has_left
+                && member != cx.own_id
+                && let Some(admission) = members.roster.get(member)
+            {
+                self.forget_absent_node(cx, &admission.node);
+            }
+        }
     }
 
     fn write_absent_node_row(&mut self, cx: &mut Context, node: &NodeId, value: Option<&[u8]>) {

@@ -67,11 +67,15 @@ impl RoleManager {
     fn member_with_moved_directory(&mut self, cx: &Context, members: &Members) -> Option<ReplicaId> {
         let directories = self.system.directories();
         let has_had_twin = |member| cx.member_rows(SHARED_DIRECTORY_ROW_KEY).iter().any(|(it, _)| *it == member);
+        let is_exempt = |member: ReplicaId, directory: u64| {
+            cx.config.features.contains(Features::REVISION_0_1_6)
+                && (self.system.withdrawn_votes().contains(&member)
+                    || self.holders_in_view(directory).chain([member]).any(has_had_twin))
+        };
         let has_moved = |member: ReplicaId, directory: &u64| {
             !self.is_in_view(member)
-                && !self.system.withdrawn_votes().contains(&member)
                 && self.holders_in_view(*directory).next().is_some()
-                && !self.holders_in_view(*directory).chain([member]).any(has_had_twin)
+                && !is_exempt(member, *directory)
         };
         let (&former, _) = directories.iter().find(|(member, directory)| has_moved(**member, directory))?;
         (is_down(cx, members, former) && self.agreement.is_agreed() && self.has_majority(cx, members)).then_some(former)
