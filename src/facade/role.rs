@@ -121,7 +121,8 @@
 //!
 //! Roles that are [apart from](method@RoleSpec::apart_from) each other never share a node. If such roles block all
 //! nodes of a missing instance, up to eight of their instances move to make room, except with `Off`. The search is
-//! bounded, so it can miss a placement among many roles. It is skipped for a role that has just failed.
+//! bounded, so it can miss a placement among many roles. It is skipped for a role that has just failed. A
+//! `MakeBeforeBreak` instance still has no gap, so it never moves to a node that another such instance must leave.
 //!
 //! A role with a fixed count never loses an instance to another role. So with a leader and three workers on four nodes,
 //! the leader stays down if its host dies; [`Cluster::explain`] and the doctor name the blocking role. Declare the

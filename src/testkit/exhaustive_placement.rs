@@ -1,5 +1,5 @@
-//! Decides by trying all placements whether roles that are kept apart fit on a set of nodes. It knows nothing of
-//! moves, and shares no code with the planner.
+//! Decides by trying all placements whether roles that are kept apart fit on a set of nodes. It shares no code
+//! with the planner.
 
 use std::collections::BTreeSet;
 
@@ -11,6 +11,16 @@ pub(crate) struct Demand {
     pub(crate) eligible: Vec<NodeIndex>,
     /// The positions of the demands that must not share a node with this one.
     pub(crate) apart_from: BTreeSet<usize>,
+    /// The nodes on which it runs, if it must not have a gap.
+    pub(crate) gapless_on: BTreeSet<NodeIndex>,
+}
+
+impl Demand {
+    /// Whether it would give up a node, and need one on which an excluding role without gaps runs.
+    fn needs_gap(&self, demands: &[Self], nodes: &[NodeIndex]) -> bool {
+        let is_taken = |node: &NodeIndex| self.apart_from.iter().any(|other| demands[*other].gapless_on.contains(node));
+        self.gapless_on.iter().any(|node| !nodes.contains(node)) && nodes.iter().any(is_taken)
+    }
 }
 
 /// The nodes of each role in a placement that meets all demands, if there is one.
@@ -23,7 +33,7 @@ pub(crate) fn find_placement(demands: &[Demand]) -> Option<Vec<Vec<NodeIndex>>> 
 fn complete(demands: &[Demand], chosen: &mut [Vec<NodeIndex>], role: usize, first: usize) -> bool {
     let Some(demand) = demands.get(role) else { return true };
     if chosen[role].len() == demand.instances {
-        return complete(demands, chosen, role + 1, 0);
+        return !demand.needs_gap(demands, &chosen[role]) && complete(demands, chosen, role + 1, 0);
     }
     for (position, node) in demand.eligible.iter().enumerate().skip(first) {
         if demand.apart_from.iter().all(|other| !chosen[*other].contains(node)) {
@@ -47,6 +57,7 @@ mod tests {
             instances: 1,
             eligible: (0..nodes).map(NodeIndex).collect(),
             apart_from: [(role + 1) % roles, (role + roles - 1) % roles].into(),
+            gapless_on: BTreeSet::new(),
         };
         (0..roles).map(demand).collect()
     }

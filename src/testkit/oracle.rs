@@ -10,7 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::exhaustive_placement::{Demand, find_placement};
 use super::{NodeIndex, Simulation};
 use crate::id::ReplicaId;
-use crate::roles::{Balance, Candidate, ClaimState, ClaimWithHolder, PartitionPolicy, PlacementInput, RoleSpec};
+use crate::roles::{
+    Balance, Candidate, ClaimState, ClaimWithHolder, Handover, PartitionPolicy, PlacementInput, RoleSpec,
+};
 
 /// Which nodes run each role.
 pub(crate) type HostsByRole = BTreeMap<String, BTreeSet<NodeIndex>>;
@@ -165,6 +167,10 @@ impl<'a> PlacementOracle<'a> {
             instances: hosts[&role.name].len() + usize::from(role.name == spec.name),
             eligible: self.eligible_nodes(role).collect(),
             apart_from: (0..related.len()).filter(|it| self.are_anti_affine(&role.name, &related[*it].name)).collect(),
+            gapless_on: match role.handover {
+                Handover::MakeBeforeBreak if !role.is_on_every_node() => hosts[&role.name].clone(),
+                _ => BTreeSet::new(),
+            },
         };
         let nodes = find_placement(&related.iter().map(demand).collect::<Vec<_>>())?;
         let better: Vec<_> = related.iter().map(|role| &role.name).zip(nodes).collect();

@@ -145,6 +145,29 @@ fn a_yielded_node_is_not_given_back_and_forth() {
     }
 }
 
+#[test]
+fn a_singleton_gets_its_node_back_before_a_yielded_node_is_reclaimed() {
+    for seed in 0..4 {
+        let specs = [
+            RoleSpec::new("r0").apart_from("r1").apart_from("r2"),
+            RoleSpec::new("r1").on_every_node().only_on("ssd", "1").apart_from("r2"),
+            RoleSpec::new("r2").count(2),
+        ];
+        let mut simulation = Simulation::new(seed);
+        for (name, ssd) in [("n0", "1"), ("n1", "1"), ("n2", "0")] {
+            simulation.add(NodeOptions::named(name).label("ssd", ssd).roles(specs.clone()));
+        }
+        simulation.run_for(SETTLES_WITHIN);
+        assert_eq!(counts(&simulation, &specs), [1, 1, 1], "seed {seed}");
+        let host = simulation.running("r0")[0];
+        simulation.kill(host);
+        simulation.run_for(5 * SECOND);
+        simulation.restart(host);
+        simulation.run_for(SETTLES_WITHIN);
+        assert_eq!(counts(&simulation, &specs), [1, 1, 1], "seed {seed}");
+    }
+}
+
 /// How often healthy roles start in ten minutes, while `specs[0]` fails wherever it runs.
 fn starts_beside_a_failing_role(seed: u64, mut specs: Vec<RoleSpec>, balance: Balance, features: Features) -> usize {
     let mut restarts = Restarts::default();
@@ -196,13 +219,22 @@ fn draw_roles(rng: &mut Rng) -> Vec<RoleSpec> {
     (0..7).map(draw).collect()
 }
 
-/// Runs while loads change, and checks that no count is exceeded and that no roles meet.
-fn run_and_watch(simulation: &mut Simulation, specs: &[RoleSpec], rng: &mut Rng) {
+/// Runs while loads change. Checks that no count is exceeded, that no roles meet, and that a singleton with
+/// `MakeBeforeBreak` has no gap unless it ran on the `changed` node.
+fn run_and_watch(simulation: &mut Simulation, specs: &[RoleSpec], changed: NodeIndex, rng: &mut Rng) {
+    let is_gapless = |spec: &&RoleSpec| {
+        let hosts = simulation.serving(&spec.name);
+        spec.handover == Handover::MakeBeforeBreak && spec.count == 1 && hosts.len() == 1 && !hosts.contains(&changed)
+    };
+    let gapless: Vec<_> = specs.iter().filter(is_gapless).collect();
     for _ in 0..SETTLES_WITHIN.as_secs() * 10 {
         if rng.percent(10) {
             simulation.sample(*rng.pick(&simulation.alive()), f64::from(*rng.pick(&[0, 1, 5])));
         }
         simulation.run_for(SECOND / 10);
+        for spec in &gapless {
+            assert!(!simulation.running(&spec.name).is_empty(), "a gap of {}, seed {}", spec.name, simulation.seed());
+        }
         for spec in specs {
             let hosts = simulation.running(&spec.name);
             let meets = |other: &&String| simulation.running(other).iter().any(|node| hosts.contains(node));
@@ -236,7 +268,7 @@ fn run_history(seed: u64, features: Features) -> Option<String> {
             (true, true) => simulation.kill(node),
             (true, false) => simulation.leave(node, 10 * SECOND),
         }
-        run_and_watch(&mut simulation, &specs, &mut rng);
+        run_and_watch(&mut simulation, &specs, node, &mut rng);
         let is_running = |simulation: &Simulation| {
             let is_steady = |spec: &RoleSpec| simulation.serving(&spec.name) == simulation.running(&spec.name);
             simulation.all_converged() && specs.iter().all(is_steady)

@@ -162,6 +162,16 @@ impl DisplacementSearch {
             0 => MAX_PLACEMENTS - 1 - self.path.displaced.len(),
             _ => 0,
         };
+        let runs_until_free =
+            |row: usize| planner.rows.get(row).is_some_and(|it| it.spec.runs_until_successor_is_free());
+        let origin = self.path.placed.len().checked_sub(1).map(|index| self.path.displaced[index].candidate);
+        let is_running = origin.and_then(|at| planner.rows[row].hosts.get(&at)).is_some_and(|host| host.is_incumbent());
+        // Two instances that both keep running could wait for each other's nodes.
+        let may_deadlock = |node: usize| {
+            is_running
+                && runs_until_free(row)
+                && planner.anti_affinity.conflicting_roles_running_on(row, node).any(runs_until_free)
+        };
         let mut choices = Vec::new();
         for &candidate in candidates.iter().filter(|candidate| only.is_none_or(|only| only == **candidate)) {
             let node = planner.node_of[candidate];
@@ -170,6 +180,7 @@ impl DisplacementSearch {
             if self.slots[row].contains_key(&node)
                 || blockers.len() > room
                 || count(Mobility::Fixed) > 0
+                || may_deadlock(node)
                 || (goal.avoids_stalled && planner.is_candidate_stalled(candidate))
             {
                 continue;

@@ -18,9 +18,14 @@ impl PlacementPlanner<'_> {
         if self.short_roles().next().is_none() && waiting.is_empty() {
             return;
         }
-        if !waiting.is_empty() || self.rows.iter().any(|row| !row.blocked_successors.is_empty()) {
+        let has_reclaimed_node = self.has_reclaimed_node;
+        if !waiting.is_empty() || has_reclaimed_node || self.rows.iter().any(|row| !row.blocked_successors.is_empty()) {
             // The cheaper steps may have given away nodes that an earlier plan has freed.
             self.start_again(input);
+            if has_reclaimed_node {
+                // The instance that makes way may have taken the only node of a short role.
+                self.order.sort_by_key(|row| self.rows[*row].spec.is_on_every_node());
+            }
             self.keep_blocked_handovers();
             self.hold_nodes_of_failed_roles(&waiting, input);
             self.place_and_spread();

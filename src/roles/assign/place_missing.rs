@@ -138,6 +138,7 @@ impl PlacementPlanner<'_> {
             }
         }
         let Some(((runs, _, _, other), candidate_index, at, to)) = best else { return false };
+        self.has_reclaimed_node |= runs && self.yields_nodes_to(row, other);
         let (role, from) = (self.rows[row].spec.name.clone(), self.node_name(at));
         self.remove_instance(other, at, RemovalReason::MakesWay { to: self.node_name(to), role: role.clone() });
         self.place_instance(

@@ -55,6 +55,8 @@ pub(super) struct PlacementPlanner<'a> {
     /// See [`PlacementInput::makes_room`].
     pub(super) makes_room: bool,
     pub(super) held_nodes: Vec<HeldNode>,
+    /// Whether a running instance makes way for a role on every node that had yielded its node to it.
+    pub(super) has_reclaimed_node: bool,
     /// See [`AssignmentComputationInfo`].
     pub(super) uneven: bool,
     /// The role that [`Balance::Even`] would move next if the cluster were calm.
@@ -121,6 +123,7 @@ impl<'a> PlacementPlanner<'a> {
             start_wait: input.start_wait,
             makes_room: input.makes_room,
             held_nodes: Vec::new(),
+            has_reclaimed_node: false,
             uneven: false,
             movable_row: None,
             uses_loads: Cell::new(false),

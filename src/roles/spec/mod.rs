@@ -186,6 +186,11 @@ impl RoleSpec {
         self.count == Self::EVERY_NODE
     }
 
+    /// Whether an instance that makes room keeps running while excluding roles still occupy its next node.
+    pub(crate) fn runs_until_successor_is_free(&self) -> bool {
+        self.handover == Handover::MakeBeforeBreak && !self.is_on_every_node()
+    }
+
     /// Whether rebalancing keeps the other instances up while one moves.
     pub(crate) fn has_fixed_count_above_one(&self) -> bool {
         self.count > 1 && !self.is_on_every_node()

@@ -348,13 +348,17 @@ impl RoleSupervisor {
     /// Moves the role to another node: at once, or, with make before break, when the successor runs.
     fn begin_handover(&mut self, role: &str, supervisor_input: &SupervisorInput<'_>) {
         let to = HandoverPlan::new(supervisor_input.placement, supervisor_input.assignment, role).successor(self.own);
-        // A successor that waits for its node may wait for this very instance to stop, as when two roles swap nodes.
-        let gently = to.is_some_and(|to| supervisor_input.assignment.wants(role, to))
-            && supervisor_input.placement.spec(role).is_some_and(|spec| spec.handover == Handover::MakeBeforeBreak);
+        let is_awaited = to.is_some_and(|to| !supervisor_input.assignment.wants(role, to));
+        let spec = supervisor_input.placement.spec(role);
+        let gently = spec.is_some_and(|spec| spec.handover == Handover::MakeBeforeBreak);
         match (self.instances.get_mut(role), to) {
             (Some(instance), Some(to)) if gently && matches!(instance.phase, RoleInstancePhase::Running) => {
-                instance.phase = RoleInstancePhase::Yielding { to };
-                self.publish_claim(role);
+                if !is_awaited {
+                    instance.phase = RoleInstancePhase::Yielding { to };
+                    self.publish_claim(role);
+                } else if !spec.is_some_and(RoleSpec::runs_until_successor_is_free) {
+                    self.release_role(role, Some(to));
+                }
             }
             _ => self.release_role(role, to),
         }
