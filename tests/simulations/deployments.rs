@@ -242,43 +242,42 @@ fn draw_roles(rng: &mut Rng) -> Vec<RoleSpec> {
 }
 
 /// Each deployment reaches some nodes, under crashes, pauses, splits and stops of all. The last one reaches all.
+pub(crate) async fn run_trial(cluster: &TestCluster) {
+    let mut rng = Rng::new(cluster.seed());
+    let balance = *rng.pick(&[Balance::Even, Balance::Rendezvous]);
+    let has_disk = rng.percent(30);
+    let releases = [(); 3].map(|()| Release { roles: draw_roles(&mut rng), is_declarative: true, balance, has_disk });
+    STARTS.take();
+    releases[0].start(cluster, &NAMES).await;
+    for _ in 0..rng.between(1, 6) {
+        let release = rng.pick(&releases);
+        let name = *rng.pick(&NAMES);
+        let span = *rng.pick(&[SECOND, 9 * SECOND, 20 * SECOND, 20 * SECOND, 5 * LONG]);
+        let way = rng.below(6);
+        let _split = (way == 0).then(|| cluster.partition(&[&[*rng.pick(&NAMES)]]));
+        match way {
+            0..=2 => {
+                let lost: &[&str] = if way == 2 { &NAMES } else { &[name] };
+                for name in lost {
+                    cluster.unplug(name);
+                }
+                release.start(cluster, lost).await;
+            }
+            3 => cluster.freeze(name),
+            _ => release.roll_out(cluster, &[name]).await,
+        }
+        cluster.advance(span).await;
+        cluster.resume(name);
+    }
+    let last = rng.pick(&releases);
+    last.roll_out(cluster, &NAMES).await;
+    cluster.advance(5 * LONG + 30 * SECOND).await;
+    cluster.assert_converged().await;
+    last.assert_applies(cluster, "a");
+    assert!(!STARTS.take().contains(&false), "a node got the arguments of another");
+}
+
 #[test]
 fn the_last_of_random_deployments_and_rollbacks_applies() {
-    crate::seeds::run_all(10, |seed| {
-        TestCluster::run(seed, |cluster| async move {
-            let mut rng = Rng::new(seed);
-            let balance = *rng.pick(&[Balance::Even, Balance::Rendezvous]);
-            let has_disk = rng.percent(30);
-            let releases =
-                [(); 3].map(|()| Release { roles: draw_roles(&mut rng), is_declarative: true, balance, has_disk });
-            STARTS.take();
-            releases[0].start(&cluster, &NAMES).await;
-            for _ in 0..rng.between(1, 6) {
-                let release = rng.pick(&releases);
-                let name = *rng.pick(&NAMES);
-                let span = *rng.pick(&[SECOND, 9 * SECOND, 20 * SECOND, 20 * SECOND, 5 * LONG]);
-                let way = rng.below(6);
-                let _split = (way == 0).then(|| cluster.partition(&[&[*rng.pick(&NAMES)]]));
-                match way {
-                    0..=2 => {
-                        let lost: &[&str] = if way == 2 { &NAMES } else { &[name] };
-                        for name in lost {
-                            cluster.unplug(name);
-                        }
-                        release.start(&cluster, lost).await;
-                    }
-                    3 => cluster.freeze(name),
-                    _ => release.roll_out(&cluster, &[name]).await,
-                }
-                cluster.advance(span).await;
-                cluster.resume(name);
-            }
-            let last = rng.pick(&releases);
-            last.roll_out(&cluster, &NAMES).await;
-            cluster.advance(5 * LONG + 30 * SECOND).await;
-            cluster.assert_converged().await;
-            last.assert_applies(&cluster, "a");
-            assert!(!STARTS.take().contains(&false), "a node got the arguments of another");
-        });
-    });
+    crate::seeds::run_all(10, |seed| TestCluster::run(seed, async |cluster| run_trial(&cluster).await));
 }

@@ -52,6 +52,7 @@ mod stale_disks;
 mod steady_writes;
 mod tables;
 mod takeovers;
+mod trace_hashes;
 mod trials;
 mod upstream_bugs;
 mod web_nodes;

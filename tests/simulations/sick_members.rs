@@ -73,7 +73,7 @@ impl Case {
     }
 
     /// Returns how long after the end of the host the role runs again, and the entity answers.
-    async fn fail_over(self, cluster: TestCluster, is_sick: bool) -> [Duration; 2] {
+    async fn fail_over(self, cluster: &TestCluster, is_sick: bool) -> [Duration; 2] {
         let host = cluster.start("host", move |it| self.candidate(it)).await.unwrap();
         // The others have not been asked as witnesses when the host ends.
         ledger(&host, 7).call_within(Order::Deposit(1), LONG).await.unwrap();
@@ -89,7 +89,7 @@ impl Case {
         let mut guards = Vec::new();
         match self.sickness {
             Sickness::ThinLink { writer } => {
-                guards.extend(is_sick.then(|| link.attach(&cluster, "sick")));
+                guards.extend(is_sick.then(|| link.attach(cluster, "sick")));
                 write_burst(&cluster.node(writer), 2_400_000);
                 cluster.advance(self.pause).await;
             }
@@ -123,11 +123,16 @@ impl Case {
     }
 }
 
+/// The half of a trial that has a sick member.
+pub(crate) async fn fail_over_beside_sick_member(cluster: &TestCluster) {
+    Case::new(cluster.seed()).fail_over(cluster, true).await;
+}
+
 /// Returns by how many round trips the role and the entity were late.
 fn run_trial(seed: u64) -> [f64; 2] {
     let case = Case::new(seed);
-    let usual = TestCluster::run(seed, move |cluster| case.fail_over(cluster, false));
-    let took = TestCluster::run(seed, move |cluster| case.fail_over(cluster, true));
+    let usual = TestCluster::run(seed, async |cluster| case.fail_over(&cluster, false).await);
+    let took = TestCluster::run(seed, async |cluster| case.fail_over(&cluster, true).await);
     let cost = if matches!(case.sickness, Sickness::Hang(_)) { Duration::ZERO } else { case.round_trip };
     println!("{seed} {case:?}: {took:?} in place of {usual:?}");
     [0, 1].map(|at| {

@@ -263,6 +263,8 @@ impl Simulation {
             );
             if is_hashed {
                 self.trace_hash = hash_engine_output(self.trace_hash, &output);
+            } else if let Output::Status(status) = &output {
+                self.extend_status_hash(status);
             }
             let (now, there) = (self.elapsed(), &self.hosts[host]);
             if let Some((voters, engine)) = self.voters.as_mut().zip(there.engine.as_ref()) {

@@ -17,6 +17,7 @@ mod keys;
 mod lookups;
 mod process_clones;
 mod queue;
+mod status_hash;
 mod streams;
 mod tasks;
 mod voters;
@@ -116,6 +117,7 @@ pub struct Simulation {
     /// Stream ends whose data cannot get through for now.
     blocked_streams: BTreeSet<SimulatedStreamEndpoint>,
     trace_hash: u64,
+    status_hash: Option<u64>,
     /// How many fencing tokens the nodes gave to their tasks.
     tokens_issued: u64,
     recorder: Option<TraceRecorder>,
@@ -152,6 +154,7 @@ impl Simulation {
             pipes: BTreeMap::new(),
             blocked_streams: BTreeSet::new(),
             trace_hash: seed,
+            status_hash: None,
             tokens_issued: 0,
             recorder: None,
             datagram_counts: None,

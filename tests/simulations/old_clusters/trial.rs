@@ -216,33 +216,37 @@ impl Fleet {
 }
 
 pub(crate) fn run_trial(seed: u64) {
-    TestCluster::run(seed, |cluster| async move {
-        let mut rng = Rng::new(seed);
-        cluster.set_busy_table(Some(BUSY_TABLE));
-        let mut fleet = Fleet {
-            cluster,
-            has_disks: rng.percent(40),
-            rng,
-            pods: Vec::new(),
-            released: None,
-            last_number: 0,
-            live_rows: BTreeSet::new(),
-            removed_rows: BTreeMap::new(),
-            prices: INITIAL_PRICES.into(),
-        };
-        for _ in 0..fleet.rng.between(3, 5) {
-            fleet.start_pod().await;
-            assert_eq!(price_table(&fleet.pods[0]).remove(&101).unwrap(), fleet.prices.remove(&101));
-            fleet.change_rows().await;
+    TestCluster::run(seed, |cluster| async { drop(run_on(cluster).await) });
+}
+
+/// Returns the cluster after the trial.
+pub(crate) async fn run_on(cluster: TestCluster) -> TestCluster {
+    let mut rng = Rng::new(cluster.seed());
+    cluster.set_busy_table(Some(BUSY_TABLE));
+    let mut fleet = Fleet {
+        cluster,
+        has_disks: rng.percent(40),
+        rng,
+        pods: Vec::new(),
+        released: None,
+        last_number: 0,
+        live_rows: BTreeSet::new(),
+        removed_rows: BTreeMap::new(),
+        prices: INITIAL_PRICES.into(),
+    };
+    for _ in 0..fleet.rng.between(3, 5) {
+        fleet.start_pod().await;
+        assert_eq!(price_table(&fleet.pods[0]).remove(&101).unwrap(), fleet.prices.remove(&101));
+        fleet.change_rows().await;
+    }
+    for _ in 0..fleet.rng.between(1, 2) {
+        if fleet.rng.percent(25) {
+            fleet.crash_amid_short_lives().await;
+        } else {
+            fleet.keep_a_pod_away().await;
         }
-        for _ in 0..fleet.rng.between(1, 2) {
-            if fleet.rng.percent(25) {
-                fleet.crash_amid_short_lives().await;
-            } else {
-                fleet.keep_a_pod_away().await;
-            }
-        }
-    });
+    }
+    fleet.cluster
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 mod invariants;
 mod specs;
-mod trial;
+pub(crate) mod trial;
 
 use std::time::Duration;
 

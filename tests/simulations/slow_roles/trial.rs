@@ -57,7 +57,7 @@ async fn apply(cluster: &TestCluster, service: &Service, change: Change, hosts: 
     }
 }
 
-async fn run_trial(cluster: TestCluster) {
+pub(crate) async fn run_trial(cluster: &TestCluster) {
     use Change::*;
     let rng = &mut Rng::new(cluster.seed());
     let service = draw_service(rng);
@@ -67,7 +67,7 @@ async fn run_trial(cluster: TestCluster) {
         let release = if cluster.seed().is_multiple_of(2) { Features::RELEASE_0_1_4 } else { Features::RELEASE_0_1_5 };
         cluster.set_engine_options("b", NodeOptions::named("b").features(release));
     }
-    service.start(&cluster, &hosts[..2]).await;
+    service.start(cluster, &hosts[..2]).await;
     let began = Instant::now();
     while missing_instances(&service) > 0 {
         assert!(began.elapsed() < LONG, "the service does not start");
@@ -75,7 +75,7 @@ async fn run_trial(cluster: TestCluster) {
     }
 
     // The faults meet moves that are in flight.
-    service.start(&cluster, &hosts[2..]).await;
+    service.start(cluster, &hosts[2..]).await;
     let span = *rng.pick(&[12, 20, 35]) * SECOND;
     if has_released_node || service.is_unguarded {
         sleep(span).await;
@@ -92,7 +92,7 @@ async fn run_trial(cluster: TestCluster) {
     }
     service.database.cut_off(if outage.is_zero() { &broken } else { hosts });
     sleep(outage / 2).await;
-    tokio::join!(apply(&cluster, &service, change, hosts, victim), sleep(outage / 2));
+    tokio::join!(apply(cluster, &service, change, hosts, victim), sleep(outage / 2));
     service.database.cut_off(&broken);
     assert_bounded_downtime(&service).await;
 
@@ -103,5 +103,5 @@ async fn run_trial(cluster: TestCluster) {
 
 #[test]
 fn downtime_and_moves_in_flight_are_bounded() {
-    run_all(12, |seed| TestCluster::run(seed, run_trial));
+    run_all(12, |seed| TestCluster::run(seed, async |cluster| run_trial(&cluster).await));
 }

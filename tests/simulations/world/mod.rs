@@ -47,7 +47,6 @@ pub(crate) struct Outcome {
     tally: CheckTally,
     /// Those of the entities that no fault has put at risk.
     histories: String,
-    trace_hash: u64,
 }
 
 /// Panics if a check fails without an excuse.
@@ -57,16 +56,22 @@ pub(crate) fn run_trial(seed: u64) -> Outcome {
 
 fn run_trial_with(seed: u64, draw: fn(&mut Rng) -> Setup) -> Outcome {
     TestCluster::run(seed, |cluster| async move {
-        let mut rng = Rng::new(seed);
-        let setup = draw(&mut rng).with_turn_of(seed);
-        let mut world = World::new(cluster, setup, rng);
-        world.run().await;
-        Outcome {
-            tally: world.faults.tally.take(),
-            histories: world.ledgers.histories,
-            trace_hash: world.cluster.trace_hash(),
-        }
+        let world = run_world(cluster, draw).await;
+        Outcome { tally: world.faults.tally.take(), histories: world.ledgers.histories }
     })
+}
+
+/// Returns the cluster after the trial.
+pub(crate) async fn run_on(cluster: TestCluster, draw: fn(&mut Rng) -> Setup) -> TestCluster {
+    run_world(cluster, draw).await.cluster
+}
+
+async fn run_world(cluster: TestCluster, draw: fn(&mut Rng) -> Setup) -> World {
+    let mut rng = Rng::new(cluster.seed());
+    let setup = draw(&mut rng).with_turn_of(cluster.seed());
+    let mut world = World::new(cluster, setup, rng);
+    world.run().await;
+    world
 }
 
 #[test]
@@ -116,11 +121,4 @@ fn run_variant(draw: fn(&mut Rng) -> Setup) {
 #[test]
 fn a_node_that_has_ended_shows_no_unconfirmed_version() {
     run_trial(914_200);
-}
-
-#[test]
-fn a_seed_repeats_its_trial() {
-    for seed in 0..4 {
-        assert_eq!(run_trial(seed).trace_hash, run_trial(seed).trace_hash);
-    }
 }

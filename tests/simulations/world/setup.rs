@@ -64,6 +64,10 @@ impl Focus {
         (Self::CopiedDisk, 1),
     ];
 
+    pub(crate) fn all() -> impl Iterator<Item = Self> {
+        Self::WEIGHTS.into_iter().map(|(focus, _)| focus)
+    }
+
     fn draw(rng: &mut Rng) -> Self {
         let all: Vec<_> = Self::WEIGHTS.into_iter().flat_map(|(focus, weight)| vec![focus; weight]).collect();
         *rng.pick(&all)
@@ -195,7 +199,7 @@ impl Setup {
         setup
     }
 
-    pub(super) fn draw_with_transfers(rng: &mut Rng) -> Self {
+    pub(crate) fn draw_with_transfers(rng: &mut Rng) -> Self {
         let mut setup = std::iter::repeat_with(|| Self::draw(rng)).find(|setup| setup.has_entities).unwrap();
         setup.has_transfers = true;
         setup.faults.extend([Fault::TenMinutesAway; 4]);
@@ -203,7 +207,7 @@ impl Setup {
     }
 
     /// The recipe "One history". Beside a released node, all would vote.
-    pub(super) fn draw_with_web_nodes(rng: &mut Rng) -> Self {
+    pub(crate) fn draw_with_web_nodes(rng: &mut Rng) -> Self {
         let fits = |setup: &Self| setup.disks == Disks::Awaited && setup.nodes >= 3 && setup.kinds.is_empty();
         let setup = std::iter::repeat_with(|| Self::draw(rng)).find(|it| it.needs_majority && fits(it)).unwrap();
         Self { has_web_nodes: true, has_released_node: false, callers: 0, ..setup }
