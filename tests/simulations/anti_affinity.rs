@@ -10,6 +10,7 @@ use unisono::role::{Balance, Handover, Restarts};
 use unisono::testkit::{Habits, NodeIndex, NodeOptions, Rng, Simulation};
 use unisono::{Event, RoleSpec};
 
+use crate::seeds::{Seeds, run_all};
 use crate::workloads::SECOND;
 
 const MOVING_MODES: [Balance; 3] = [Balance::Even, Balance::Sticky, Balance::Rendezvous];
@@ -286,7 +287,7 @@ fn run_history(seed: u64, features: Features) -> Option<String> {
 
 #[test]
 fn drawn_histories_leave_no_instance_missing_that_could_run() {
-    crate::seeds::run_all(40, |seed| assert_eq!(run_history(seed, Features::OURS), None));
+    run_all(Seeds { quick: 40, long: 2_000 }, |seed| assert_eq!(run_history(seed, Features::OURS), None));
 }
 
 /// Two searches of one plan move an instance away from its node, and another one back there.

@@ -15,6 +15,7 @@ use unisono::table::Merge;
 use unisono::testkit::{NetworkRule, Rng, TestCluster};
 use unisono::{Cluster, ReplicaId, Table, TableConfig};
 
+use crate::seeds::{Seeds, run_all};
 use crate::workloads::LONG;
 use crate::workloads::backups::export;
 use crate::workloads::durable::start;
@@ -203,5 +204,5 @@ pub(crate) fn run_trial(seed: u64) {
 
 #[test]
 fn the_types_of_crdts_read_as_their_operations_say() {
-    crate::seeds::run_all(40, run_trial);
+    run_all(Seeds { quick: 40, long: 2_000 }, run_trial);
 }

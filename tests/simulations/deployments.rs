@@ -10,6 +10,7 @@ use unisono::role::{Balance, WhatIf, rendezvous_ranking};
 use unisono::testkit::{NodeOptions, Rng, TestCluster};
 use unisono::{Builder, Cluster, RoleContext, RoleSpec};
 
+use crate::seeds::{Seeds, run_all};
 use crate::workloads::saved::Ledger;
 use crate::workloads::{LONG, SECOND};
 
@@ -279,5 +280,5 @@ pub(crate) async fn run_trial(cluster: &TestCluster) {
 
 #[test]
 fn the_last_of_random_deployments_and_rollbacks_applies() {
-    crate::seeds::run_all(10, |seed| TestCluster::run(seed, async |cluster| run_trial(&cluster).await));
+    run_all(Seeds { quick: 10, long: 1_000 }, |seed| TestCluster::run(seed, async |cluster| run_trial(&cluster).await));
 }

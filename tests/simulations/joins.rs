@@ -7,6 +7,7 @@ use unisono::security::Mode;
 use unisono::testkit::{NetworkRule, NodeOptions, Rng, Simulation, Skew, TableName};
 
 use crate::change_cost::idle_cluster_with;
+use crate::seeds::{Seeds, run_all};
 use crate::workloads::SECOND;
 use crate::workloads::keys::key;
 
@@ -92,5 +93,5 @@ fn join_with_faults(seed: u64) {
 
 #[test]
 fn all_live_nodes_end_in_one_view_whatever_happens_during_their_admission() {
-    crate::seeds::run_all(8, join_with_faults);
+    run_all(Seeds::always(8), join_with_faults);
 }

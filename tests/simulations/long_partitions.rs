@@ -9,6 +9,7 @@ use unisono::internal::engine::{Features, Timing};
 use unisono::role::{Balance, PartitionPolicy};
 use unisono::testkit::{Delay, NetworkRule, NodeIndex, NodeOptions, RuleGuard, Simulation, TestCluster};
 
+use crate::seeds::{Seeds, run_all};
 use crate::workloads::saved::Ledger;
 use crate::workloads::saved::site::Site;
 use crate::workloads::{LONG, SECOND};
@@ -104,7 +105,7 @@ impl Scene {
 fn the_majority_keeps_its_view_and_its_roles() {
     for borders in [&[1][..], &[2], &[3], &[2, 4]] {
         for link in [Link::Lan, Link::Wan] {
-            for seed in 0..crate::seeds::env_number("UNISONO_SEEDS").unwrap_or(3) {
+            for seed in (Seeds { quick: 3, long: 12 }).range() {
                 let harm = Scene::new(seed, link, |_| Features::OURS).heal_after_eviction(borders);
                 assert_eq!(harm, Harm::default(), "{borders:?}, {link:?}, seed {seed}");
             }
@@ -178,7 +179,7 @@ fn deposit_during_a_heal(seed: u64, features: Features) {
 
 #[test]
 fn saved_entities_without_disks_keep_all_deposits() {
-    crate::seeds::run_all(4, |seed| deposit_during_a_heal(seed, Features::OURS));
+    run_all(Seeds { quick: 4, long: 12 }, |seed| deposit_during_a_heal(seed, Features::OURS));
 }
 
 #[test]
@@ -192,7 +193,7 @@ fn release_0_1_5_loses_deposits() {
 /// All nodes evict in the same millisecond. An eviction must not overtake the row that keeps its node counted.
 #[test]
 fn no_half_gains_a_majority_by_its_evictions() {
-    crate::seeds::run_all(30, |seed| {
+    run_all(Seeds::always(30), |seed| {
         let mut scene = Scene::new(seed, Link::Lan, |_| Features::OURS);
         let _cuts = scene.split(&[3]);
         let _loss = (seed % 2 == 1).then(|| scene.simulation.network().add(NetworkRule::loss(0.05)));

@@ -13,6 +13,31 @@ pub(crate) fn is_single_seed() -> bool {
     env_number("UNISONO_SEEDS") == Some(1)
 }
 
+/// How many seeds a trial runs.
+#[derive(Clone, Copy)]
+pub(crate) struct Seeds {
+    pub(crate) quick: u64,
+    /// With `UNISONO_SEEDS=long`, which `.ci/long` sets.
+    pub(crate) long: u64,
+}
+
+impl Seeds {
+    pub(crate) fn always(count: u64) -> Self {
+        Self { quick: count, long: count }
+    }
+
+    /// `UNISONO_SEEDS` and `UNISONO_FIRST_SEED` override the count and the first seed.
+    pub(crate) fn range(self) -> Range<u64> {
+        let count = match std::env::var("UNISONO_SEEDS").as_deref() {
+            Err(_) => self.quick,
+            Ok("long") => self.long,
+            Ok(count) => count.parse().expect("UNISONO_SEEDS is a number, or `long`"),
+        };
+        let first = env_number("UNISONO_FIRST_SEED").unwrap_or(0);
+        first..first + count
+    }
+}
+
 pub(crate) struct SeedResults<T> {
     /// Those of the seeds that have passed.
     pub(crate) results: Vec<T>,
@@ -20,12 +45,9 @@ pub(crate) struct SeedResults<T> {
 }
 
 impl<T: Send> SeedResults<T> {
-    /// Runs `UNISONO_SEEDS` seeds from `UNISONO_FIRST_SEED` on.
-    pub(crate) fn collect(usual_count: u64, trial: impl Fn(u64) -> T + Sync + RefUnwindSafe) -> Self {
-        let first = env_number("UNISONO_FIRST_SEED").unwrap_or(0);
-        let end = first + env_number("UNISONO_SEEDS").unwrap_or(usual_count);
+    pub(crate) fn collect(seeds: Seeds, trial: impl Fn(u64) -> T + Sync + RefUnwindSafe) -> Self {
         let mut all = Self { results: Vec::new(), failed: Vec::new() };
-        for (seed, result) in run_on_all_cores(first..end, |seed| (seed, catch_unwind(|| trial(seed)))) {
+        for (seed, result) in run_on_all_cores(seeds.range(), |seed| (seed, catch_unwind(|| trial(seed)))) {
             match result {
                 Ok(result) => all.results.push(result),
                 Err(_) => all.failed.push(seed),
@@ -45,8 +67,8 @@ impl<T: Send> SeedResults<T> {
 }
 
 /// Returns the results of all seeds. Fails after the last one if any has failed.
-pub(crate) fn run_all<T: Send>(usual_count: u64, trial: impl Fn(u64) -> T + Sync + RefUnwindSafe) -> Vec<T> {
-    SeedResults::collect(usual_count, trial).expect_no_failure()
+pub(crate) fn run_all<T: Send>(seeds: Seeds, trial: impl Fn(u64) -> T + Sync + RefUnwindSafe) -> Vec<T> {
+    SeedResults::collect(seeds, trial).expect_no_failure()
 }
 
 /// Returns the results in any order.

@@ -11,6 +11,7 @@ use unisono::role::Balance;
 use unisono::testkit::{Rng, TestCluster};
 use unisono::{Builder, RoleContext, RoleSpec};
 
+use crate::seeds::{Seeds, run_all};
 use crate::workloads::saved::{Ledger, Order, ledger, spec};
 use crate::workloads::sickness::{ThinLink, write_burst};
 use crate::workloads::{LONG, SECOND};
@@ -150,7 +151,7 @@ fn a_fetch_pulls_as_soon_as_an_earlier_pull_has_ended() {
 
 #[test]
 fn a_sick_member_costs_a_failover_a_few_of_its_round_trips() {
-    let costs = crate::seeds::run_all(24, run_trial);
+    let costs = run_all(Seeds { quick: 24, long: 2_000 }, run_trial);
     let [role, entity] = [0, 1].map(|at| costs.iter().map(|cost| cost[at]).fold(0.0, f64::max));
     println!("a role was late by at most {role:.1} round trips, and an entity by {entity:.1}");
 }

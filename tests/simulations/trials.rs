@@ -10,17 +10,17 @@ use std::time::Duration;
 
 use unisono::testkit::{CheckTally, Plan, Trial};
 
-use crate::seeds::env_number;
+use crate::seeds::{Seeds, env_number};
 
 /// Runs trials. Prints each seed that fails, with the command that repeats it.
 fn sweep(usual: u64, trial: impl Fn(u64) -> (Trial, usize, Option<Plan>)) {
-    let first = env_number("UNISONO_FIRST_SEED").unwrap_or(0);
-    let seeds = env_number("UNISONO_SEEDS").unwrap_or(usual);
+    let range = Seeds::always(usual).range();
+    let (first, seeds) = (range.start, range.end - range.start);
     let mut failed = Vec::new();
     let mut slowest = (Duration::ZERO, first);
     let (mut writes, mut collected) = (0, 0);
     let mut tally = CheckTally::default();
-    for seed in first..first + seeds {
+    for seed in range {
         let (trial, nodes, plan) = trial(seed);
         match catch_unwind(AssertUnwindSafe(|| trial.run())) {
             Ok(Ok(report)) => {

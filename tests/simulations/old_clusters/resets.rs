@@ -2,6 +2,7 @@
 
 use unisono::testkit::{NetworkRule, NodeIndex, NodeOptions, Rng, Simulation, TableName};
 
+use crate::seeds::{Seeds, run_all};
 use crate::workloads::{LONG, SECOND};
 
 fn table() -> TableName {
@@ -58,5 +59,5 @@ pub(crate) fn machine_is_reset(seed: u64) -> Result<(), String> {
 
 #[test]
 fn rows_whose_dots_were_used_twice_are_kept() {
-    crate::seeds::run_all(40, |seed| machine_is_reset(seed).unwrap());
+    run_all(Seeds::always(40), |seed| machine_is_reset(seed).unwrap());
 }

@@ -10,6 +10,7 @@ use unisono::internal::store::GRACE;
 use unisono::testkit::{NetworkRule, NodeOptions, Rng};
 
 use super::*;
+use crate::seeds::{Seeds, run_all};
 use crate::workloads::durable::{settings, with_disk};
 use crate::workloads::jobs::holds_within;
 use crate::workloads::prices::{INITIAL_PRICES, Prices, price_table, prices_on};
@@ -251,5 +252,5 @@ pub(crate) async fn run_on(cluster: TestCluster) -> TestCluster {
 
 #[test]
 fn old_and_busy_clusters_converge() {
-    crate::seeds::run_all(40, run_trial);
+    run_all(Seeds { quick: 40, long: 5_000 }, run_trial);
 }

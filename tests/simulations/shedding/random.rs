@@ -6,7 +6,7 @@ use unisono::internal::sabotage::{Rule, break_rules};
 use unisono::testkit::Rng;
 
 use super::SERIAL_TARGETS;
-use crate::seeds::{is_single_seed, run_all};
+use crate::seeds::{Seeds, is_single_seed, run_all};
 use crate::workloads::SECOND;
 use crate::workloads::traffic::{Caller, MILLISECOND, Target, Traffic};
 
@@ -116,7 +116,7 @@ fn judge_seed(seed: u64) -> f64 {
 
 #[test]
 fn shedding_costs_at_most_three_percent_of_the_answers() {
-    let mut ratios = run_all(10, judge_seed);
+    let mut ratios = run_all(Seeds { quick: 10, long: 1_000 }, judge_seed);
     ratios.sort_by(f64::total_cmp);
     println!("answers with shedding / without: from {:.3} to {:.3}", ratios[0], ratios[ratios.len() - 1]);
 }

@@ -7,7 +7,7 @@ use unisono::testkit::{NodeOptions, Rng, TestCluster};
 
 use super::HOSTS;
 use super::invariants::{assert_bounded_downtime, assert_bounded_moves, missing_instances};
-use crate::seeds::{is_single_seed, run_all};
+use crate::seeds::{Seeds, is_single_seed, run_all};
 use crate::workloads::slow_roles::{SAMPLE_INTERVAL, Service};
 use crate::workloads::{LONG, SECOND};
 
@@ -103,5 +103,5 @@ pub(crate) async fn run_trial(cluster: &TestCluster) {
 
 #[test]
 fn downtime_and_moves_in_flight_are_bounded() {
-    run_all(12, |seed| TestCluster::run(seed, async |cluster| run_trial(&cluster).await));
+    run_all(Seeds { quick: 12, long: 2_000 }, |seed| TestCluster::run(seed, async |cluster| run_trial(&cluster).await));
 }

@@ -40,7 +40,7 @@ use unisono::testkit::{CheckTally, Rng, TestCluster};
 
 use self::hosts::World;
 pub(crate) use self::setup::{Focus, Setup};
-use crate::seeds::SeedResults;
+use crate::seeds::{SeedResults, Seeds};
 
 /// What a trial leaves.
 pub(crate) struct Outcome {
@@ -76,7 +76,7 @@ async fn run_world(cluster: TestCluster, draw: fn(&mut Rng) -> Setup) -> World {
 
 #[test]
 fn nothing_acknowledged_is_lost_or_doubled() {
-    let run = SeedResults::collect(100, |seed| {
+    let run = SeedResults::collect(Seeds { quick: 100, long: 10_000 }, |seed| {
         let _broken = break_rules(&crate::workloads::broken_rules());
         run_trial(seed)
     });
@@ -108,7 +108,7 @@ fn non_voting_web_nodes_and_overload_leave_one_history() {
 }
 
 fn run_variant(draw: fn(&mut Rng) -> Setup) {
-    let run = SeedResults::collect(15, |seed| run_trial_with(seed, draw).tally);
+    let run = SeedResults::collect(Seeds { quick: 15, long: 5_000 }, |seed| run_trial_with(seed, draw).tally);
     let mut tally = CheckTally::default();
     for of_trial in &run.results {
         tally.add(of_trial);
