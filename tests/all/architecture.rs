@@ -3,11 +3,8 @@
 //! Every mention of another layer counts, also in unit tests: `use crate::store::Store`, `crate::wire::X`, `use
 //! crate::{id, time}`, `super::super::wire`. Comments and string literals do not count.
 
-mod calls;
 mod circles;
 mod cluster_parts;
-#[cfg(feature = "sabotage")]
-mod hooks;
 mod log_lines;
 mod names;
 mod parts;

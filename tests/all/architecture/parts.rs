@@ -117,7 +117,7 @@ fn foreign_impls(sources: &[(String, String)]) -> Vec<String> {
 }
 
 /// The position of a file's part in the order. `None` if the file belongs to no part.
-pub(super) fn place(file: &str) -> Option<usize> {
+fn place(file: &str) -> Option<usize> {
     place_in(file, "engine", ORDER)
 }
 

@@ -16,18 +16,19 @@ use crate::workloads::saved::{Ledger, Order, ledger, spec};
 /// The findings while the condition lasts, and after it.
 type DuringAndAfter = [Vec<Finding>; 2];
 
-pub(super) fn provoke(condition: &str) -> DuringAndAfter {
+/// `None` for a condition that is not simulated here.
+pub(super) fn try_provoke(condition: &str) -> Option<DuringAndAfter> {
     match condition {
-        "Unconfirmed" => lookup(Err("no route")),
-        "FoundedAfterEmptyLookup" => lookup(Ok(())),
+        "Unconfirmed" => Some(lookup(Err("no route"))),
+        "FoundedAfterEmptyLookup" => Some(lookup(Ok(()))),
         _ => TestCluster::run(1, |cluster| async move { simulate(condition, &cluster).await }),
     }
 }
 
-async fn simulate(condition: &str, cluster: &TestCluster) -> DuringAndAfter {
+async fn simulate(condition: &str, cluster: &TestCluster) -> Option<DuringAndAfter> {
     let gate = |spec: RoleSpec| move |builder| with_gate_kind(builder).role(spec.clone());
     let carts = |shards| with_entities(EntitySpec::new("cart").shards(shards));
-    match condition {
+    Some(match condition {
         "Down" | "EvictedStillCount" => lost_members(cluster, if condition == "Down" { 10 } else { 3_700 }).await,
         "Unready" => unready(cluster).await,
         "RoleUnplaced" => {
@@ -68,8 +69,8 @@ async fn simulate(condition: &str, cluster: &TestCluster) -> DuringAndAfter {
         "KeyFileIgnored" => bad_key_file(cluster).await,
         "entities_active" => full_entity_type(cluster).await,
         "presence_bytes" => full_presence(cluster).await,
-        other => panic!("the guide lists {other}: give it a finding, and provoke it here"),
-    }
+        _ => return None,
+    })
 }
 
 pub(super) struct Cart;

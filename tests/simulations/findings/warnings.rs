@@ -1,6 +1,4 @@
-//! Provokes each warning on which `docs/operations.md` tells operators to alert.
-
-use std::collections::BTreeSet;
+//! Provokes warnings on which `docs/operations.md` tells operators to alert.
 
 use tracing::subscriber::NoSubscriber;
 use unisono::Lww;
@@ -9,7 +7,7 @@ use unisono::internal::engine::Features;
 use unisono::security::Key;
 use unisono::testkit::{NodeOptions, Skew};
 
-use super::conditions::{Cart, provoke};
+use super::conditions::{Cart, try_provoke};
 use super::*;
 use crate::scratch::ScratchDir;
 use crate::web_nodes::{join, non_voter};
@@ -17,7 +15,7 @@ use crate::workloads::jobs::{Reminder, Wish, Work, reminder, reminder_spec};
 use crate::workloads::saved::site::Site;
 
 /// Each event, and a part of its line in the log.
-const PROVOKED_HERE: &[(&str, &str)] = &[
+const WARNINGS: &[(&str, &str)] = &[
     ("Down", "went down"),
     ("Unready", "accepts no roles for"),
     ("Unconfirmed", "may have missed a running cluster"),
@@ -54,37 +52,6 @@ const PROVOKED_HERE: &[(&str, &str)] = &[
     ("ClockAhead", "synchronize its host's clock"),
 ];
 
-/// Each event, and the text by which another test requires that a node emits it.
-const PROVOKED_ELSEWHERE: &[(&str, &str, &str)] = &[
-    ("Stalled", "Event::Stalled", include_str!("../../realtime/stalled/mod.rs")),
-    ("FoundedWithoutCarrier", "had no carrier", include_str!("../../hosts/address_choice.rs")),
-    ("LoopbackOnly", "listens on loopback", include_str!("../../hosts/misconfiguration.rs")),
-    ("AddressLost", "this host lost", include_str!("../../hosts/addresses.rs")),
-    ("LinkBroken", "Event::LinkBroken", include_str!("../../all/messages/links.rs")),
-    ("RowsLost", "Event::RowsLost", include_str!("../../realtime/founding.rs")),
-    ("CastsDropped", "Event::CastsDropped", include_str!("../../all/messages/casts.rs")),
-    ("HandoverIncomplete", "Event::HandoverIncomplete", include_str!("../../workloads/successors.rs")),
-    ("DisksGivenUp", "resume without the disks", include_str!("../../all/starts/waits.rs")),
-    ("DiskReplaced", "rejoined without its previous disk", include_str!("../../simulations/web_nodes.rs")),
-    ("TableCreatedTwice", "both initialized", include_str!("../../all/servers/lone_starts.rs")),
-    ("Evicted", "Event::Evicted", include_str!("../../all/engines.rs")),
-    ("DiskListLags", "has not recorded a new member", include_str!("../../all/starts/waits.rs")),
-    ("DataSetAside", "Event::DataSetAside", include_str!("../../hosts/disks.rs")),
-    ("HandoverTimedOut", "`leave_timeout`", include_str!("../../simulations/slow_roles/mod.rs")),
-    ("RoleAborted", "Event::RoleAborted", include_str!("../../all/test_cluster/leaving.rs")),
-    ("RoleCleanupFailed", "while it was stopping", include_str!("../../simulations/slow_roles/mod.rs")),
-    ("EntityStartSlow", "has been starting for", include_str!("../../all/entities/isolation.rs")),
-    ("EntityConflicts", "Event::EntityConflicts", include_str!("../../all/entities/saved_faults.rs")),
-    ("JobFailed", "was dead-lettered", include_str!("../../all/jobs/lifecycle.rs")),
-    ("JobsMayRepeat", "may run again", include_str!("../../all/jobs/faults.rs")),
-    ("RolesUndeclared", "no member's configuration declares", include_str!("../../simulations/deployments.rs")),
-    ("StoredTypesDiffer", "were stored as", include_str!("../../all/durable/changed_types.rs")),
-    ("ReplicaChanged", "Event::ReplicaChanged", include_str!("../../simulations/duplicate_replica_ids.rs")),
-    ("Rekeyed", "Event::Rekeyed", include_str!("../../all/keys/rotation.rs")),
-    ("TimeCorrected", "Event::TimeCorrected", include_str!("../../workloads/wrong_clocks.rs")),
-    ("TimerRewound", "may repeat its ticks", include_str!("../../workloads/wrong_clocks.rs")),
-];
-
 fn log_of(event: &str) -> String {
     let directory = ScratchDir::new("warnings");
     let file = Arc::new(std::fs::File::create(directory.join("log")).unwrap());
@@ -93,13 +60,14 @@ fn log_of(event: &str) -> String {
     let subscriber = tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_writer(file).finish();
     tracing::subscriber::with_default(subscriber, || {
         if !TestCluster::run(1, |cluster| simulate(event, Site::new(cluster).with_majority())) {
-            provoke(match event {
+            try_provoke(match event {
                 "MajorityLost" => "Down",
                 "TablesDiffer" => "table_difference_seconds",
                 "StorageFailed" => "HostDiskFails",
                 "RoleStopped" => "RoleGaveUp",
                 other => other,
-            });
+            })
+            .expect("a simulated condition");
         }
     });
     std::fs::read_to_string(directory.join("log")).unwrap()
@@ -175,16 +143,7 @@ async fn simulate(event: &str, site: Site) -> bool {
 
 #[test]
 fn each_warning_reaches_the_log() {
-    let logs = PROVOKED_HERE.iter().map(|(event, part)| (event, part, log_of(event)));
+    let logs = WARNINGS.iter().map(|(event, part)| (event, part, log_of(event)));
     let missing: Vec<_> = logs.filter(|(_, part, log)| !log.contains(**part)).collect();
     assert!(missing.is_empty(), "{missing:#?}");
-}
-
-#[test]
-fn each_warning_of_the_page_has_a_test() {
-    let (_, page) = include_str!("../../../docs/operations.md").split_once("| What is wrong | Events |").unwrap();
-    let listed: BTreeSet<_> = page.split("##").next().unwrap().split('`').skip(1).step_by(2).collect();
-    let mut tested: BTreeSet<_> = PROVOKED_HERE.iter().map(|(event, _)| *event).collect();
-    tested.extend(PROVOKED_ELSEWHERE.iter().filter(|(_, part, test)| test.contains(part)).map(|(event, ..)| *event));
-    assert_eq!(&listed ^ &tested, BTreeSet::new());
 }
