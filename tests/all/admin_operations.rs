@@ -10,10 +10,9 @@ use unisono::{
     member::Liveness,
 };
 
-use crate::workloads::sample;
+use crate::workloads::{LONG, sample};
 
 const NAMES: [&str; 4] = ["n0", "n1", "n2", "n3"];
-const LONG: Duration = Duration::from_secs(60);
 
 fn is_down(status: &Status, name: &str) -> bool {
     status.members.iter().any(|member| member.node.as_str() == name && member.liveness == Liveness::Down)

@@ -8,12 +8,9 @@ use unisono::testkit::TestCluster;
 use unisono::{Builder, RoleContext, RoleSpec};
 
 use crate::workloads::doctor::assert_finds;
+use crate::workloads::idle;
 
 fn with_roles(builder: Builder, specs: &[RoleSpec]) -> Builder {
-    let idle = |context: RoleContext| async move {
-        context.stopped().await;
-        Ok(())
-    };
     specs.iter().fold(builder.role_kind("idle", idle), |builder, spec| builder.role(spec.clone().kind("idle")))
 }
 
@@ -39,10 +36,10 @@ fn two_roles_that_swap_their_nodes_keep_their_handover_states() {
             let sender = sender.clone();
             async move {
                 if let Some(state) = context.handed_over() {
-                    sender.send((context.name().to_owned(), state.to_vec()))?;
+                    sender.send((context.role().to_owned(), state.to_vec()))?;
                 }
                 context.stopped().await;
-                context.hand_over(context.name().to_owned())?;
+                context.hand_over(context.role().to_owned())?;
                 Ok(())
             }
         };

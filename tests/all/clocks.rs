@@ -6,9 +6,7 @@ use unisono::testkit::Skew;
 use unisono::testkit::{NodeIndex, NodeOptions, Simulation};
 
 use crate::workloads::clocks::{HOUR_MS, an_hour_off, lot, overwrite_in_turn};
-use crate::workloads::sample;
-
-const SECOND: Duration = Duration::from_secs(1);
+use crate::workloads::{SECOND, sample};
 
 /// A host without a battery begins in 1970, and a damaged clock may show any year.
 #[test]

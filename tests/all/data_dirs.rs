@@ -19,11 +19,12 @@ use std::time::{Duration, SystemTime};
 
 use crdts::GSet;
 use serde::{Deserialize, Serialize};
-use unisono::role::{FencingToken, RoleContext};
+use unisono::role::FencingToken;
 use unisono::table::{Bag, Merge, MultiValue, Named, Set, TableValue};
 use unisono::{Cluster, Counter, Lww, RoleSpec, Table, TableConfig};
 
 use crate::support::scratch::ScratchDir;
+use crate::workloads::idle;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 const YEAR: Duration = Duration::from_secs(365 * 86_400);
@@ -95,11 +96,7 @@ pub(crate) fn copy_fixture(fixture: &Path, directory: &Path) {
 }
 
 async fn start(directory: &Path) -> Cluster {
-    let gate = |context: RoleContext| async move {
-        context.stopped().await;
-        Ok(())
-    };
-    let builder = Cluster::builder().name("fixture").node("larry").bind("127.0.0.1").port(0).role_kind("gate", gate);
+    let builder = Cluster::builder().name("fixture").node("larry").bind("127.0.0.1").port(0).role_kind("gate", idle);
     let cluster = builder.data_dir(directory).start().await.unwrap();
     cluster.wait_ready(TIMEOUT).await.unwrap();
     cluster

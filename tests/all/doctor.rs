@@ -13,9 +13,7 @@ use unisono::testkit::{Delay, NetworkRule, Rng, TestCluster};
 use unisono::{Cluster, Config, NodeId};
 
 use crate::workloads::doctor::assert_finds;
-use crate::workloads::sample;
-
-const SECOND: Duration = Duration::from_secs(1);
+use crate::workloads::{SECOND, sample};
 
 async fn three(cluster: &TestCluster, has_key: bool) -> [Cluster; 3] {
     let mut config = Config { preset: Some(Preset::Lan), ..Config::default() };

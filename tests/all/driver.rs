@@ -4,9 +4,9 @@ use std::time::{Duration, SystemTime};
 
 use unisono::{Builder, Cluster, Lww, config::MonitorConfig};
 
-use crate::ports::reserved_port;
+use crate::support::ports::reserved_port;
+use crate::workloads::SECOND;
 
-const SECOND: Duration = Duration::from_secs(1);
 const DAY: Duration = Duration::from_secs(86_400);
 
 async fn start(builder: Builder) -> Cluster {

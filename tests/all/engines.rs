@@ -8,9 +8,7 @@ use unisono::testkit::Skew;
 use unisono::testkit::{Delay, NetworkRule, NodeIndex, NodeOptions, Simulation};
 
 use crate::workloads::engines::{cluster, get, lot, put};
-use crate::workloads::sample;
-
-const SECOND: Duration = Duration::from_secs(1);
+use crate::workloads::{SECOND, sample};
 
 fn remove(simulation: &mut Simulation, node: NodeIndex, key: &str) {
     let now = simulation.now_at(node);

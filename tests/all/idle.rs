@@ -6,7 +6,8 @@ use unisono::internal::engine::{Features, Input, Timing};
 use unisono::internal::store::TableName;
 use unisono::testkit::{NetworkRule, NodeOptions, Sent, Simulation, TraceStep};
 
-const SECOND: Duration = Duration::from_secs(1);
+use crate::workloads::SECOND;
+
 const PROBES: &str = "membership: ping, ack";
 const QUESTIONS: &str = "digest, asked";
 

@@ -13,9 +13,7 @@ use unisono::internal::store::TableName;
 use unisono::testkit::{Delay, NetworkRule, NodeIndex, NodeOptions, Simulation};
 
 use crate::workloads::joining::{cluster, options, phase, wait_for_join};
-use crate::workloads::sample;
-
-const SECOND: Duration = Duration::from_secs(1);
+use crate::workloads::{SECOND, sample};
 
 /// Three nodes with 200 rows in a table, which a newcomer needs a while to pull.
 fn cluster_with_rows(seed: u64) -> (Simulation, Vec<NodeIndex>, TableName) {

@@ -12,10 +12,11 @@ use tracing::{Dispatch, Event, Subscriber};
 use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt as _};
 use tracing_subscriber::registry::LookupSpan;
+use unisono::RoleSpec;
 use unisono::testkit::TestCluster;
-use unisono::{RoleContext, RoleSpec};
 
 use crate::workloads::entities;
+use crate::workloads::idle;
 use crate::workloads::sample;
 
 /// Collects the lines of this thread as text: "INFO larry: gary joined". If a line has the field `cause`, that word
@@ -96,16 +97,11 @@ pub(crate) fn warnings_of(run: impl FnOnce()) -> String {
     log.0.lock().unwrap().concat()
 }
 
-async fn gate(context: RoleContext) -> Result<(), unisono::role::RoleError> {
-    context.stopped().await;
-    Ok(())
-}
-
 /// Three nodes start one after the other. The first one hosts the role and crashes; its successor leaves; the first
 /// one restarts. Returns the successor and the last node.
 async fn run_orderly_scenario(cluster: TestCluster) -> (String, String) {
     for name in ["larry", "gary", "harry"] {
-        let setup = |builder: unisono::Builder| builder.role_kind("gate", gate).role(RoleSpec::new("gate"));
+        let setup = |builder: unisono::Builder| builder.role_kind("gate", idle).role(RoleSpec::new("gate"));
         cluster.start(name, setup).await.unwrap();
         cluster.settle().await.unwrap();
     }

@@ -30,6 +30,8 @@ mod durable;
 mod engines;
 mod entities;
 mod golden;
+#[path = "../support/harness.rs"]
+mod harness;
 mod idle;
 #[cfg(feature = "storage")]
 mod jobs;
@@ -39,8 +41,6 @@ mod logs;
 mod messages;
 mod no_agreement;
 mod parking;
-#[path = "../support/ports.rs"]
-mod ports;
 mod presence;
 #[cfg(unix)]
 mod process_harness;
@@ -63,14 +63,14 @@ mod sick_members;
 mod starts;
 mod steady_writes;
 mod strict_state;
-#[path = "../support/mod.rs"]
-mod support;
 mod tables;
 mod test_cluster;
 mod timers;
 mod topics;
 #[cfg(feature = "opentelemetry")]
 mod traces;
+#[cfg(feature = "storage")]
+#[path = "../workloads/transfers.rs"]
+mod transfer_workload;
 mod versions;
-#[path = "../workloads/mod.rs"]
-mod workloads;
+use unisono_tests::{support, workloads};

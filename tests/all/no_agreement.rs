@@ -1,15 +1,11 @@
 //! The members do not agree for a long time, because one is silent and not yet Down. Missing roles start after a while,
 //! and no role stops.
 
-use std::time::Duration;
-
 use unisono::internal::engine::{Event, Timing};
 use unisono::internal::roles::RoleSpec;
 use unisono::testkit::{NodeIndex, NodeOptions, Simulation};
 
-use crate::workloads::sample;
-
-const SECOND: Duration = Duration::from_secs(1);
+use crate::workloads::{SECOND, sample};
 
 /// How often a node stopped a role.
 fn stops_on_node(simulation: &Simulation, node: NodeIndex) -> usize {

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use tokio::process::Command;
 
-use crate::support::line::Line;
-use crate::support::stage::{ProcessHarness, all_agree_on_view, all_see_car, each_gate_runs_once};
-use crate::support::{assert_holds_for, run_async_test};
+use crate::harness::line::Line;
+use crate::harness::stage::{ProcessHarness, all_agree_on_view, all_see_car, each_gate_runs_once};
+use crate::harness::{assert_holds_for, run_async_test};
 
 const SHORT: Duration = Duration::from_millis(50);
 const LONG: Duration = Duration::from_secs(20);

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use tokio::io::AsyncWriteExt;
 
-use crate::support::stage::{Failure, ProcessHarness, all_see_car};
-use crate::support::{parking_lot, run_async_test};
+use crate::harness::stage::{Failure, ProcessHarness, all_see_car};
+use crate::harness::{parking_lot, run_async_test};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 

@@ -7,7 +7,8 @@ use unisono::internal::replication::MAX_PUSH_BACKLOG_BYTES;
 use unisono::internal::store::TableName;
 use unisono::testkit::{Delay, NodeIndex, NodeOptions, Simulation};
 
-const SECOND: Duration = Duration::from_secs(1);
+use crate::workloads::SECOND;
+
 const MILLISECOND: Duration = Duration::from_millis(1);
 
 fn lot() -> TableName {

@@ -8,10 +8,9 @@ use unisono::testkit::TestCluster;
 use unisono::{Cluster, Config, Lww};
 
 use crate::support::scratch::ScratchDir;
+use crate::workloads::LONG;
 use crate::workloads::recorder::{exercise_store_and_gauges, with_gate};
 use crate::workloads::saved::{Ledger, Order, ledger, spec};
-
-const LONG: Duration = Duration::from_secs(60);
 
 /// Three nodes work through a split and a restart. Returns the trace hash of the simulation.
 fn simulate(recorder: RecorderConfig) -> u64 {

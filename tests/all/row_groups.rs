@@ -1,11 +1,10 @@
 //! The rows of a transaction that fits one datagram reach other nodes together.
 
-use std::time::Duration;
-
 use unisono::internal::store::{StoreWriteError, TableName};
 use unisono::testkit::{NetworkRule, NodeIndex, NodeOptions, Simulation};
 
-const SECOND: Duration = Duration::from_secs(1);
+use crate::workloads::SECOND;
+
 const GROUP_ROWS: usize = 10;
 
 fn cluster(seed: u64, size: usize, options: impl Fn(NodeOptions) -> NodeOptions) -> (Simulation, Vec<NodeIndex>) {

@@ -8,10 +8,8 @@ use unisono::internal::store::TableName;
 use unisono::testkit::Skew;
 use unisono::testkit::{Delay, NetworkRule, NodeIndex, NodeOptions, Simulation};
 
-use crate::workloads::sample;
 use crate::workloads::scenarios::{claim_given_up, put};
-
-const SECOND: Duration = Duration::from_secs(1);
+use crate::workloads::{SECOND, sample};
 
 fn cluster(seed: u64, size: usize) -> (Simulation, Vec<NodeIndex>) {
     let mut simulation = Simulation::new(seed);

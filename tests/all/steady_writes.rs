@@ -1,13 +1,9 @@
 //! Repairs of rows whose dots are known, while other rows are in flight all the time.
 
-use std::time::Duration;
-
 use unisono::testkit::{Delay, NetworkRule, TestCluster};
 use unisono::{Cluster, Lww};
 
-use crate::workloads::SECOND;
-
-const MS: Duration = Duration::from_millis(1);
+use crate::workloads::{MS, SECOND};
 
 async fn write_steadily(node: Cluster) {
     let cars = node.table::<u32, Lww<u32>>("cars").unwrap();

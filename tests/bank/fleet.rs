@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::ports::reserved_port;
 use crate::process::Process;
-use crate::scratch::ScratchDir;
+use crate::support::ports::reserved_port;
+use crate::support::scratch::ScratchDir;
 
 pub(crate) const ACCOUNTS: u64 = 48;
 const MAX_NODES: u16 = 4;

@@ -5,17 +5,13 @@
 #![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "tests, on real time")]
 
 mod fleet;
-#[path = "../support/ports.rs"]
-mod ports;
 #[path = "../../examples/support/process.rs"]
 mod process;
 #[expect(dead_code, reason = "other suites use the rest")]
-#[path = "../support/scratch.rs"]
-mod scratch;
-
 use std::path::PathBuf;
 
 use fleet::{ACCOUNTS, Fleet, this_build};
+use unisono_tests::support;
 
 const THREE: [usize; 3] = [0, 1, 2];
 

@@ -3,7 +3,7 @@
 
 use unisono::doctor::Check;
 
-use super::support::line::Line;
+use super::harness::line::Line;
 use super::*;
 
 /// Three of the five nodes are enough here.

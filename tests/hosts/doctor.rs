@@ -3,7 +3,7 @@
 use unisono::doctor::{Check, Finding};
 use unisono::security::Key;
 
-use super::support::line::Line;
+use super::harness::line::Line;
 use super::*;
 
 type Env<'a> = &'a [(&'a str, &'a str)];

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use unisono::security::Key;
 
-use super::support::line::Line;
+use super::harness::line::Line;
 use super::*;
 
 fn new_key() -> String {

@@ -21,6 +21,8 @@ mod directory_sync;
 #[cfg(feature = "storage")]
 mod disks;
 mod doctor;
+#[path = "../support/harness.rs"]
+mod harness;
 mod joining;
 mod keys;
 mod memory;
@@ -31,16 +33,17 @@ mod recorder;
 mod roles;
 #[cfg(all(feature = "inspector", feature = "storage"))]
 mod service;
-#[path = "../support/mod.rs"]
-mod support;
 
 use std::process::Stdio;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use harness::stage::{Failure, ObservedNodes, ProcessHarness, all_see_car, each_gate_runs_once};
 use support::lab::{Lab, NET};
-use support::stage::{Failure, ObservedNodes, ProcessHarness, all_see_car, each_gate_runs_once};
 use support::{assert_holds_for, format_durations, median, parking_lot, print_uncaptured, run_async_test};
+use unisono_tests::{support, workloads};
+
+use crate::workloads::LONG;
 
 const NODES: [&str; 5] = ["anna", "bela", "cora", "dora", "elsa"];
 const GATES: u32 = 5;
@@ -48,8 +51,6 @@ const GATES: u32 = 5;
 const SPACES: usize = 30;
 /// The timeout for messages between nodes: far above the usual time, so that a slow machine does not fail.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// The timeout for steps that first need a suspicion timeout.
-const LONG: Duration = Duration::from_secs(60);
 
 /// Only one lab runs at a time: a busy machine looks like a bad network.
 fn lock_lab() -> MutexGuard<'static, ()> {

@@ -1,6 +1,6 @@
 //! A proxy and a stateful firewall between three nodes.
 
-use super::support::line::Line;
+use super::harness::line::Line;
 use super::*;
 
 const THREE: [&str; 3] = [NODES[0], NODES[1], NODES[2]];

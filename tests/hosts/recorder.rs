@@ -3,7 +3,7 @@
 use unisono::recorder::{RecordingEnd, replay};
 use unisono::security::Key;
 
-use super::support::line::Line;
+use super::harness::line::Line;
 use super::support::scratch::ScratchDir;
 use super::*;
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::support::line::Line;
+use super::harness::line::Line;
 use super::*;
 
 const HOSTS: [&str; 3] = ["anna", "bela", "cora"];

@@ -10,10 +10,11 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use serde_json::{Value, json};
 
+use crate::harness::parking_lot;
 use crate::process::{Printed, Process, TIMEOUT, poll_until, run};
 use crate::support::lab::Lab;
+use crate::support::print_uncaptured;
 use crate::support::scratch::ScratchDir;
-use crate::support::{parking_lot, print_uncaptured};
 
 /// The programs that must be in `PATH`, besides those of the lab.
 const PROGRAMS: [&str; 10] = [

@@ -13,11 +13,12 @@
 
 mod control_plane;
 mod discovery;
+#[path = "../support/harness.rs"]
+mod harness;
 mod kubelet;
 mod namespace;
 mod pod;
 mod process;
 mod rollouts;
-#[path = "../support/mod.rs"]
-mod support;
 mod values;
+use unisono_tests::support;

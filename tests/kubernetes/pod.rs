@@ -10,10 +10,10 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use crate::control_plane::{API_IP, API_PORT};
+use crate::harness::parking_lot;
 use crate::namespace::Namespace;
 use crate::process::{Printed, Process, run};
 use crate::support::lab::Lab;
-use crate::support::parking_lot;
 
 /// Stands in for the image: its programs and its user. `$0` has the files of the pod, and `$1` the programs. The mounts
 /// are in a private mount namespace, and end with the process.

@@ -11,18 +11,12 @@
 #![allow(clippy::disallowed_methods, reason = "the ban on reading clocks is for the library's core")]
 
 mod namespace;
-#[path = "../support/ports.rs"]
-mod ports;
 #[path = "../../examples/support/process.rs"]
 mod process;
 mod resolv_conf;
 #[expect(dead_code, reason = "other suites use the rest")]
-#[path = "../support/scratch.rs"]
-mod scratch;
 mod servers;
 mod shutdown;
-#[path = "../support/views.rs"]
-mod views;
 
 use std::fmt::Write as _;
 use std::net::SocketAddr;
@@ -31,10 +25,11 @@ use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, watch};
 use unisono::Cluster;
 use unisono::discovery::{AddressRecords, Dns, Lookup, Srv, StrategyContext};
+use unisono_tests::support;
 
-use crate::ports::reserved_port;
 use crate::servers::Server;
-use crate::views::start_five_sequentially;
+use crate::support::ports::reserved_port;
+use crate::support::views::start_five_sequentially;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 

@@ -5,9 +5,9 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
 
-use crate::ports::reserved_port;
 use crate::process::Process;
-use crate::scratch::ScratchDir;
+use crate::support::ports::reserved_port;
+use crate::support::scratch::ScratchDir;
 
 /// A name server on the loopback network. Dropping it kills the process, and then removes the directory of its files.
 pub(super) struct Server {

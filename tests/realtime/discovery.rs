@@ -13,8 +13,9 @@ use unisono::{
     member::Events,
 };
 
-use crate::ports::reserved_port;
-use crate::views::{TIMEOUT, start_five_sequentially, wait_for_full_view};
+use crate::support::ports::reserved_port;
+use crate::support::views::{TIMEOUT, start_five_sequentially, wait_for_full_view};
+use crate::workloads::idle;
 
 /// A node without broadcast.
 fn without_broadcast(cluster: &str, node: &str, own_port: u16) -> Builder {
@@ -206,13 +207,9 @@ async fn a_rolling_replacement_of_all_nodes_loses_no_row_and_no_role() {
     let node = |name: usize, port: u16| {
         let listed = Arc::clone(&listed);
         let dns = ask("dns", move || std::future::ready(Ok::<_, LookupError>(listed.lock().unwrap().clone())));
-        let role = |context: RoleContext| async move {
-            context.stopped().await;
-            Ok(())
-        };
         let builder = without_broadcast("find-roll", &format!("app-{name}"), port)
             .discovery(dns.every(Duration::from_millis(200)));
-        builder.role_kind("work", role).role(RoleSpec::new("work").count(3))
+        builder.role_kind("work", idle).role(RoleSpec::new("work").count(3))
     };
     let mut nodes = Vec::new();
     for number in 0..5_u16 {

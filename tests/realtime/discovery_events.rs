@@ -6,7 +6,7 @@ use tokio::sync::mpsc;
 use unisono::discovery::{Lookup, LookupResult, MemberEvent, Strategy, StrategyContext, StrategyRun};
 use unisono::{Builder, Cluster};
 
-use crate::views::TIMEOUT;
+use crate::support::views::TIMEOUT;
 
 /// Finds its addresses, and passes on what it learns.
 struct Inventory(Vec<SocketAddr>, mpsc::UnboundedSender<MemberEvent>);

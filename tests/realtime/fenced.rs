@@ -20,11 +20,11 @@ use unisono::{
     role::{FencingToken, RoleError},
 };
 
+use crate::harness::process::Process;
+use crate::harness::run_async_test;
+use crate::harness::stage::Failure;
 use crate::support::child::rerun;
-use crate::support::process::Process;
 use crate::support::resource::Resource;
-use crate::support::run_async_test;
-use crate::support::stage::Failure;
 
 /// The variable that makes this program a node: the node's name, the cluster, and the address of the resource.
 const NODE_ENV: &str = "UNISONO_FENCED";

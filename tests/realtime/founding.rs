@@ -12,7 +12,8 @@ use unisono::member::Events;
 use unisono::role::PartitionPolicy;
 use unisono::{Builder, Cluster, Config, Event, Lww, RoleContext, RoleSpec, Table};
 
-use crate::ports::reserved_port;
+use crate::support::ports::reserved_port;
+use crate::workloads::idle;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 const CARS: usize = 1_000;
@@ -20,11 +21,7 @@ const CARS: usize = 1_000;
 /// A node without broadcast at the port of this number, with a role that needs a majority.
 fn node(cluster: &str, number: u16) -> Builder {
     let builder = Cluster::builder().name(cluster).node(format!("n{number}")).broadcast(false);
-    let till = |context: RoleContext| async move {
-        context.stopped().await;
-        Ok(())
-    };
-    let builder = builder.role_kind("till", till).role(RoleSpec::new("till").partition(PartitionPolicy::Majority));
+    let builder = builder.role_kind("till", idle).role(RoleSpec::new("till").partition(PartitionPolicy::Majority));
     builder.port(reserved_port(0)).own_port(reserved_port(number))
 }
 

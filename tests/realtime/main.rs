@@ -20,25 +20,22 @@ mod fenced;
 mod founding;
 #[cfg(target_os = "linux")]
 mod guest;
+#[path = "../support/harness.rs"]
+mod harness;
 mod keys;
 #[cfg(feature = "kubernetes")]
 mod kubernetes;
 mod parking_load;
 #[cfg(feature = "inspector")]
 mod parking_web;
-#[path = "../support/ports.rs"]
-mod ports;
 mod recorder;
 mod reports;
 #[cfg(all(unix, feature = "storage"))]
 mod saved;
 mod stalled;
-#[path = "../support/mod.rs"]
-mod support;
 mod topics;
 #[cfg(feature = "opentelemetry")]
 mod traces;
-#[path = "../support/views.rs"]
-mod views;
-#[path = "../workloads/mod.rs"]
-mod workloads;
+#[path = "../workloads/transfers.rs"]
+mod transfer_workload;
+use unisono_tests::{support, workloads};

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use tokio::process::Command;
 
-use crate::support::line::Line;
-use crate::support::parking_lot;
-use crate::support::stage::ProcessHarness;
+use crate::harness::line::Line;
+use crate::harness::parking_lot;
+use crate::harness::stage::ProcessHarness;
 
 const TIMEOUT: Duration = Duration::from_secs(100);
 

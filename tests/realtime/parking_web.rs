@@ -9,9 +9,9 @@ use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, timeout};
 
-use crate::support::line::Line;
-use crate::support::parking_lot;
-use crate::support::stage::ProcessHarness;
+use crate::harness::line::Line;
+use crate::harness::parking_lot;
+use crate::harness::stage::ProcessHarness;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);

@@ -3,7 +3,7 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::support::process::Process;
+use crate::harness::process::Process;
 
 /// Marks a report within the output of the test harness.
 const PREFIX: &str = "report: ";

@@ -16,13 +16,15 @@ use unisono::config::Preset;
 use unisono::entity::{EntitySpec, SavedContext, SavedEntity};
 use unisono::role::RoleError;
 
-use crate::ports::reserved_port;
+use crate::harness::process::Process;
 use crate::reports::{parse_report, report};
 use crate::support::child::{rerun, test_name};
+use crate::support::ports::reserved_port;
 use crate::support::print_uncaptured;
-use crate::support::process::Process;
 use crate::support::scratch::ScratchDir;
-use crate::workloads::transfers::{self, Account, MAX_BALANCE, account_spec, payment, sum_at_rest, transfer_spec};
+use crate::transfer_workload::{
+    self as transfers, Account, MAX_BALANCE, account_spec, payment, sum_at_rest, transfer_spec,
+};
 
 /// In the environment of a child: its number, the first of three ports, and the directory.
 const CHILD_ENV: &str = "SAVED_TEST_CHILD";

@@ -20,9 +20,9 @@ use unisono::entity::{EntitySpec, SavedContext, SavedEntity};
 use unisono::role::{HandlerContext, RoleError};
 use unisono::{Cluster, NodeId};
 
-use crate::ports::reserved_port;
+use crate::harness::process::Process;
 use crate::support::child::{rerun, test_name};
-use crate::support::process::Process;
+use crate::support::ports::reserved_port;
 
 /// In the environment of a child: its place in [`NODES`], and the ports of all.
 const CHILD_ENV: &str = "TRACES_TEST_CHILD";

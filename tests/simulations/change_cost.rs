@@ -6,8 +6,7 @@ use unisono::internal::engine::EngineStats;
 use unisono::internal::roles::RoleSpec;
 use unisono::testkit::{NodeIndex, NodeOptions, Simulation};
 
-const SECOND: Duration = Duration::from_secs(1);
-const MS: Duration = Duration::from_millis(1);
+use crate::workloads::{MS, SECOND};
 
 /// How long the cost of a change is counted: longer than nodes send digests at the fast pace.
 const COST_WINDOW: Duration = Duration::from_millis(1_500);

@@ -8,7 +8,7 @@ use unisono::internal::roles::RoleSpec;
 use unisono::internal::store::TableName;
 use unisono::testkit::{NodeIndex, NodeOptions, Simulation};
 
-const SECOND: Duration = Duration::from_secs(1);
+use crate::workloads::SECOND;
 
 fn lot() -> TableName {
     TableName::new("lot").unwrap()

@@ -1,18 +1,15 @@
 //! Joins of a large cluster, whose members list a newcomer on the word of its sponsor.
 
-use std::time::Duration;
-
 use unisono::internal::engine::Features;
 use unisono::security::Mode;
 use unisono::testkit::{NetworkRule, NodeOptions, Rng, Simulation, Skew, TableName};
 
 use crate::change_cost::idle_cluster_with;
 use crate::seeds::{Seeds, run_all};
-use crate::workloads::SECOND;
 use crate::workloads::keys::key;
+use crate::workloads::{MS, SECOND};
 
 const MEMBERS: usize = 40;
-const MS: Duration = Duration::from_millis(1);
 
 fn converge(simulation: &mut Simulation) {
     simulation.run_until(120 * SECOND, Simulation::all_converged).unwrap();

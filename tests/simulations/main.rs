@@ -39,9 +39,6 @@ mod role_cost;
 mod rules;
 mod scenarios;
 mod schedule;
-#[allow(dead_code, reason = "other suites use the rest")]
-#[path = "../support/scratch.rs"]
-mod scratch;
 #[cfg(feature = "storage")]
 mod seeds;
 mod shedding;
@@ -53,9 +50,10 @@ mod steady_writes;
 mod tables;
 mod takeovers;
 mod trace_hashes;
+#[path = "../workloads/transfers.rs"]
+mod transfer_workload;
 mod trials;
 mod upstream_bugs;
 mod web_nodes;
-#[path = "../workloads/mod.rs"]
-mod workloads;
 mod world;
+use unisono_tests::{support, workloads};

@@ -6,7 +6,7 @@ use unisono::Event;
 use unisono::internal::engine::Timing;
 use unisono::testkit::{Delay, NodeOptions, Simulation};
 
-const SECOND: Duration = Duration::from_secs(1);
+use crate::workloads::SECOND;
 
 fn idle_cluster(seed: u64) -> Simulation {
     let mut simulation = Simulation::new(seed);

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use unisono::role::{Balance, PlacementReason, WhatIf};
 use unisono::testkit::TestCluster;
-use unisono::{Builder, Cluster, Event, RoleContext, RoleSpec};
+use unisono::{Builder, Cluster, Event, RoleSpec};
+
+use crate::workloads::idle;
 
 unisono::signals! {
     /// The signals of the nodes in these tests.
@@ -16,11 +18,6 @@ unisono::signals! {
 
 /// Longer than the rebalance delay, the agreement on its end, and a few moves take.
 const REBALANCE_WAIT: Duration = Duration::from_secs(20);
-
-async fn idle(context: RoleContext) -> Result<(), unisono::role::RoleError> {
-    context.stopped().await;
-    Ok(())
-}
 
 fn gate_name(number: usize) -> String {
     format!("gate-{number:03}")

@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use unisono::RoleContext;
 use unisono::internal::roles::RoleSpec;
 use unisono::testkit::{NodeIndex, NodeOptions, Simulation, TestCluster};
 
-const SECOND: Duration = Duration::from_secs(1);
+use crate::workloads::{SECOND, idle};
 
 /// The time between the answer to one call and the next call.
 const CALL_INTERVAL: Duration = Duration::from_micros(20);
@@ -78,12 +77,8 @@ fn a_role_that_starts_before_the_next_is_added_costs_no_plan_of_all_roles() {
 #[test]
 fn each_change_of_a_series_shows_when_its_call_returns() {
     TestCluster::run(1, |cluster| async move {
-        let serve = |context: RoleContext| async move {
-            context.stopped().await;
-            Ok(())
-        };
         let setup = move |builder: unisono::Builder| {
-            (0..MANY).map(job).fold(builder.role_kind("job", serve), |b, spec| b.role(spec))
+            (0..MANY).map(job).fold(builder.role_kind("job", idle), |b, spec| b.role(spec))
         };
         let [larry, _moe] = cluster.start_all(["larry", "moe"], setup).await.unwrap();
         cluster.settle().await.unwrap();

@@ -9,14 +9,12 @@ use tokio::time::Instant;
 use unisono::config::Preset;
 use unisono::role::Balance;
 use unisono::testkit::{Rng, TestCluster};
-use unisono::{Builder, RoleContext, RoleSpec};
+use unisono::{Builder, RoleSpec};
 
 use crate::seeds::{Seeds, run_all};
 use crate::workloads::saved::{Ledger, Order, ledger, spec};
 use crate::workloads::sickness::{ThinLink, write_burst};
-use crate::workloads::{LONG, SECOND};
-
-const MS: Duration = Duration::from_millis(1);
+use crate::workloads::{LONG, MS, SECOND, idle};
 
 /// How many round trips of the slow member a role and an entity may be late.
 const ROUND_TRIPS_ALLOWED: [u32; 2] = [8, 14];
@@ -66,11 +64,7 @@ impl Case {
     }
 
     fn candidate(self, builder: Builder) -> Builder {
-        let gate = |context: RoleContext| async move {
-            context.stopped().await;
-            Ok(())
-        };
-        self.member(builder).role_kind("gate", gate).role(RoleSpec::new("gate")).saved_entity::<Ledger>(spec())
+        self.member(builder).role_kind("gate", idle).role(RoleSpec::new("gate")).saved_entity::<Ledger>(spec())
     }
 
     /// Returns how long after the end of the host the role runs again, and the entity answers.
@@ -141,12 +135,6 @@ fn run_trial(seed: u64) -> [f64; 2] {
         assert!(late <= cost * ROUND_TRIPS_ALLOWED[at] + TOLERANCE, "{case:?}: {took:?} in place of {usual:?}");
         late.div_duration_f64(case.round_trip)
     })
-}
-
-/// In this seed, a pull that began too early to count is under way when the fetch needs one.
-#[test]
-fn a_fetch_pulls_as_soon_as_an_earlier_pull_has_ended() {
-    run_trial(204);
 }
 
 #[test]

@@ -1,20 +1,17 @@
 //! What a cluster holds follows its live data, not its history. With `--nocapture`, the tests print their measurements.
 
-#[path = "../workloads/soak.rs"]
-mod workload;
-
 use std::collections::VecDeque;
 
 use unisono::internal::engine::{Features, Timing};
 use unisono::internal::store::TableName;
 use unisono::testkit::{NodeIndex, NodeOptions, Simulation};
 
-use crate::workloads::{LONG, SECOND};
+use crate::workloads::{LONG, SECOND, soak};
 
 /// An hour takes 20 s. The heap is left to the program `soak` in `benches`, which has an allocator that counts.
 #[test]
 fn nothing_grows_in_thirty_days() {
-    assert_eq!(workload::run(30, 24 * 20 * SECOND, || 0), [""; 0]);
+    assert_eq!(soak::run(30, 24 * 20 * SECOND, || 0), [""; 0]);
 }
 
 /// `evict_after` in seconds. One row is removed in each second.

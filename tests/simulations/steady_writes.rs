@@ -6,8 +6,7 @@ use unisono::config::Preset;
 use unisono::testkit::{Delay, NetworkRule, TestCluster};
 use unisono::{Builder, Cluster, Lww, Table};
 
-const SECOND: Duration = Duration::from_secs(1);
-const MS: Duration = Duration::from_millis(1);
+use crate::workloads::{MS, SECOND};
 
 async fn start_three(cluster: &TestCluster, preset: Preset) -> [Cluster; 3] {
     let set_up = move |builder: Builder| builder.preset(preset);

@@ -5,7 +5,8 @@ use std::time::Duration;
 use unisono::internal::roles::RoleSpec;
 use unisono::testkit::{NodeOptions, Simulation};
 
-const MS: Duration = Duration::from_millis(1);
+use crate::workloads::MS;
+
 const ROLES: usize = 20;
 
 /// Kills one of five nodes, and returns how long it takes until each role has a task that is up.

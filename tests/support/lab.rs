@@ -21,23 +21,23 @@ use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 
 /// The subnet of every lab. Labs are separate from each other.
-pub(crate) const NET: &str = "10.77.0.0/24";
+pub const NET: &str = "10.77.0.0/24";
 
 /// A running lab.
-pub(crate) struct Lab {
+pub struct Lab {
     prefix: String,
     hosts: u8,
 }
 
 /// Two hosts that reject each other's packets until this is dropped.
-pub(crate) struct FirewallGuard<'lab> {
+pub struct FirewallGuard<'lab> {
     lab: &'lab Lab,
     pair: [u8; 2],
 }
 
 impl Lab {
     /// Creates the lab. On an error, it removes what it has created.
-    pub(crate) fn new(hosts: u8) -> Result<Self, String> {
+    pub fn new(hosts: u8) -> Result<Self, String> {
         static LABS: AtomicU32 = AtomicU32::new(0);
         let number = LABS.fetch_add(1, Ordering::Relaxed);
         remove_stale_labs();
@@ -64,31 +64,31 @@ impl Lab {
     }
 
     /// The address of a host; they are numbered from 1.
-    pub(crate) fn address(host: u8) -> Ipv4Addr {
+    pub fn address(host: u8) -> Ipv4Addr {
         Ipv4Addr::new(10, 77, 0, host)
     }
 
     /// A command that runs a program on a host. `ip` replaces itself by the program, so the process is the program.
-    pub(crate) fn command_on(&self, host: u8, program: impl AsRef<std::ffi::OsStr>) -> Command {
+    pub fn command_on(&self, host: u8, program: impl AsRef<std::ffi::OsStr>) -> Command {
         let mut command = Command::new("ip");
         command.args(["netns", "exec", &self.namespace(host)]).arg(program);
         command
     }
 
     /// Cuts a host off from all others.
-    pub(crate) fn cut(&self, host: u8) -> Result<(), String> {
+    pub fn cut(&self, host: u8) -> Result<(), String> {
         run(&format!("ip -n {} link set p{host} nomaster", self.bridge_namespace()))
     }
 
     /// Separates these hosts from the others. They stay connected with each other.
-    pub(crate) fn split(&self, hosts: &[u8]) -> Result<(), String> {
+    pub fn split(&self, hosts: &[u8]) -> Result<(), String> {
         hosts
             .iter()
             .try_for_each(|host| run(&format!("ip -n {} link set p{host} master apart", self.bridge_namespace())))
     }
 
     /// Connects all hosts again.
-    pub(crate) fn heal(&self) -> Result<(), String> {
+    pub fn heal(&self) -> Result<(), String> {
         (1..=self.hosts)
             .try_for_each(|host| run(&format!("ip -n {} link set p{host} master whole", self.bridge_namespace())))
     }
@@ -96,7 +96,7 @@ impl Lab {
     /// Adds a firewall between two hosts that rejects every packet: with a reset for TCP, as if no process listened,
     /// and with "port unreachable" for UDP. Resets must pass, because otherwise one host's firewall would drop the
     /// answer of the other.
-    pub(crate) fn reject(&self, one: u8, other: u8) -> Result<FirewallGuard<'_>, String> {
+    pub fn reject(&self, one: u8, other: u8) -> Result<FirewallGuard<'_>, String> {
         let rejecting = FirewallGuard { lab: self, pair: [one, other] };
         for (host, from) in [(one, other), (other, one)] {
             let from = Self::address(from);
@@ -112,22 +112,22 @@ impl Lab {
     }
 
     /// Changes the interfaces, addresses or routes of a host, for example `address add …`.
-    pub(crate) fn ip(&self, host: u8, change: &str) -> Result<(), String> {
+    pub fn ip(&self, host: u8, change: &str) -> Result<(), String> {
         run(&format!("ip -n {} {change}", self.namespace(host)))
     }
 
     /// Applies this nftables rule to the incoming packets of a host, until the lab ends.
-    pub(crate) fn filter(&self, host: u8, rule: &str) -> Result<(), String> {
+    pub fn filter(&self, host: u8, rule: &str) -> Result<(), String> {
         let table = format!("table inet filter {{ chain input {{ type filter hook input priority -400; {rule}; }}; }}");
         self.nft(host, &[&table]).map(drop)
     }
 
-    pub(crate) fn nft(&self, host: u8, arguments: &[&str]) -> Result<String, String> {
+    pub fn nft(&self, host: u8, arguments: &[&str]) -> Result<String, String> {
         output(self.command_on(host, "nft").args(arguments))
     }
 
     /// The name of the namespace that holds the bridges.
-    pub(crate) fn bridge_namespace(&self) -> String {
+    pub fn bridge_namespace(&self) -> String {
         format!("{}-switch", self.prefix)
     }
 
@@ -138,7 +138,7 @@ impl Lab {
 
 impl FirewallGuard<'_> {
     /// The number of packets that it has rejected so far.
-    pub(crate) fn packets(&self) -> Result<u64, String> {
+    pub fn packets(&self) -> Result<u64, String> {
         let mut packets = 0;
         for host in self.pair {
             let rules = self.lab.nft(host, &["list", "table", "inet", "wall"])?;

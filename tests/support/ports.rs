@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 const PORTS_PER_RUN: u16 = 220;
 
 /// The port with this number in the block of this process. Each test uses its own numbers.
-pub(crate) fn reserved_port(number: u16) -> u16 {
+pub fn reserved_port(number: u16) -> u16 {
     // A listener just below a block reserves it until the process ends. All blocks are below the ephemeral ports.
     static LOCK: LazyLock<TcpListener> = LazyLock::new(|| {
         let mut locks = (14_000..19_000).step_by(usize::from(PORTS_PER_RUN) + 1);

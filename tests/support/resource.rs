@@ -2,20 +2,20 @@
 
 /// Remembers the highest token of all reads and writes, and refuses lower ones.
 #[derive(Debug, Default)]
-pub(crate) struct Resource {
-    pub(crate) highest: u128,
+pub struct Resource {
+    pub highest: u128,
     /// Each write adds one.
-    pub(crate) value: u64,
+    pub value: u64,
     /// The accepted writes in order: the token and the node.
-    pub(crate) accepted: Vec<(u128, String)>,
+    pub accepted: Vec<(u128, String)>,
     /// The number of accepted writes that were computed from an old state.
-    pub(crate) stale: u64,
-    pub(crate) refused: u64,
+    pub stale: u64,
+    pub refused: u64,
 }
 
 /// The token is lower than an earlier one.
 #[derive(Debug)]
-pub(crate) struct Refused;
+pub struct Refused;
 
 impl Resource {
     fn check_token(&mut self, token: u128) -> Result<(), Refused> {
@@ -27,11 +27,11 @@ impl Resource {
         Ok(())
     }
 
-    pub(crate) fn read(&mut self, token: u128) -> Result<u64, Refused> {
+    pub fn read(&mut self, token: u128) -> Result<u64, Refused> {
         self.check_token(token).map(|()| self.value)
     }
 
-    pub(crate) fn write(&mut self, token: u128, value: u64, node: &str) -> Result<(), Refused> {
+    pub fn write(&mut self, token: u128, value: u64, node: &str) -> Result<(), Refused> {
         self.check_token(token)?;
         self.stale += u64::from(value != self.value + 1);
         self.value = value;
@@ -40,13 +40,13 @@ impl Resource {
     }
 
     /// The node of the last accepted write.
-    pub(crate) fn last_writer(&self) -> Option<&str> {
+    pub fn last_writer(&self) -> Option<&str> {
         self.accepted.last().map(|(_, node)| node.as_str())
     }
 
     /// Checks that no token was accepted after a higher one, that no two nodes had the same token, and
     /// that no write was lost.
-    pub(crate) fn check_invariants(&self) -> Result<(), String> {
+    pub fn check_invariants(&self) -> Result<(), String> {
         for pair in self.accepted.windows(2) {
             if pair[0].0 > pair[1].0 || (pair[0].0 == pair[1].0 && pair[0].1 != pair[1].1) {
                 return Err(format!("accepted one after the other: {pair:?}"));

@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use unisono::{Builder, Cluster, Status};
 
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
+pub const TIMEOUT: Duration = Duration::from_secs(20);
 
-pub(crate) async fn wait_for_full_view(nodes: &[&Cluster]) {
+pub async fn wait_for_full_view(nodes: &[&Cluster]) {
     let all = |status: &Status| status.members.iter().filter(|member| member.in_view).count() == nodes.len();
     for node in nodes {
         node.wait_until(all, TIMEOUT).await.unwrap();
@@ -14,7 +14,7 @@ pub(crate) async fn wait_for_full_view(nodes: &[&Cluster]) {
 }
 
 /// Starts five nodes one after the other. Prints how long the third and the fifth took until all nodes saw each other.
-pub(crate) async fn start_five_sequentially(way: &str, mut node: impl FnMut(u16) -> Builder) {
+pub async fn start_five_sequentially(way: &str, mut node: impl FnMut(u16) -> Builder) {
     let (mut nodes, mut took) = (Vec::new(), Vec::new());
     for number in 0..5 {
         let builder = node(number);

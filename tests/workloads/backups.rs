@@ -10,7 +10,7 @@ use super::folds::checked;
 use super::tables::nodes;
 use super::{LONG, SECOND};
 
-pub(crate) async fn export(node: &Cluster) -> Vec<u8> {
+pub async fn export(node: &Cluster) -> Vec<u8> {
     node.export(Vec::new(), &[]).await.unwrap().0
 }
 
@@ -27,7 +27,7 @@ async fn assert_row_stays(cluster: &TestCluster, nodes: [&Cluster; 2]) {
 }
 
 /// One member imports a row whose tombstone it has collected, and the other has not.
-pub(crate) fn import_beside_a_tombstone(seed: u64) -> Result<(), String> {
+pub fn import_beside_a_tombstone(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| async move {
         let [larry] = nodes(&cluster, ["larry"]).await;
         // The members collect at different instants.
@@ -51,7 +51,7 @@ pub(crate) fn import_beside_a_tombstone(seed: u64) -> Result<(), String> {
 }
 
 /// One member restores a row that it still holds, and that the other has removed during a netsplit.
-pub(crate) fn restore_beside_a_removal(seed: u64) -> Result<(), String> {
+pub fn restore_beside_a_removal(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| async move {
         let [larry, gary] = nodes(&cluster, ["larry", "gary"]).await;
         prices(&cluster, &larry).insert(&0, &1).unwrap();
@@ -67,7 +67,7 @@ pub(crate) fn restore_beside_a_removal(seed: u64) -> Result<(), String> {
 }
 
 /// A node restores a backup that lacks one of its rows.
-pub(crate) fn restore_beside_a_later_row(seed: u64) -> Result<(), String> {
+pub fn restore_beside_a_later_row(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| async move {
         let [larry] = nodes(&cluster, ["larry"]).await;
         prices(&cluster, &larry).insert(&0, &1).unwrap();
@@ -79,7 +79,7 @@ pub(crate) fn restore_beside_a_later_row(seed: u64) -> Result<(), String> {
 }
 
 /// A new cluster imports a counter, and then a backup that was made after its removal.
-pub(crate) fn import_of_a_removed_counter(seed: u64) -> Result<(), String> {
+pub fn import_of_a_removed_counter(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| async move {
         let passages = |node: &Cluster| node.table::<u8, Counter>(TableConfig::new("passages").durable()).unwrap();
         let [larry] = nodes(&cluster, ["larry"]).await;

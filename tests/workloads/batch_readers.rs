@@ -17,7 +17,7 @@ use super::traffic::Clerk;
 const DRAIN_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Casts 3,000 messages a second for ten seconds. Returns how many have arrived.
-pub(crate) async fn drained_casts(cluster: &TestCluster, is_entity: bool) -> u32 {
+pub async fn drained_casts(cluster: &TestCluster, is_entity: bool) -> u32 {
     let count = Arc::new(AtomicU32::new(0));
     let [of_role, of_entity] = [(); 2].map(|()| Arc::clone(&count));
     let role = move |context: RoleContext| {

@@ -10,14 +10,14 @@ use unisono::testkit::{NodeIndex, NodeOptions, Simulation};
 
 use super::SECOND;
 
-pub(crate) const HOUR_MS: i64 = 3_600_000;
+pub const HOUR_MS: i64 = 3_600_000;
 
-pub(crate) fn lot() -> TableName {
+pub fn lot() -> TableName {
     TableName::new("lot").unwrap()
 }
 
 /// Each node overwrites the value of the previous one, and all nodes must hold the last value.
-pub(crate) fn overwrite_in_turn(simulation: &mut Simulation, nodes: &[NodeIndex], key: &str) {
+pub fn overwrite_in_turn(simulation: &mut Simulation, nodes: &[NodeIndex], key: &str) {
     for (number, node) in nodes.iter().enumerate() {
         let value = format!("{number}");
         simulation.put(*node, &lot(), key.as_bytes(), value.as_bytes()).unwrap();
@@ -29,7 +29,7 @@ pub(crate) fn overwrite_in_turn(simulation: &mut Simulation, nodes: &[NodeIndex]
     }
 }
 
-pub(crate) fn an_hour_off(seed: u64, off_ms: i64) {
+pub fn an_hour_off(seed: u64, off_ms: i64) {
     let mut simulation = Simulation::new(seed);
     let nodes: Vec<_> = (0..5)
         .map(|number| simulation.add(NodeOptions::named(&format!("n{number}")).role(RoleSpec::new("one"))))

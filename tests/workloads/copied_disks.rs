@@ -25,7 +25,7 @@ fn sessions(node: &Cluster) -> Table<u8, Lww<()>> {
 
 /// `d` starts from a snapshot of the partitioned `c`. Ten rows are removed, the others restart in turn, and `c`
 /// returns. Returns how many of the rows are back.
-pub(crate) async fn removed_rows_after_snapshot(cluster: &TestCluster) -> u32 {
+pub async fn removed_rows_after_snapshot(cluster: &TestCluster) -> u32 {
     let [a, ..] = cluster.start_all(["a", "b", "c"], host).await.unwrap();
     cluster.settle().await.unwrap();
     sessions(&a).insert_many((0..10).map(|key| (key, ()))).unwrap();
@@ -53,7 +53,7 @@ pub(crate) async fn removed_rows_after_snapshot(cluster: &TestCluster) -> u32 {
 
 /// Five hosts boot from one image, without contact at first. Later two are cut off, and then a third one joins them.
 /// Returns the number of instances of a `Majority` role in each of 20 seconds, once that partition is detected.
-pub(crate) async fn leaders_among_clones(cluster: &TestCluster) -> Vec<usize> {
+pub async fn leaders_among_clones(cluster: &TestCluster) -> Vec<usize> {
     const HOSTS: [&str; 5] = ["a", "b", "c", "d", "e"];
     let image = cluster.start("image", host).await.unwrap();
     cluster.settle().await.unwrap();

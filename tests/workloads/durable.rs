@@ -11,11 +11,11 @@ use unisono::{Builder, Cluster, Lww, Table, TableConfig};
 use super::folds::checked;
 use super::{LONG, SECOND};
 
-pub(crate) fn with_disk(builder: Builder) -> Builder {
+pub fn with_disk(builder: Builder) -> Builder {
     builder.data_dir("/data")
 }
 
-pub(crate) fn settings(node: &Cluster) -> Table<u32, Lww<u32>> {
+pub fn settings(node: &Cluster) -> Table<u32, Lww<u32>> {
     node.table(TableConfig::new("settings").durable()).unwrap()
 }
 
@@ -24,19 +24,19 @@ fn values(node: &Cluster) -> Table<u32, MultiValue<u32>> {
 }
 
 /// Starts a node with a disk, and waits until it is ready.
-pub(crate) async fn start(cluster: &TestCluster, name: &str) -> Cluster {
+pub async fn start(cluster: &TestCluster, name: &str) -> Cluster {
     let node = cluster.start(name, with_disk).await.unwrap();
     node.wait_ready(LONG).await.unwrap();
     node
 }
 
 /// Removes the row of a node from the list of disks. An author is not forgotten while it has a row.
-pub(crate) async fn forget_disk(node: &Cluster, name: &str) {
+pub async fn forget_disk(node: &Cluster, name: &str) {
     node.forget(&name.parse().unwrap()).await.unwrap();
 }
 
 /// Cuts the power of these nodes once their disks have all rows.
-pub(crate) async fn flush_and_unplug(cluster: &TestCluster, names: &[&str]) {
+pub async fn flush_and_unplug(cluster: &TestCluster, names: &[&str]) {
     for name in names {
         cluster.node(name).wait_durable(LONG).await.unwrap();
     }
@@ -44,7 +44,7 @@ pub(crate) async fn flush_and_unplug(cluster: &TestCluster, names: &[&str]) {
 }
 
 /// Writes rows of 60 kB to the disk, and removes all but the first ones.
-pub(crate) async fn leave_file_mostly_free(node: &Cluster, rows: u32, kept: u32) {
+pub async fn leave_file_mostly_free(node: &Cluster, rows: u32, kept: u32) {
     let ballast = node.table::<u32, Lww<String>>(TableConfig::new("ballast").local().durable()).unwrap();
     let text = "x".repeat(60_000);
     // Trials do this on bad disks, too. A large commit would postpone the compaction.
@@ -56,11 +56,11 @@ pub(crate) async fn leave_file_mostly_free(node: &Cluster, rows: u32, kept: u32)
     let _ = node.wait_durable(SECOND).await;
 }
 
-pub(crate) fn is_compacting(cluster: &TestCluster, name: &str) -> bool {
+pub fn is_compacting(cluster: &TestCluster, name: &str) -> bool {
     cluster.disk(name).files().iter().any(|file| file.ends_with("rows.new"))
 }
 
-pub(crate) fn store_of(cluster: &TestCluster, name: &str) -> Arc<Store> {
+pub fn store_of(cluster: &TestCluster, name: &str) -> Arc<Store> {
     let index = cluster.index(name);
     cluster.with_simulation(|simulation| simulation.store(index).clone())
 }
@@ -70,7 +70,7 @@ fn tombstones(cluster: &TestCluster, name: &str) -> u64 {
 }
 
 /// Leaves two nodes off. Both disks have the row 1. `old` has the row 0, of which `new` has not even a tombstone.
-pub(crate) async fn remove_a_row_that_an_old_disk_has(cluster: &TestCluster) {
+pub async fn remove_a_row_that_an_old_disk_has(cluster: &TestCluster) {
     let (new, _old) = (start(cluster, "new").await, start(cluster, "old").await);
     settings(&new).insert(&1, &1).unwrap();
     cluster.assert_converged().await;
@@ -85,7 +85,7 @@ pub(crate) async fn remove_a_row_that_an_old_disk_has(cluster: &TestCluster) {
     flush_and_unplug(cluster, &["new"]).await;
 }
 
-pub(crate) fn assert_row_is_removed(node: &Cluster) {
+pub fn assert_row_is_removed(node: &Cluster) {
     assert_eq!(settings(node).iter().collect::<Vec<_>>(), [(1, 1)], "the row came back at {}", node.node());
 }
 
@@ -98,17 +98,17 @@ async fn run_in_order(cluster: TestCluster, [founder, joiner]: [&str; 2]) {
 }
 
 /// The disk with the row joins the one that has removed it.
-pub(crate) fn old_disk_joins(seed: u64) -> Result<(), String> {
+pub fn old_disk_joins(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| run_in_order(cluster, ["new", "old"]))
 }
 
 /// The disk that has removed the row joins the one that has it.
-pub(crate) fn old_disk_founds(seed: u64) -> Result<(), String> {
+pub fn old_disk_founds(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| run_in_order(cluster, ["old", "new"]))
 }
 
 /// As [`old_disk_joins`], after the author of the row was forgotten.
-pub(crate) fn author_is_forgotten(seed: u64) -> Result<(), String> {
+pub fn author_is_forgotten(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| {
         cluster.set_engine_options("new", NodeOptions::named("new").departed_authors(0));
         run_in_order(cluster, ["new", "old"])
@@ -116,7 +116,7 @@ pub(crate) fn author_is_forgotten(seed: u64) -> Result<(), String> {
 }
 
 /// A third disk forgets the author too, later, and knows fewer of its writes.
-pub(crate) fn author_is_forgotten_twice(seed: u64) -> Result<(), String> {
+pub fn author_is_forgotten_twice(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| async move {
         for name in ["new", "oldest"] {
             cluster.set_engine_options(name, NodeOptions::named(name).departed_authors(0));
@@ -143,7 +143,7 @@ pub(crate) fn author_is_forgotten_twice(seed: u64) -> Result<(), String> {
 }
 
 /// Both disks found a cluster, and meet later.
-pub(crate) fn disks_meet_as_islands(seed: u64) -> Result<(), String> {
+pub fn disks_meet_as_islands(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| async move {
         remove_a_row_that_an_old_disk_has(&cluster).await;
         let split = cluster.partition(&[&["old"], &["new"]]);
@@ -155,7 +155,7 @@ pub(crate) fn disks_meet_as_islands(seed: u64) -> Result<(), String> {
 }
 
 /// As [`disks_meet_as_islands`]. All stop when `old` has the context of `new`, and has not removed the row yet.
-pub(crate) fn all_stop_while_islands_merge(seed: u64) -> Result<(), String> {
+pub fn all_stop_while_islands_merge(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| async move {
         remove_a_row_that_an_old_disk_has(&cluster).await;
         let split = cluster.partition(&[&["old"], &["new"]]);
@@ -176,7 +176,7 @@ pub(crate) fn all_stop_while_islands_merge(seed: u64) -> Result<(), String> {
 }
 
 /// The old disk has a share and another that hides it. The new one has only a later version of the first.
-pub(crate) fn old_disk_hides_a_value(seed: u64) -> Result<(), String> {
+pub fn old_disk_hides_a_value(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| async move {
         let (new, old) = (start(&cluster, "new").await, start(&cluster, "old").await);
         values(&new).insert(&0, &1).unwrap();
@@ -199,7 +199,7 @@ pub(crate) fn old_disk_hides_a_value(seed: u64) -> Result<(), String> {
 }
 
 /// The cluster gets a share without the one that it replaces, and removes it. Then the disk that has both returns.
-pub(crate) fn only_a_disk_has_a_removed_share(seed: u64) -> Result<(), String> {
+pub fn only_a_disk_has_a_removed_share(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| async move {
         values(&start(&cluster, "old").await).insert(&0, &1).unwrap();
         flush_and_unplug(&cluster, &["old"]).await;
@@ -220,7 +220,7 @@ pub(crate) fn only_a_disk_has_a_removed_share(seed: u64) -> Result<(), String> {
 }
 
 /// The cluster has begun to forget an author, when a disk joins with a row of it that no member has seen.
-pub(crate) fn disk_brings_a_row_of_a_marked_author(seed: u64) -> Result<(), String> {
+pub fn disk_brings_a_row_of_a_marked_author(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| async move {
         cluster.set_engine_options("first", NodeOptions::named("first").departed_authors(0));
         settings(&start(&cluster, "first").await).insert(&1, &1).unwrap();
@@ -245,7 +245,7 @@ pub(crate) fn disk_brings_a_row_of_a_marked_author(seed: u64) -> Result<(), Stri
 }
 
 /// A node restarts as an island. Its disk knows the write of a row in memory, which another node still holds.
-pub(crate) fn island_has_lost_its_memory(seed: u64) -> Result<(), String> {
+pub fn island_has_lost_its_memory(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| async move {
         let sessions = |node: &Cluster| node.table::<u32, Lww<u32>>("sessions").unwrap();
         let (larry, _gary) = (start(&cluster, "larry").await, start(&cluster, "gary").await);

@@ -3,26 +3,22 @@
 use unisono::internal::store::TableName;
 use unisono::testkit::{NodeIndex, NodeOptions, Simulation};
 
-pub(crate) fn cluster(
-    seed: u64,
-    size: usize,
-    options: impl Fn(NodeOptions) -> NodeOptions,
-) -> (Simulation, Vec<NodeIndex>) {
+pub fn cluster(seed: u64, size: usize, options: impl Fn(NodeOptions) -> NodeOptions) -> (Simulation, Vec<NodeIndex>) {
     let mut simulation = Simulation::new(seed);
     let nodes = (0..size).map(|number| simulation.add(options(NodeOptions::named(&format!("n{number:03}"))))).collect();
     (simulation, nodes)
 }
 
-pub(crate) fn lot() -> TableName {
+pub fn lot() -> TableName {
     TableName::new("lot").unwrap()
 }
 
-pub(crate) fn put(simulation: &mut Simulation, node: NodeIndex, key: &str, value: &str) {
+pub fn put(simulation: &mut Simulation, node: NodeIndex, key: &str, value: &str) {
     let now = simulation.now_at(node);
     simulation.store(node).put(now, &lot(), key.as_bytes(), value.as_bytes()).unwrap();
     simulation.wrote(node);
 }
 
-pub(crate) fn get(simulation: &Simulation, node: NodeIndex, key: &str) -> Option<String> {
+pub fn get(simulation: &Simulation, node: NodeIndex, key: &str) -> Option<String> {
     simulation.store(node).get(&lot(), key.as_bytes()).map(|value| String::from_utf8(value.to_vec()).unwrap())
 }

@@ -13,10 +13,10 @@ use unisono::role::{Message, RoleProtocol, RoleResult};
 use unisono::testkit::{NetworkRule, TestCluster};
 use unisono::{Builder, Cluster, Lww};
 
-pub(crate) struct Count;
+pub struct Count;
 
 #[derive(Serialize, Deserialize)]
-pub(crate) enum Step {
+pub enum Step {
     Add,
     Get,
     /// Adds after this time.
@@ -32,31 +32,31 @@ impl RoleProtocol for Count {
 }
 
 /// The entity with this key fails before it takes a call.
-pub(crate) const BROKEN_KEY: u32 = u32::MAX;
+pub const BROKEN_KEY: u32 = u32::MAX;
 
 const MAX_DATAGRAM_DELAY: Duration = Duration::from_millis(100);
 
 /// How the counters behave, and what they did on all nodes.
 #[derive(Clone, Default)]
-pub(crate) struct Counters {
+pub struct Counters {
     /// How long an entity takes to load its state.
-    pub(crate) load: Duration,
+    pub load: Duration,
     /// If set, an entity saves only this long after its mailbox has ended, and not with each call.
-    pub(crate) late_save: Option<Duration>,
-    pub(crate) seen: Arc<Mutex<Seen>>,
+    pub late_save: Option<Duration>,
+    pub seen: Arc<Mutex<Seen>>,
 }
 
 #[derive(Default)]
-pub(crate) struct Seen {
+pub struct Seen {
     /// The nodes on which the entity of each key runs.
-    pub(crate) hosts: BTreeMap<u32, Vec<String>>,
+    pub hosts: BTreeMap<u32, Vec<String>>,
     /// The key and the token of each start.
-    pub(crate) starts: Vec<(u32, u128)>,
+    pub starts: Vec<(u32, u128)>,
     /// The starts of entities whose key had one already.
-    pub(crate) overlaps: usize,
-    pub(crate) additions: u64,
+    pub overlaps: usize,
+    pub additions: u64,
     loading: usize,
-    pub(crate) most_loading: usize,
+    pub most_loading: usize,
 }
 
 /// Lists an entity for as long as it runs.
@@ -69,15 +69,15 @@ impl Drop for Listed {
 }
 
 impl Counters {
-    pub(crate) fn seen(&self) -> MutexGuard<'_, Seen> {
+    pub fn seen(&self) -> MutexGuard<'_, Seen> {
         self.seen.lock().unwrap()
     }
 
-    pub(crate) fn hosts(&self, key: u32) -> Vec<String> {
+    pub fn hosts(&self, key: u32) -> Vec<String> {
         self.seen().hosts.get(&key).cloned().unwrap_or_default()
     }
 
-    pub(crate) fn setup(&self, spec: EntitySpec) -> impl Fn(Builder) -> Builder + Clone + use<> {
+    pub fn setup(&self, spec: EntitySpec) -> impl Fn(Builder) -> Builder + Clone + use<> {
         let counters = self.clone();
         move |builder| {
             let counters = counters.clone();
@@ -131,17 +131,17 @@ impl Counters {
     }
 }
 
-pub(crate) fn spec() -> EntitySpec {
+pub fn spec() -> EntitySpec {
     EntitySpec::new("count").shards(12)
 }
 
-pub(crate) fn counter(node: &Cluster, key: u32) -> EntityRef<Count> {
+pub fn counter(node: &Cluster, key: u32) -> EntityRef<Count> {
     node.entity("count", &key).unwrap()
 }
 
 /// One caller for each key, which takes the nodes in turn. Each answer must be one above the last, so a call that
 /// fails, runs twice or meets stale state is found.
-pub(crate) struct Callers {
+pub struct Callers {
     nodes: Arc<Mutex<Vec<Arc<Cluster>>>>,
     is_over: Arc<AtomicBool>,
     tasks: JoinSet<Result<u64, String>>,
@@ -149,7 +149,7 @@ pub(crate) struct Callers {
 
 impl Callers {
     /// The caller of a key pauses for `pause` times one more than the key.
-    pub(crate) fn start(nodes: &[Cluster], keys: u32, pause: Duration) -> Self {
+    pub fn start(nodes: &[Cluster], keys: u32, pause: Duration) -> Self {
         let nodes = Arc::new(Mutex::new(nodes.iter().cloned().map(Arc::new).collect::<Vec<_>>()));
         let (is_over, mut tasks) = (Arc::new(AtomicBool::new(false)), JoinSet::new());
         for key in 0..keys {
@@ -172,7 +172,7 @@ impl Callers {
         Self { nodes, is_over, tasks }
     }
 
-    pub(crate) fn add(&self, node: Cluster) {
+    pub fn add(&self, node: Cluster) {
         self.nodes.lock().unwrap().push(Arc::new(node));
     }
 
@@ -186,7 +186,7 @@ impl Callers {
     }
 
     /// Ends the calls, and checks all of them.
-    pub(crate) async fn finish(self, counters: &Counters) -> Result<(), String> {
+    pub async fn finish(self, counters: &Counters) -> Result<(), String> {
         self.is_over.store(true, Ordering::Relaxed);
         let answered = self.tasks.join_all().await.into_iter().sum::<Result<u64, String>>()?;
         let Seen { additions, overlaps, .. } = *counters.seen();
@@ -215,7 +215,7 @@ async fn start_counters<const N: usize>(
 }
 
 /// Replaces three nodes in turn under calls, while this share of the datagrams is late, so that claims overtake rows.
-pub(crate) async fn replace_all_nodes(cluster: TestCluster, shards: u32, late: f64) -> Result<(), String> {
+pub async fn replace_all_nodes(cluster: TestCluster, shards: u32, late: f64) -> Result<(), String> {
     let (counters, setup, callers) = start_counters(&cluster, ["old-1", "old-2", "old-3"], shards).await;
     let _late = cluster.network().add(NetworkRule::reordering(late, MAX_DATAGRAM_DELAY));
     for name in ["new-1", "new-2", "new-3"] {
@@ -230,7 +230,7 @@ pub(crate) async fn replace_all_nodes(cluster: TestCluster, shards: u32, late: f
 }
 
 /// Two nodes join one that hosts all shards, under calls, until each has a third of them.
-pub(crate) async fn move_shards_for_balance(cluster: TestCluster, late: f64) -> Result<(), String> {
+pub async fn move_shards_for_balance(cluster: TestCluster, late: f64) -> Result<(), String> {
     let (counters, setup, callers) = start_counters(&cluster, ["larry"], 12).await;
     let _late = cluster.network().add(NetworkRule::reordering(late, MAX_DATAGRAM_DELAY));
     let [gary, mary] = cluster.start_all(["gary", "mary"], setup).await.unwrap();
@@ -247,7 +247,7 @@ pub(crate) async fn move_shards_for_balance(cluster: TestCluster, late: f64) -> 
 
 /// Splits three nodes, adds to the same keys on both sides, and heals while all nodes write to another table. Then each
 /// key must have one entity, with the state in the table.
-pub(crate) async fn split_and_heal(cluster: TestCluster) {
+pub async fn split_and_heal(cluster: TestCluster) {
     const KEYS: u32 = 24;
     let counters = Counters::default();
     let nodes = cluster.start_all(["larry", "gary", "mary"], counters.setup(spec())).await.unwrap();

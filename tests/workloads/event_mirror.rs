@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use unisono::{Cluster, Event, NodeId, ReplicaId, Status};
 
 #[derive(Clone)]
-pub(crate) struct EventMirror(Arc<Mutex<Mirror>>);
+pub struct EventMirror(Arc<Mutex<Mirror>>);
 
 #[derive(Default)]
 struct Mirror {
@@ -75,7 +75,7 @@ impl Mirror {
 
 impl EventMirror {
     /// Call this before the node has joined.
-    pub(crate) fn follow(node: &Cluster) -> Self {
+    pub fn follow(node: &Cluster) -> Self {
         let mirror = Self(Arc::default());
         let (node, shared) = (node.clone(), Arc::clone(&mirror.0));
         let (mut events, mut statuses) = (node.events(), node.watch_status());
@@ -93,16 +93,16 @@ impl EventMirror {
     }
 
     /// The events that came before the status that shows them.
-    pub(crate) fn early_events(&self) -> Vec<Event> {
+    pub fn early_events(&self) -> Vec<Event> {
         self.0.lock().unwrap().early.clone()
     }
 
-    pub(crate) fn member_events(&self) -> Vec<Event> {
+    pub fn member_events(&self) -> Vec<Event> {
         self.0.lock().unwrap().history.clone()
     }
 
     /// The members that are only in the node's view, or only in the set that its events give.
-    pub(crate) fn wrong_members(&self, node: &Cluster) -> Vec<NodeId> {
+    pub fn wrong_members(&self, node: &Cluster) -> Vec<NodeId> {
         let status = node.status();
         let others = status.members.iter().filter(|member| member.in_view && member.replica != status.replica);
         let view: BTreeSet<_> = others.map(|member| member.node.clone()).collect();

@@ -15,7 +15,7 @@ const STEP: Duration = Duration::from_millis(50);
 const TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Reads a counter, before and after the measured part.
-pub(crate) type Meter = fn(&TestCluster) -> u64;
+pub type Meter = fn(&TestCluster) -> u64;
 
 unisono::signals! {
     struct Load {
@@ -73,12 +73,12 @@ async fn write_step(nodes: &[Cluster], step: u64) {
 }
 
 /// The repair sessions of all nodes. Each may scan all rows of its responder.
-pub(crate) fn repair_sessions(cluster: &TestCluster) -> u64 {
+pub fn repair_sessions(cluster: &TestCluster) -> u64 {
     cluster.with_simulation(|all| all.alive().into_iter().map(|node| all.engine(node).unwrap().stats().pulls).sum())
 }
 
 /// Half a minute of 17 nodes whose loads waver. The first is `factor` times as busy, and so hosts fewer roles.
-pub(crate) async fn uneven_loads(cluster: TestCluster, meter: Meter, factor: u64) -> u64 {
+pub async fn uneven_loads(cluster: TestCluster, meter: Meter, factor: u64) -> u64 {
     let nodes = start_fleet(&cluster, 17, |builder| with_roles(with_carts(builder), 0)).await;
     let signals: Vec<_> = nodes.iter().map(|node| node.signals::<Load>().unwrap()).collect();
     let waver = async |seconds: u64| {
@@ -102,7 +102,7 @@ pub(crate) async fn uneven_loads(cluster: TestCluster, meter: Meter, factor: u64
 }
 
 /// One node starts all roles, and nine more take their shares.
-pub(crate) async fn start_and_balance(cluster: TestCluster, meter: Meter, roles: u64) -> u64 {
+pub async fn start_and_balance(cluster: TestCluster, meter: Meter, roles: u64) -> u64 {
     let before = meter(&cluster);
     let set_up = move |builder: Builder| match u32::try_from(roles) {
         Ok(shards @ ..=1_024) => builder.saved_entity::<Cart>(EntitySpec::new("cart").shards(shards)),
@@ -115,7 +115,7 @@ pub(crate) async fn start_and_balance(cluster: TestCluster, meter: Meter, roles:
 }
 
 /// The microseconds from the crash or the leave of one of three nodes until all roles run again.
-pub(crate) async fn handover(cluster: TestCluster, roles: u64, is_crash: bool) -> u64 {
+pub async fn handover(cluster: TestCluster, roles: u64, is_crash: bool) -> u64 {
     start_fleet(&cluster, 3, |builder| with_roles(builder, roles)).await;
     let host = cluster.node(cluster.running("role-0")[0].as_str());
     let began = cluster.elapsed();
@@ -132,7 +132,7 @@ pub(crate) async fn handover(cluster: TestCluster, roles: u64, is_crash: bool) -
 }
 
 /// 20 s of 20 nodes with 20 writes a second each, while one datagram in a thousand is lost.
-pub(crate) async fn packet_loss(cluster: TestCluster, meter: Meter, resting_rows: u64) -> u64 {
+pub async fn packet_loss(cluster: TestCluster, meter: Meter, resting_rows: u64) -> u64 {
     let nodes = start_fleet(&cluster, 20, |builder| builder).await;
     let resting = nodes[0].table::<u64, Lww<u64>>("resting").unwrap();
     for key in 0..resting_rows {
@@ -151,7 +151,7 @@ pub(crate) async fn packet_loss(cluster: TestCluster, meter: Meter, resting_rows
 }
 
 /// The datagrams with parts of the roster, while a quarter of the nodes leave at once.
-pub(crate) async fn leaves(cluster: TestCluster, count: u64) -> u64 {
+pub async fn leaves(cluster: TestCluster, count: u64) -> u64 {
     let nodes = start_fleet(&cluster, count, |builder| with_roles(builder, count)).await;
     cluster.with_simulation(|all| all.account());
     let leaves = nodes.into_iter().step_by(4).map(|node| async move { node.leave().await.unwrap() });
@@ -162,7 +162,7 @@ pub(crate) async fn leaves(cluster: TestCluster, count: u64) -> u64 {
 
 /// So many busy nodes miss the only write of a quiet one. Returns the longest of five repairs in microseconds, and the
 /// number of sessions.
-pub(crate) async fn lost_last_row(cluster: TestCluster, count: u64, missing: usize) -> [u64; 2] {
+pub async fn lost_last_row(cluster: TestCluster, count: u64, missing: usize) -> [u64; 2] {
     let mut nodes = start_fleet(&cluster, count, |builder| builder).await;
     let quiet = nodes.remove(0);
     let index = |node: &Cluster| cluster.index(node.node().as_str());
@@ -188,7 +188,7 @@ pub(crate) async fn lost_last_row(cluster: TestCluster, count: u64, missing: usi
 }
 
 /// Every two seconds a node starts and the oldest leaves, until all are replaced. Each makes a call and a write a second.
-pub(crate) async fn rolling_deployment(cluster: TestCluster, meter: Meter, count: u64) -> u64 {
+pub async fn rolling_deployment(cluster: TestCluster, meter: Meter, count: u64) -> u64 {
     let mut nodes = VecDeque::from(start_fleet(&cluster, count, with_carts).await);
     let before = meter(&cluster);
     for second in 0..2 * count {

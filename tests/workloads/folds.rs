@@ -10,18 +10,18 @@ use unisono::{Cluster, Counter, Table};
 use super::{LONG, SECOND};
 
 /// Within this time, every member has had a turn to fold.
-pub(crate) const UNTIL_FOLDED: Duration = Duration::from_secs(360);
+pub const UNTIL_FOLDED: Duration = Duration::from_secs(360);
 
-pub(crate) fn passages(node: &Cluster) -> Table<u8, Counter> {
+pub fn passages(node: &Cluster) -> Table<u8, Counter> {
     node.table("passages").unwrap()
 }
 
-pub(crate) fn rows(node: &Cluster) -> u64 {
+pub fn rows(node: &Cluster) -> u64 {
     node.snapshot().table("passages").map_or(0, |table| table.rows as u64)
 }
 
 /// Starts a node that has the table open. Slow timers make long waits cheap.
-pub(crate) async fn start(cluster: &TestCluster, name: &str) -> Cluster {
+pub async fn start(cluster: &TestCluster, name: &str) -> Cluster {
     let node = cluster.start(name, |builder| builder.preset(Preset::Wan)).await.unwrap();
     node.wait_ready(LONG).await.unwrap();
     passages(&node);
@@ -30,7 +30,7 @@ pub(crate) async fn start(cluster: &TestCluster, name: &str) -> Cluster {
 }
 
 /// Starts a node that adds to the counter 0 and leaves.
-pub(crate) async fn add_and_leave(cluster: &TestCluster, name: &str, amount: i64) {
+pub async fn add_and_leave(cluster: &TestCluster, name: &str, amount: i64) {
     let pod = start(cluster, name).await;
     passages(&pod).add(&0, amount).unwrap();
     assert!(pod.leave().await.unwrap().is_empty());
@@ -38,7 +38,7 @@ pub(crate) async fn add_and_leave(cluster: &TestCluster, name: &str, amount: i64
 }
 
 /// Asserts that all these nodes come to this count, and keep it while its rows become this many.
-pub(crate) async fn assert_count(cluster: &TestCluster, nodes: &[&Cluster], count: Option<i64>, final_rows: u64) {
+pub async fn assert_count(cluster: &TestCluster, nodes: &[&Cluster], count: Option<i64>, final_rows: u64) {
     cluster.advance(30 * SECOND).await;
     let counts = || nodes.iter().map(|node| passages(node).get(&0)).collect::<Vec<_>>();
     assert_eq!(counts(), vec![count; nodes.len()], "the count is wrong");
@@ -88,11 +88,11 @@ pub(super) fn checked<F: Future>(seed: u64, scenario: fn(TestCluster) -> F) -> R
 }
 
 /// Two sides fold the same shares; with an odd seed, as islands.
-pub(crate) fn both_sides_fold(seed: u64) -> Result<(), String> {
+pub fn both_sides_fold(seed: u64) -> Result<(), String> {
     checked(seed, run_both_sides_fold)
 }
 
 /// One side removes a counter while the other folds it; with an odd seed, a part of it was folded before.
-pub(crate) fn removal_beside_a_fold(seed: u64) -> Result<(), String> {
+pub fn removal_beside_a_fold(seed: u64) -> Result<(), String> {
     checked(seed, run_removal_beside_a_fold)
 }

@@ -7,28 +7,24 @@ use unisono::testkit::{NetworkRule, NodeIndex, NodeOptions, Simulation};
 
 use super::SECOND;
 
-pub(crate) fn options(name: &str) -> NodeOptions {
+pub fn options(name: &str) -> NodeOptions {
     NodeOptions::named(name)
 }
 
 /// A converged cluster.
-pub(crate) fn cluster(seed: u64, size: usize) -> (Simulation, Vec<NodeIndex>) {
+pub fn cluster(seed: u64, size: usize) -> (Simulation, Vec<NodeIndex>) {
     let mut simulation = Simulation::new(seed);
     let nodes = (0..size).map(|number| simulation.add(options(&format!("n{number}")))).collect();
     simulation.run_until(20 * SECOND, Simulation::all_converged).unwrap();
     (simulation, nodes)
 }
 
-pub(crate) fn phase(simulation: &Simulation, node: NodeIndex) -> Option<Phase> {
+pub fn phase(simulation: &Simulation, node: NodeIndex) -> Option<Phase> {
     simulation.status(node).map(|status| status.phase)
 }
 
 /// Waits until a newcomer is in a view of `members` nodes. Returns an error if it forms a cluster of its own before.
-pub(crate) fn wait_for_join(
-    simulation: &mut Simulation,
-    newcomer: NodeIndex,
-    members: usize,
-) -> Result<Duration, String> {
+pub fn wait_for_join(simulation: &mut Simulation, newcomer: NodeIndex, members: usize) -> Result<Duration, String> {
     let mut alone = false;
     let joined = simulation.run_until(40 * SECOND, |simulation| {
         alone |= phase(simulation, newcomer) == Some(Phase::Standalone);
@@ -41,7 +37,7 @@ pub(crate) fn wait_for_join(
 }
 
 /// The first member that a newcomer asks accepts its stream and never answers.
-pub(crate) fn silent_sponsor(seed: u64) -> Result<(), String> {
+pub fn silent_sponsor(seed: u64) -> Result<(), String> {
     let (mut simulation, nodes) = cluster(seed, 3);
     let first = nodes.iter().copied().min_by_key(|node| simulation.store(*node).replica()).unwrap();
     let _unanswered = simulation.network().add(NetworkRule::streams_unanswered().to(&[first]));

@@ -10,18 +10,18 @@ use unisono::testkit::{Captured, NodeIndex, NodeOptions, Rng, Simulation};
 
 use super::SECOND;
 
-pub(crate) fn bytes_of(number: u64) -> [u8; 32] {
+pub fn bytes_of(number: u64) -> [u8; 32] {
     let mut rng = Rng::new(number);
     std::array::from_fn(|_| rng.next().to_be_bytes()[0])
 }
 
 /// The same key in every run.
-pub(crate) fn key(number: u64) -> Key {
+pub fn key(number: u64) -> Key {
     Key::from_bytes(&bytes_of(number)).unwrap()
 }
 
 /// Nodes with key 0 at rest.
-pub(crate) fn cluster<const N: usize>(seed: u64) -> (Simulation, [NodeIndex; N]) {
+pub fn cluster<const N: usize>(seed: u64) -> (Simulation, [NodeIndex; N]) {
     let mut simulation = Simulation::new(seed);
     simulation.tap();
     let options = |number| NodeOptions::named(&format!("n{number}")).keys(&[key(0)], Mode::Require);
@@ -31,19 +31,19 @@ pub(crate) fn cluster<const N: usize>(seed: u64) -> (Simulation, [NodeIndex; N])
     (simulation, nodes)
 }
 
-pub(crate) fn set_keys(simulation: &mut Simulation, node: NodeIndex, numbers: &[u64]) {
+pub fn set_keys(simulation: &mut Simulation, node: NodeIndex, numbers: &[u64]) {
     simulation.set_keys(node, &numbers.iter().copied().map(key).collect::<Vec<_>>(), Mode::Require);
 }
 
 /// The last datagram of a kind between two nodes.
-pub(crate) fn last_datagram(simulation: &Simulation, kind: u8, from: NodeIndex, to: NodeIndex) -> Captured {
+pub fn last_datagram(simulation: &Simulation, kind: u8, from: NodeIndex, to: NodeIndex) -> Captured {
     let wanted = (Ok(kind), simulation.address(from), simulation.address(to));
     let is_wanted = |sent: &&Captured| (wire::datagram_kind(&sent.bytes), sent.from, sent.to) == wanted;
     simulation.captured().iter().rfind(is_wanted).unwrap().clone()
 }
 
 /// An attacker sends a datagram again with the highest counter.
-pub(crate) fn forged_counter(seed: u64) -> Result<(), String> {
+pub fn forged_counter(seed: u64) -> Result<(), String> {
     let (mut simulation, [larry, gary]) = cluster(seed);
     let genuine = last_datagram(&simulation, kind::DATA, larry, gary);
     let before = simulation.seal_stats(gary).replayed;
@@ -55,7 +55,7 @@ pub(crate) fn forged_counter(seed: u64) -> Result<(), String> {
 }
 
 /// An attacker lets an introduction of harry arrive first, with the source of gary.
-pub(crate) fn moved_introduction(seed: u64) -> Result<(), String> {
+pub fn moved_introduction(seed: u64) -> Result<(), String> {
     let (mut simulation, [larry, gary, harry]) = cluster(seed);
     set_keys(&mut simulation, harry, &[0, 1]);
     let genuine = last_datagram(&simulation, kind::INTRODUCTION, harry, larry);
@@ -64,8 +64,8 @@ pub(crate) fn moved_introduction(seed: u64) -> Result<(), String> {
     (simulation.seal_stats(gary).misdirected == 0).then_some(()).ok_or("gary got datagrams for another process".into())
 }
 
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(25);
+pub const TIMEOUT: Duration = Duration::from_secs(25);
 
-pub(crate) async fn protections(node: &Cluster) -> Vec<Protection> {
+pub async fn protections(node: &Cluster) -> Vec<Protection> {
     node.keyring().members().await.unwrap().iter().map(|member| member.protection).collect()
 }

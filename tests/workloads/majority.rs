@@ -9,20 +9,20 @@ use unisono::testkit::{NodeIndex, NodeOptions, RuleGuard, Simulation};
 
 use super::SECOND;
 
-pub(crate) const EVICT_AFTER: Duration = Duration::from_secs(10);
+pub const EVICT_AFTER: Duration = Duration::from_secs(10);
 
-pub(crate) fn gate() -> RoleSpec {
+pub fn gate() -> RoleSpec {
     RoleSpec::new("gate").partition(PartitionPolicy::Majority)
 }
 
-pub(crate) fn options(name: &str) -> NodeOptions {
+pub fn options(name: &str) -> NodeOptions {
     let mut timing = Timing::lan();
     timing.evict_after = EVICT_AFTER;
     NodeOptions::named(name).role(gate()).timing(timing)
 }
 
 /// Five nodes. The first two are cut off until both sides have evicted each other.
-pub(crate) fn long_split(seed: u64, features_of_first: Features) -> (Simulation, Vec<NodeIndex>, RuleGuard) {
+pub fn long_split(seed: u64, features_of_first: Features) -> (Simulation, Vec<NodeIndex>, RuleGuard) {
     let mut simulation = Simulation::new(seed);
     let mut nodes = vec![simulation.add(options("n0").features(features_of_first))];
     nodes.extend((1..5).map(|number| simulation.add(options(&format!("n{number}")))));
@@ -35,11 +35,11 @@ pub(crate) fn long_split(seed: u64, features_of_first: Features) -> (Simulation,
     (simulation, nodes, cut)
 }
 
-pub(crate) fn absent_rows(simulation: &Simulation, node: NodeIndex) -> usize {
+pub fn absent_rows(simulation: &Simulation, node: NodeIndex) -> usize {
     simulation.store(node).table(&unisono::internal::store::TableName::new("_absent").unwrap()).len()
 }
 
-pub(crate) fn minority_waits(seed: u64) -> Result<(), String> {
+pub fn minority_waits(seed: u64) -> Result<(), String> {
     let (mut simulation, nodes, cut) = long_split(seed, Features::OURS);
     let running = simulation.running("gate");
     if running.len() != 1 || !nodes[2..].contains(&running[0]) {

@@ -14,10 +14,10 @@ use unisono::{
 use super::SECOND;
 
 /// The messages to a gate. Each has its own number, so that the test detects a repeated one.
-pub(crate) struct Gate;
+pub struct Gate;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(crate) enum Ask {
+pub enum Ask {
     /// Asks where the gate runs.
     Where,
     /// The same, and the gate takes this number of seconds.
@@ -37,20 +37,20 @@ impl RoleProtocol for Gate {
 
 /// Which messages were started, and on which nodes.
 #[derive(Clone, Default)]
-pub(crate) struct Log(Arc<Mutex<BTreeMap<u64, Vec<String>>>>);
+pub struct Log(Arc<Mutex<BTreeMap<u64, Vec<String>>>>);
 
 impl Log {
-    pub(crate) fn record(&self, number: u64, node: &str) {
+    pub fn record(&self, number: u64, node: &str) {
         self.0.lock().unwrap().entry(number).or_default().push(node.to_owned());
     }
 
     /// The nodes that started this message.
-    pub(crate) fn started_on(&self, number: u64) -> Vec<String> {
+    pub fn started_on(&self, number: u64) -> Vec<String> {
         self.0.lock().unwrap().get(&number).cloned().unwrap_or_default()
     }
 }
 
-pub(crate) async fn gate(context: RoleContext, log: Log, room: usize) -> unisono::role::RoleResult {
+pub async fn gate(context: RoleContext, log: Log, room: usize) -> unisono::role::RoleResult {
     let mut mailbox = context.mailbox::<Gate>().with_capacity(room);
     let node = context.cluster().node().to_string();
     while let Some(message) = mailbox.next().await {
@@ -75,7 +75,7 @@ pub(crate) async fn gate(context: RoleContext, log: Log, room: usize) -> unisono
 }
 
 /// Nodes that can run the gate. Its mailbox holds `room` messages.
-pub(crate) fn with_gate(log: &Log, room: usize, count: u32) -> impl Fn(Builder) -> Builder + 'static {
+pub fn with_gate(log: &Log, room: usize, count: u32) -> impl Fn(Builder) -> Builder + 'static {
     let log = log.clone();
     move |builder| {
         let log = log.clone();
@@ -84,21 +84,21 @@ pub(crate) fn with_gate(log: &Log, room: usize, count: u32) -> impl Fn(Builder) 
     }
 }
 
-pub(crate) fn gate_of(cluster: &Cluster) -> RoleRef<Gate> {
+pub fn gate_of(cluster: &Cluster) -> RoleRef<Gate> {
     cluster.role("gate-1")
 }
 
 /// Which direction of a link is cut.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub(crate) enum CutDirection {
+pub enum CutDirection {
     Both,
     There,
     Back,
 }
 
-pub(crate) const CUT_DIRECTIONS: [CutDirection; 3] = [CutDirection::Both, CutDirection::There, CutDirection::Back];
+pub const CUT_DIRECTIONS: [CutDirection; 3] = [CutDirection::Both, CutDirection::There, CutDirection::Back];
 
-pub(crate) fn cut(cluster: &TestCluster, way: CutDirection, here: &str, there: &str) -> RuleGuard {
+pub fn cut(cluster: &TestCluster, way: CutDirection, here: &str, there: &str) -> RuleGuard {
     let (here, there) = ([cluster.index(here)], [cluster.index(there)]);
     match way {
         CutDirection::Both => cluster.network().cut(&here, &there),

@@ -1,60 +1,73 @@
-//! Fixtures and workloads that several test programs share. A test in here would run once in each of them.
+//! Fixtures and workloads that several test programs share.
+//!
+//! `tests/outcomes` and `benches` include some of these files by their paths, and say so at their top. `transfers.rs`
+//! is included in that way too, since it shares private code with its example.
 
-#![allow(dead_code, reason = "each test target uses a part of it")]
-
-pub(crate) mod backups;
-pub(crate) mod batch_readers;
-pub(crate) mod clocks;
+pub mod backups;
+pub mod batch_readers;
+pub mod clocks;
 #[cfg(feature = "storage")]
-pub(crate) mod copied_disks;
-pub(crate) mod doctor;
-pub(crate) mod durable;
-pub(crate) mod engines;
-pub(crate) mod entities;
-pub(crate) mod event_mirror;
-pub(crate) mod fleet;
-pub(crate) mod folds;
+pub mod copied_disks;
+pub mod doctor;
+pub mod durable;
+pub mod engines;
+pub mod entities;
+pub mod event_mirror;
+pub mod fleet;
+pub mod folds;
 #[cfg(feature = "storage")]
-pub(crate) mod jobs;
-pub(crate) mod joining;
-pub(crate) mod keys;
-pub(crate) mod majority;
-pub(crate) mod messages;
-pub(crate) mod prices;
-pub(crate) mod recorder;
-pub(crate) mod returning_disks;
-pub(crate) mod roles;
+pub mod jobs;
+pub mod joining;
+pub mod keys;
+pub mod majority;
+pub mod messages;
+pub mod prices;
+pub mod recorder;
+pub mod returning_disks;
+pub mod roles;
 #[cfg(feature = "storage")]
-pub(crate) mod saved;
-pub(crate) mod scenarios;
+pub mod saved;
+pub mod scenarios;
 #[cfg(feature = "storage")]
-pub(crate) mod sickness;
-pub(crate) mod slow_roles;
-pub(crate) mod standbys;
-pub(crate) mod status_readers;
-pub(crate) mod steady_writes;
-pub(crate) mod successors;
-pub(crate) mod tables;
-pub(crate) mod traffic;
-pub(crate) mod transfers;
-pub(crate) mod wrong_clocks;
+pub mod sickness;
+pub mod slow_roles;
+pub mod soak;
+pub mod standbys;
+pub mod status_readers;
+pub mod steady_writes;
+pub mod successors;
+pub mod tables;
+pub mod traffic;
+pub mod wrong_clocks;
 
 use std::time::Duration;
 
-pub(crate) const SECOND: Duration = Duration::from_secs(1);
+use unisono::RoleContext;
+use unisono::role::RoleResult;
+
+pub const MS: Duration = Duration::from_millis(1);
+pub const SECOND: Duration = Duration::from_secs(1);
+pub const MINUTE: Duration = Duration::from_secs(60);
+pub const HOUR: Duration = Duration::from_secs(3_600);
 /// A timeout, longer than any step of a test.
-pub(crate) const LONG: Duration = Duration::from_secs(60);
+pub const LONG: Duration = Duration::from_secs(60);
+
+/// A role that only waits until it is asked to stop.
+pub async fn idle(context: RoleContext) -> RoleResult {
+    context.stopped().await;
+    Ok(())
+}
 
 /// The seeds or cases of a test in `all`. `cargo test-long` runs each of them. The quick tests, whose library is not
 /// optimized, run the first.
-pub(crate) fn sample<T>(cases: impl IntoIterator<Item = T>) -> impl Iterator<Item = T> {
+pub fn sample<T>(cases: impl IntoIterator<Item = T>) -> impl Iterator<Item = T> {
     let count = if std::env::var_os("UNISONO_LONG").is_some_and(|long| long == "1") { usize::MAX } else { 1 };
     cases.into_iter().take(count)
 }
 
 /// The rules to break, from the environment: `UNISONO_VARIANT=bare-session,commit-past-refused`.
 #[cfg(feature = "sabotage")]
-pub(crate) fn broken_rules() -> Vec<unisono::internal::sabotage::Rule> {
+pub fn broken_rules() -> Vec<unisono::internal::sabotage::Rule> {
     let names = std::env::var("UNISONO_VARIANT").unwrap_or_default();
     names.split_terminator(',').map(|name| name.parse().expect("a broken variant")).collect()
 }

@@ -8,22 +8,22 @@ use unisono::{Cluster, DistrServer, Lww, Table};
 
 use super::LONG;
 
-pub(crate) const INITIAL_PRICES: [(u32, u32); 4] = [(100, 1), (101, 1), (102, 1), (103, 1)];
+pub const INITIAL_PRICES: [(u32, u32); 4] = [(100, 1), (101, 1), (102, 1), (103, 1)];
 
 #[derive(Clone, Default)]
-pub(crate) struct Prices {
-    pub(crate) is_durable: bool,
+pub struct Prices {
+    pub is_durable: bool,
     /// So many further initial rows, from the key 1,000 on.
-    pub(crate) extra_rows: u32,
+    pub extra_rows: u32,
     /// In the middle of `created`.
-    pub(crate) pause: Duration,
+    pub pause: Duration,
     /// Calls write through the handle that `created` had.
-    pub(crate) kept_handle: Option<Table<u32, Lww<u32>>>,
+    pub kept_handle: Option<Table<u32, Lww<u32>>>,
 }
 
 impl Prices {
     /// Returns when the server runs.
-    pub(crate) async fn serve(&self, node: &Cluster) -> LocalServer<Self> {
+    pub async fn serve(&self, node: &Cluster) -> LocalServer<Self> {
         let prices = self.clone();
         let server = node.serve(move || prices.clone()).unwrap();
         server.call_within((0, None), LONG).await.unwrap();
@@ -64,10 +64,10 @@ impl DistrServer for Prices {
     }
 }
 
-pub(crate) fn price_table(node: &Cluster) -> Table<u32, Lww<u32>> {
+pub fn price_table(node: &Cluster) -> Table<u32, Lww<u32>> {
     node.table("prices").unwrap()
 }
 
-pub(crate) fn prices_on(node: &Cluster) -> BTreeMap<u32, u32> {
+pub fn prices_on(node: &Cluster) -> BTreeMap<u32, u32> {
     price_table(node).iter().collect()
 }

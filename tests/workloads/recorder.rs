@@ -10,7 +10,7 @@ unisono::signals! {
     }
 }
 
-pub(crate) fn with_gate(builder: Builder) -> Builder {
+pub fn with_gate(builder: Builder) -> Builder {
     let gate = |context: RoleContext| async move {
         context.stopped().await;
         Ok(())
@@ -19,7 +19,7 @@ pub(crate) fn with_gate(builder: Builder) -> Builder {
 }
 
 /// One of everything that an application can do to store and gauges.
-pub(crate) fn exercise_store_and_gauges(node: &Cluster, round: u32) {
+pub fn exercise_store_and_gauges(node: &Cluster, round: u32) {
     let (key, short) = (round % 7, Duration::from_millis(30));
     let cars = node.table::<u32, Lww<u32>>("cars").unwrap();
     cars.insert_many([(key, round), (key + 1, round)]).unwrap();

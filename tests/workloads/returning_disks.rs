@@ -14,14 +14,14 @@ use super::wrong_clocks::DAY;
 use super::{LONG, SECOND};
 
 /// Lets a long time pass for a node that runs alone, without simulating each second of it.
-pub(crate) async fn run_on(cluster: &TestCluster, name: &str, span: Duration) {
+pub async fn run_on(cluster: &TestCluster, name: &str, span: Duration) {
     cluster.pause(name);
     cluster.advance(span).await;
     cluster.resume(name);
     cluster.advance(10 * SECOND).await;
 }
 
-pub(crate) fn with_min_nodes(builder: Builder, min_nodes: usize) -> Builder {
+pub fn with_min_nodes(builder: Builder, min_nodes: usize) -> Builder {
     let mut founding = FoundingConfig::default();
     founding.min_nodes = min_nodes;
     builder.founding(founding)
@@ -33,7 +33,7 @@ fn passages(node: &Cluster) -> Table<u32, Counter> {
 
 /// Leaves `new` running. It has removed the row 0 and the counter of `old`, and has forgotten their author. Only the
 /// disk of `old` has the row 1.
-pub(crate) async fn leave_a_disk_behind(cluster: &TestCluster) -> Cluster {
+pub async fn leave_a_disk_behind(cluster: &TestCluster) -> Cluster {
     cluster.set_engine_options("new", NodeOptions::named("new").departed_authors(0));
     let new = start(cluster, "new").await;
     passages(&new);
@@ -60,7 +60,7 @@ fn assert_disks_are_merged(node: &Cluster) {
 }
 
 /// All nodes are off for a month. The seed decides which starts first; one has an empty disk.
-pub(crate) fn all_are_off_for_a_month(seed: u64) -> Result<(), String> {
+pub fn all_are_off_for_a_month(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| async move {
         let new = leave_a_disk_behind(&cluster).await;
         settings(&new).insert_for(&2, &2, 29 * DAY).unwrap();
@@ -78,7 +78,7 @@ pub(crate) fn all_are_off_for_a_month(seed: u64) -> Result<(), String> {
 }
 
 /// The cluster runs on for eleven days. The old disk founds a cluster, which then meets the other.
-pub(crate) fn stale_disk_founds_alone(seed: u64) -> Result<(), String> {
+pub fn stale_disk_founds_alone(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| async move {
         let new = leave_a_disk_behind(&cluster).await;
         run_on(&cluster, "new", 11 * DAY).await;
@@ -95,7 +95,7 @@ pub(crate) fn stale_disk_founds_alone(seed: u64) -> Result<(), String> {
 }
 
 /// Three nodes start with `min_nodes`. Each disk has a write that the others lack.
-pub(crate) fn disks_start_with_min_nodes(seed: u64) -> Result<(), String> {
+pub fn disks_start_with_min_nodes(seed: u64) -> Result<(), String> {
     const NAMES: [&str; 3] = ["n1", "n2", "n3"];
     checked(seed, |cluster| async move {
         let nodes = cluster.start_all(NAMES, with_disk).await.unwrap();
@@ -130,7 +130,7 @@ pub(crate) fn disks_start_with_min_nodes(seed: u64) -> Result<(), String> {
 }
 
 /// Copies the disk of `n1`, which runs again afterwards, to the host `drill`.
-pub(crate) async fn copy_a_disk(cluster: &TestCluster) {
+pub async fn copy_a_disk(cluster: &TestCluster) {
     let [n1, _] = cluster.start_all(["n1", "n2"], with_disk).await.unwrap();
     cluster.advance(5 * SECOND).await;
     settings(&n1).insert(&0, &0).unwrap();
@@ -140,7 +140,7 @@ pub(crate) async fn copy_a_disk(cluster: &TestCluster) {
     cluster.assert_converged().await;
 }
 
-pub(crate) async fn assert_copy_is_refused(cluster: &TestCluster) {
+pub async fn assert_copy_is_refused(cluster: &TestCluster) {
     let drill = cluster.start("drill", with_disk).await.unwrap();
     let ready = drill.wait_ready(LONG).await;
     assert!(matches!(ready, Err(WaitError::Stopped { why: Ended::DirectoryCopied, .. })), "the copy joins: {ready:?}");
@@ -152,7 +152,7 @@ pub(crate) async fn assert_copy_is_refused(cluster: &TestCluster) {
 }
 
 /// A copy starts twice beside its original, and then in its place.
-pub(crate) fn copy_starts_beside_its_original(seed: u64) -> Result<(), String> {
+pub fn copy_starts_beside_its_original(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| async move {
         copy_a_disk(&cluster).await;
         assert_copy_is_refused(&cluster).await;
@@ -164,7 +164,7 @@ pub(crate) fn copy_starts_beside_its_original(seed: u64) -> Result<(), String> {
 }
 
 /// The cluster runs on for eleven days, and then the old disk joins it.
-pub(crate) fn stale_disk_joins(seed: u64) -> Result<(), String> {
+pub fn stale_disk_joins(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| async move {
         leave_a_disk_behind(&cluster).await;
         run_on(&cluster, "new", 11 * DAY).await;
@@ -174,7 +174,7 @@ pub(crate) fn stale_disk_joins(seed: u64) -> Result<(), String> {
 }
 
 /// A disk returns to a program with another type of rows.
-pub(crate) fn disk_meets_another_type(seed: u64) -> Result<(), String> {
+pub fn disk_meets_another_type(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| async move {
         settings(&start(&cluster, "n1").await).insert(&0, &100).unwrap();
         flush_and_unplug(&cluster, &["n1"]).await;
@@ -185,7 +185,7 @@ pub(crate) fn disk_meets_another_type(seed: u64) -> Result<(), String> {
 }
 
 /// A disk that never had the table meets the cluster. Then a disk returns with a row that was removed meanwhile.
-pub(crate) fn unrelated_disk_joins_before_an_old_one(seed: u64) -> Result<(), String> {
+pub fn unrelated_disk_joins_before_an_old_one(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| async move {
         let [new, _] = cluster.start_all(["new", "old"], with_disk).await.unwrap();
         cluster.assert_converged().await;

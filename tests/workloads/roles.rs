@@ -5,7 +5,7 @@ use unisono::testkit::{NodeIndex, NodeOptions, Simulation};
 
 use super::SECOND;
 
-pub(crate) fn gate(count: u32, revision: u64) -> RoleSpec {
+pub fn gate(count: u32, revision: u64) -> RoleSpec {
     RoleSpec::new("gate").count(count).revision(revision)
 }
 
@@ -30,7 +30,7 @@ fn change_survives_restart(
     nodes.iter().try_for_each(|node| holds(&simulation, *node))
 }
 
-pub(crate) fn count_changed(seed: u64) -> Result<(), String> {
+pub fn count_changed(seed: u64) -> Result<(), String> {
     let change = |simulation: &mut Simulation, node| simulation.add_role(node, gate(3, 1));
     change_survives_restart(seed, change, |simulation, node| {
         match simulation.status(node).unwrap().roles[0].spec.count {
@@ -40,7 +40,7 @@ pub(crate) fn count_changed(seed: u64) -> Result<(), String> {
     })
 }
 
-pub(crate) fn role_removed(seed: u64) -> Result<(), String> {
+pub fn role_removed(seed: u64) -> Result<(), String> {
     let change = |simulation: &mut Simulation, node| simulation.remove_role(node, "gate");
     change_survives_restart(seed, change, |simulation, node| match simulation.status(node).unwrap().roles.first() {
         None => Ok(()),
@@ -48,7 +48,7 @@ pub(crate) fn role_removed(seed: u64) -> Result<(), String> {
     })
 }
 
-pub(crate) fn lower_revision_came_later(seed: u64) -> Result<(), String> {
+pub fn lower_revision_came_later(seed: u64) -> Result<(), String> {
     let mut simulation = Simulation::new(seed);
     let options = |name: &str, revision| NodeOptions::named(name).role(gate(1, revision));
     let new = [simulation.add(options("n0", 2)), simulation.add(options("n1", 2))];

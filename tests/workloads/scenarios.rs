@@ -7,13 +7,13 @@ use unisono::testkit::{NodeIndex, NodeOptions, Simulation};
 
 use super::SECOND;
 
-pub(crate) fn put(simulation: &mut Simulation, node: NodeIndex, key: &str) {
+pub fn put(simulation: &mut Simulation, node: NodeIndex, key: &str) {
     let now = simulation.now_at(node);
     simulation.store(node).put(now, &TableName::new("lot").unwrap(), key.as_bytes(), b"value").unwrap();
     simulation.wrote(node);
 }
 
-pub(crate) fn claim_given_up(seed: u64) -> Result<(), String> {
+pub fn claim_given_up(seed: u64) -> Result<(), String> {
     let mut simulation = Simulation::new(seed);
     let mut timing = Timing::lan();
     timing.evict_after = 5 * SECOND;

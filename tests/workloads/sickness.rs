@@ -7,14 +7,14 @@ use unisono::{Cluster, Lww, Table};
 
 const ROW_BYTES: usize = 2_000;
 
-pub(crate) struct ThinLink {
-    pub(crate) bytes_per_second: u64,
-    pub(crate) round_trip: Duration,
+pub struct ThinLink {
+    pub bytes_per_second: u64,
+    pub round_trip: Duration,
 }
 
 impl ThinLink {
     /// Puts a host behind this link, until the result is dropped.
-    pub(crate) fn attach(&self, cluster: &TestCluster, host: &str) -> Vec<RuleGuard> {
+    pub fn attach(&self, cluster: &TestCluster, host: &str) -> Vec<RuleGuard> {
         let host = [cluster.index(host)];
         let mut guards = Vec::new();
         for rule in
@@ -27,12 +27,12 @@ impl ThinLink {
     }
 }
 
-pub(crate) fn archive(node: &Cluster) -> Table<usize, Lww<String>> {
+pub fn archive(node: &Cluster) -> Table<usize, Lww<String>> {
     node.table("archive").unwrap()
 }
 
 /// Writes about this many bytes to the archive. Returns the number of rows.
-pub(crate) fn write_burst(node: &Cluster, bytes: usize) -> usize {
+pub fn write_burst(node: &Cluster, bytes: usize) -> usize {
     let archive = archive(node);
     let text = "x".repeat(ROW_BYTES);
     for key in 0..bytes / ROW_BYTES {

@@ -12,65 +12,65 @@ use unisono::role::{Balance, RoleResult};
 use unisono::testkit::TestCluster;
 use unisono::{Builder, RoleContext, RoleSpec};
 
-pub(crate) const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
+pub const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// What all nodes run.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Service {
-    pub(crate) roles: Vec<RoleSpec>,
-    pub(crate) balance: Balance,
-    pub(crate) start_time: Duration,
-    pub(crate) stop_time: Duration,
-    pub(crate) connect_timeout: Duration,
+pub struct Service {
+    pub roles: Vec<RoleSpec>,
+    pub balance: Balance,
+    pub start_time: Duration,
+    pub stop_time: Duration,
+    pub connect_timeout: Duration,
     /// Whether its tasks lack `starting()`, and so are Running while they connect.
-    pub(crate) is_unguarded: bool,
-    pub(crate) database: Arc<Database>,
+    pub is_unguarded: bool,
+    pub database: Arc<Database>,
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Database {
+pub struct Database {
     unreachable_from: Mutex<BTreeSet<String>>,
     changed: Notify,
     /// Each working instance holds a clone of the entry of its role.
     sessions: Mutex<BTreeMap<String, Arc<()>>>,
     /// The node of each failed task.
-    pub(crate) failures: Mutex<Vec<String>>,
+    pub failures: Mutex<Vec<String>>,
 }
 
 impl Database {
     /// All other nodes reach it again.
-    pub(crate) fn cut_off(&self, nodes: &[impl ToString]) {
+    pub fn cut_off(&self, nodes: &[impl ToString]) {
         *self.unreachable_from.lock().unwrap() = nodes.iter().map(ToString::to_string).collect();
         self.changed.notify_waiters();
     }
 
-    pub(crate) fn restore(&self) {
+    pub fn restore(&self) {
         self.unreachable_from.lock().unwrap().clear();
     }
 
-    pub(crate) fn is_reachable_from(&self, node: &str) -> bool {
+    pub fn is_reachable_from(&self, node: &str) -> bool {
         !self.unreachable_from.lock().unwrap().contains(node)
     }
 
-    pub(crate) fn working_instances(&self, role: &str) -> usize {
+    pub fn working_instances(&self, role: &str) -> usize {
         self.sessions.lock().unwrap().get(role).map_or(0, |session| Arc::strong_count(session) - 1)
     }
 }
 
 impl Service {
     /// The roles are `role-0`, `role-1` and so on.
-    pub(crate) fn new(roles: usize, count: u32) -> Self {
+    pub fn new(roles: usize, count: u32) -> Self {
         let spec = |number| RoleSpec::new(format!("role-{number}")).kind("work").count(count);
         Self { roles: (0..roles).map(spec).collect(), ..Self::default() }
     }
 
-    pub(crate) fn builder(&self, cluster: &TestCluster, name: &str) -> Builder {
+    pub fn builder(&self, cluster: &TestCluster, name: &str) -> Builder {
         let service = Arc::new(self.clone());
         let builder = cluster.builder(name).role_kind("work", move |context| Arc::clone(&service).run(context));
         self.roles.iter().cloned().fold(builder, Builder::role).balance(self.balance)
     }
 
-    pub(crate) async fn start(&self, cluster: &TestCluster, names: &[&str]) {
+    pub async fn start(&self, cluster: &TestCluster, names: &[&str]) {
         for name in names {
             self.builder(cluster, name).start().await.unwrap();
         }
@@ -104,12 +104,12 @@ impl Service {
         }
     }
 
-    pub(crate) fn roles_without_instance(&self) -> impl Iterator<Item = &RoleSpec> {
+    pub fn roles_without_instance(&self) -> impl Iterator<Item = &RoleSpec> {
         self.roles.iter().filter(|spec| self.database.working_instances(&spec.name) == 0)
     }
 
     /// Lets time pass. Returns the time without a working instance, summed over the roles.
-    pub(crate) async fn downtime_within(&self, span: Duration) -> Duration {
+    pub async fn downtime_within(&self, span: Duration) -> Duration {
         let mut downtime = Duration::ZERO;
         for _ in 0..span.as_millis() / SAMPLE_INTERVAL.as_millis() {
             sleep(SAMPLE_INTERVAL).await;

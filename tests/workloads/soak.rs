@@ -32,7 +32,7 @@ type Figures = [u64; MEASURES.len()];
 
 /// Runs `days` days of this length, and prints the figures of each. `heap` returns the bytes in use. Returns the
 /// measures that are more than 10 % higher on the last day than on the middle one.
-pub(crate) fn run(days: usize, day: Duration, heap: fn() -> usize) -> Vec<&'static str> {
+pub fn run(days: usize, day: Duration, heap: fn() -> usize) -> Vec<&'static str> {
     assert!(days >= 2, "a soak compares two days");
     let mut history = Vec::with_capacity(days);
     println!("day {}", MEASURES.map(|name| format!("{name:>12}")).concat());

@@ -13,21 +13,21 @@ use unisono::testkit::TestCluster;
 use unisono::{Builder, RoleContext, RoleSpec};
 
 const MINUTE: Duration = Duration::from_secs(60);
-pub(crate) const HOSTS: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
+pub const HOSTS: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 
 /// Twelve roles of three instances. The one with the role's lock is active, and the others hold `starting()`.
 #[derive(Clone)]
-pub(crate) struct Standbys {
+pub struct Standbys {
     locks: Arc<BTreeMap<String, Mutex<()>>>,
     balance: Balance,
 }
 
 impl Standbys {
-    pub(crate) fn new(balance: Balance) -> Self {
+    pub fn new(balance: Balance) -> Self {
         Self { locks: Arc::new((0..12).map(|number| (format!("role-{number}"), Mutex::new(()))).collect()), balance }
     }
 
-    pub(crate) async fn start(&self, cluster: &TestCluster, names: &[&str]) {
+    pub async fn start(&self, cluster: &TestCluster, names: &[&str]) {
         for name in names {
             let standbys = self.clone();
             let builder = cluster.builder(name).role_kind("work", move |context| standbys.clone().run(context));
@@ -51,7 +51,7 @@ impl Standbys {
     }
 
     /// How many more instances the fullest of [`HOSTS`] runs than the emptiest.
-    pub(crate) fn imbalance(&self, cluster: &TestCluster) -> u32 {
+    pub fn imbalance(&self, cluster: &TestCluster) -> u32 {
         let status = cluster.node("a").status();
         let instances = || self.locks.keys().flat_map(|role| &status.role(role).unwrap().hosts);
         let counts = HOSTS.map(|host| instances().filter(|instance| instance.node.as_str() == host).count());
@@ -60,7 +60,7 @@ impl Standbys {
 }
 
 /// On two nodes, a role fails once a minute, for over six minutes. Then its host leaves. Returns the gap.
-pub(crate) async fn gap_after_closed_sessions(cluster: &TestCluster) -> Duration {
+pub async fn gap_after_closed_sessions(cluster: &TestCluster) -> Duration {
     let feed = |context: RoleContext| async move {
         tokio::select! {
             biased;

@@ -16,7 +16,7 @@ use super::traffic::Clerk;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Adds roles that do nothing. `unlisted_starts` counts the tasks that do not find themselves in the status.
-pub(crate) fn with_idle_roles(builder: Builder, roles: usize, unlisted_starts: &Arc<AtomicU32>) -> Builder {
+pub fn with_idle_roles(builder: Builder, roles: usize, unlisted_starts: &Arc<AtomicU32>) -> Builder {
     let unlisted_starts = Arc::clone(unlisted_starts);
     let builder = builder.role_kind("idle", move |context: RoleContext| {
         let unlisted_starts = Arc::clone(&unlisted_starts);
@@ -33,7 +33,7 @@ pub(crate) fn with_idle_roles(builder: Builder, roles: usize, unlisted_starts: &
 }
 
 /// Nodes leave or crash, and return. Returns how many events and task starts came before their status.
-pub(crate) async fn stale_reads(cluster: &TestCluster, hosts: usize, roles: usize) -> u32 {
+pub async fn stale_reads(cluster: &TestCluster, hosts: usize, roles: usize) -> u32 {
     let unlisted_starts = Arc::default();
     let names: Vec<_> = (0..hosts).map(|number| format!("n{number}")).collect();
     let mut mirrors = Vec::new();
@@ -60,7 +60,7 @@ pub(crate) async fn stale_reads(cluster: &TestCluster, hosts: usize, roles: usiz
 }
 
 /// One node adds roles and waits for their replication, and another one calls each. Returns the number of answers.
-pub(crate) async fn calls_to_added_roles(cluster: &TestCluster, roles: usize, calls: u32) -> u32 {
+pub async fn calls_to_added_roles(cluster: &TestCluster, roles: usize, calls: u32) -> u32 {
     let setup = move |builder| {
         with_idle_roles(builder, roles, &Arc::default()).reachable_server_kind("clerk", |_| Clerk::default())
     };

@@ -6,10 +6,10 @@ use tokio::task::JoinSet;
 use unisono::testkit::{Delay, NetworkRule, RuleGuard, TestCluster};
 use unisono::{Cluster, Lww};
 
-pub(crate) const BUSY_TABLE: &str = "busy";
+pub const BUSY_TABLE: &str = "busy";
 
 /// The writes and the delay end when this is dropped.
-pub(crate) struct SteadyWrites {
+pub struct SteadyWrites {
     interval: Duration,
     writers: JoinSet<()>,
     _distance: RuleGuard,
@@ -17,16 +17,11 @@ pub(crate) struct SteadyWrites {
 
 impl SteadyWrites {
     /// Each node writes once in each round trip.
-    pub(crate) fn start(cluster: &TestCluster, round_trip: Duration, nodes: &[Cluster]) -> Self {
+    pub fn start(cluster: &TestCluster, round_trip: Duration, nodes: &[Cluster]) -> Self {
         Self::with_interval(cluster, round_trip, round_trip, nodes)
     }
 
-    pub(crate) fn with_interval(
-        cluster: &TestCluster,
-        round_trip: Duration,
-        interval: Duration,
-        nodes: &[Cluster],
-    ) -> Self {
+    pub fn with_interval(cluster: &TestCluster, round_trip: Duration, interval: Duration, nodes: &[Cluster]) -> Self {
         let distance = cluster.network().add(NetworkRule::delay(Delay::Fixed(round_trip / 2)));
         let mut writes = Self { interval, writers: JoinSet::new(), _distance: distance };
         for node in nodes {
@@ -35,7 +30,7 @@ impl SteadyWrites {
         writes
     }
 
-    pub(crate) fn add(&mut self, node: &Cluster) {
+    pub fn add(&mut self, node: &Cluster) {
         let Ok(table) = node.table::<(u64, u32), Lww<u32>>(BUSY_TABLE) else { return };
         let node = node.clone();
         let interval = self.interval;

@@ -7,20 +7,20 @@ use unisono::testkit::TestCluster;
 use unisono::{Cluster, Counter, Lww, Table};
 
 /// Starts these nodes and waits until they see each other.
-pub(crate) async fn nodes<const N: usize>(cluster: &TestCluster, names: [&str; N]) -> [Cluster; N] {
+pub async fn nodes<const N: usize>(cluster: &TestCluster, names: [&str; N]) -> [Cluster; N] {
     let nodes = cluster.start_all(names, |builder| builder).await.unwrap();
     cluster.settle().await.unwrap();
     nodes
 }
 
-pub(crate) const KEY: u8 = 0;
+pub const KEY: u8 = 0;
 
-pub(crate) type Sums = Table<u8, Counter>;
+pub type Sums = Table<u8, Counter>;
 
-pub(crate) type Prices = Table<u8, MultiValue<u32>>;
+pub type Prices = Table<u8, MultiValue<u32>>;
 
 /// The values of a key since the last call, and its current value.
-pub(crate) async fn drain_values<V>(watch: &mut Watch<u8, V>, now: Option<V>) -> Vec<V> {
+pub async fn drain_values<V>(watch: &mut Watch<u8, V>, now: Option<V>) -> Vec<V> {
     let mut seen = Vec::new();
     while let Ok(Some(change)) = tokio::time::timeout(Duration::ZERO, watch.next()).await {
         seen.push(change.unwrap().new.expect("it was never removed"));
@@ -29,10 +29,10 @@ pub(crate) async fn drain_values<V>(watch: &mut Watch<u8, V>, now: Option<V>) ->
     seen
 }
 
-pub(crate) fn tickets(cluster: &Cluster) -> Table<u32, Lww<String>> {
+pub fn tickets(cluster: &Cluster) -> Table<u32, Lww<String>> {
     cluster.table("tickets").unwrap()
 }
 
-pub(crate) fn text(text: &str) -> String {
+pub fn text(text: &str) -> String {
     text.to_owned()
 }

@@ -15,8 +15,8 @@ use unisono::server::{ServerConfig, ServerContext, ServerResult};
 use unisono::testkit::{Delay, NetworkRule, RuleGuard, TestCluster};
 use unisono::{Builder, Cluster, DistrServer, Lww, RoleSpec};
 
-pub(crate) const MILLISECOND: Duration = Duration::from_millis(1);
-pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
+pub const MILLISECOND: Duration = Duration::from_millis(1);
+pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The bandwidth of the link to [`Target::Queue`], in each direction.
 const QUEUE_LINK_BYTES_PER_SECOND: u64 = 100_000;
 /// A retry loop makes no attempt after this time.
@@ -24,7 +24,7 @@ const MAX_RETRY_TIME: Duration = Duration::from_secs(120);
 
 /// A call says how long it takes. The reply is the number of calls so far.
 #[derive(Default, Serialize, Deserialize)]
-pub(crate) struct Clerk {
+pub struct Clerk {
     served: u32,
 }
 
@@ -80,7 +80,7 @@ async fn run_plain_entity(context: EntityContext<u8>) -> RoleResult {
 
 /// What is called. The caller is on another node, unless the name says otherwise.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub(crate) enum Target {
+pub enum Target {
     Role,
     LocalRole,
     LocalServer,
@@ -95,38 +95,38 @@ pub(crate) enum Target {
 
 impl Target {
     /// How many calls it executes at a time.
-    pub(crate) fn concurrency(self) -> u32 {
+    pub fn concurrency(self) -> u32 {
         if matches!(self, Self::Handler | Self::LocalHandler) { 256 } else { 1 }
     }
 }
 
 /// One task that calls.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Caller {
-    pub(crate) start: Duration,
-    pub(crate) cost: Duration,
-    pub(crate) timeout: Duration,
+pub struct Caller {
+    pub start: Duration,
+    pub cost: Duration,
+    pub timeout: Duration,
     /// After this time the future is dropped, as `tokio::time::timeout` does.
-    pub(crate) outer_timeout: Option<Duration>,
+    pub outer_timeout: Option<Duration>,
     /// Whether it repeats a failed call, without a delay.
-    pub(crate) retries: bool,
+    pub retries: bool,
     /// How many calls it makes, one after the other.
-    pub(crate) calls: u32,
+    pub calls: u32,
 }
 
 impl Caller {
-    pub(crate) fn new(cost: Duration) -> Self {
+    pub fn new(cost: Duration) -> Self {
         Self { start: Duration::ZERO, cost, timeout: DEFAULT_TIMEOUT, outer_timeout: None, retries: false, calls: 1 }
     }
 
     /// Callers like this one, which start at this interval.
-    pub(crate) fn stream(self, count: u32, interval: Duration) -> Vec<Self> {
+    pub fn stream(self, count: u32, interval: Duration) -> Vec<Self> {
         (0..count).map(|number| Self { start: self.start + interval * number, ..self }).collect()
     }
 }
 
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub(crate) enum CallFailure {
+pub enum CallFailure {
     Full,
     /// By the timeout of the call, or by the outer one.
     Timeout,
@@ -135,23 +135,23 @@ pub(crate) enum CallFailure {
 
 /// How calls have ended. Of a retry loop, only the last attempt counts.
 #[derive(Clone, Copy, Default, Debug)]
-pub(crate) struct Tally {
-    pub(crate) answered: u32,
-    pub(crate) refused: u32,
-    pub(crate) timed_out: u32,
-    pub(crate) other_errors: u32,
-    pub(crate) last_answer: Duration,
+pub struct Tally {
+    pub answered: u32,
+    pub refused: u32,
+    pub timed_out: u32,
+    pub other_errors: u32,
+    pub last_answer: Duration,
 }
 
 /// A node that hosts all targets, and one that calls them.
 #[derive(Clone)]
-pub(crate) struct Office {
-    pub(crate) host: Cluster,
-    pub(crate) client: Cluster,
+pub struct Office {
+    pub host: Cluster,
+    pub client: Cluster,
 }
 
 impl Office {
-    pub(crate) async fn start(cluster: &TestCluster) -> Self {
+    pub async fn start(cluster: &TestCluster) -> Self {
         let setup = |builder: Builder| {
             builder
                 .reachable_server_kind("clerk", |_| Clerk::default())
@@ -168,7 +168,7 @@ impl Office {
     }
 
     /// Runs all callers to their end.
-    pub(crate) async fn offer(&self, target: Target, mut callers: Vec<Caller>) -> Tally {
+    pub async fn offer(&self, target: Target, mut callers: Vec<Caller>) -> Tally {
         let began = Instant::now();
         callers.sort_by_key(|caller| caller.start);
         let mut tasks = JoinSet::new();
@@ -209,7 +209,7 @@ impl Office {
         outcomes
     }
 
-    pub(crate) async fn call(&self, target: Target, cost: Duration, limit: Duration) -> Result<u32, CallFailure> {
+    pub async fn call(&self, target: Target, cost: Duration, limit: Duration) -> Result<u32, CallFailure> {
         let is_local = matches!(target, Target::LocalRole | Target::LocalEntity | Target::LocalHandler);
         let node = if is_local { &self.host } else { &self.client };
         let reply = match target {
@@ -247,7 +247,7 @@ impl Office {
 }
 
 /// Gives the link between the two nodes this one-way delay, and for a queue its bandwidth.
-pub(crate) fn shape_link(cluster: &TestCluster, target: Target, delay: Duration) -> Vec<RuleGuard> {
+pub fn shape_link(cluster: &TestCluster, target: Target, delay: Duration) -> Vec<RuleGuard> {
     let host = [cluster.index("host")];
     let mut rules = vec![NetworkRule::delay(Delay::Fixed(delay))];
     if target == Target::Queue {
@@ -263,56 +263,56 @@ pub(crate) fn shape_link(cluster: &TestCluster, target: Target, delay: Duration)
 
 /// Calls to one target of a new cluster.
 #[derive(Clone, Debug)]
-pub(crate) struct Traffic {
-    pub(crate) target: Target,
-    pub(crate) link_delay: Duration,
-    pub(crate) callers: Vec<Caller>,
+pub struct Traffic {
+    pub target: Target,
+    pub link_delay: Duration,
+    pub callers: Vec<Caller>,
 }
 
 impl Traffic {
-    pub(crate) fn new(target: Target, callers: Vec<Caller>) -> Self {
+    pub fn new(target: Target, callers: Vec<Caller>) -> Self {
         Self { target, link_delay: MILLISECOND, callers }
     }
 
     /// This percentage of the target's capacity, for this long.
-    pub(crate) fn steady(target: Target, caller: Caller, percent: u32, span: Duration) -> Self {
+    pub fn steady(target: Target, caller: Caller, percent: u32, span: Duration) -> Self {
         let interval = caller.cost * 100 / percent / target.concurrency();
         Self::new(target, caller.stream((span.as_nanos() / interval.as_nanos()).try_into().unwrap(), interval))
     }
 
     /// 2,000 tasks repeat a call of 10 ms until it succeeds.
-    pub(crate) fn retry_loops(target: Target) -> Self {
+    pub fn retry_loops(target: Target) -> Self {
         Self::new(target, vec![Caller { retries: true, ..Caller::new(10 * MILLISECOND) }; 2_000])
     }
 
     /// 2,000 calls of 10 ms have 30 s each. One other has the default timeout.
-    pub(crate) fn patient_burst(target: Target) -> Self {
+    pub fn patient_burst(target: Target) -> Self {
         let mut callers = vec![Caller { timeout: 6 * DEFAULT_TIMEOUT, ..Caller::new(10 * MILLISECOND) }; 2_000];
         callers.insert(1_000, Caller::new(Duration::ZERO));
         Self::new(target, callers)
     }
 
     /// A call of 5.1 s, and 100 trivial ones a second.
-    pub(crate) fn stall(target: Target) -> Self {
+    pub fn stall(target: Target) -> Self {
         let mut callers = vec![Caller { timeout: 2 * DEFAULT_TIMEOUT, ..Caller::new(5_100 * MILLISECOND) }];
         callers.extend(Caller { start: 5 * MILLISECOND, ..Caller::new(Duration::ZERO) }.stream(800, 10 * MILLISECOND));
         Self::new(target, callers)
     }
 
     /// 100 enqueues a second cross a long link. One caller gives up just before its answer.
-    pub(crate) fn impatient_enqueue() -> Self {
+    pub fn impatient_enqueue() -> Self {
         let mut callers = Caller::new(Duration::ZERO).stream(2_000, 10 * MILLISECOND);
         callers[500].outer_timeout = Some(510 * MILLISECOND);
         Self { link_delay: 280 * MILLISECOND, ..Self::new(Target::Queue, callers) }
     }
 
     /// 840 jobs of 2 kB, 120 at a time.
-    pub(crate) fn bulk_enqueue() -> Self {
+    pub fn bulk_enqueue() -> Self {
         let callers = vec![Caller { calls: 7, ..Caller::new(20 * MILLISECOND) }; 120];
         Self { link_delay: 40 * MILLISECOND, ..Self::new(Target::Queue, callers) }
     }
 
-    pub(crate) fn run(&self, seed: u64) -> Tally {
+    pub fn run(&self, seed: u64) -> Tally {
         TestCluster::run(seed, |cluster| async move {
             let office = Office::start(&cluster).await;
             let _link = shape_link(&cluster, self.target, self.link_delay);

@@ -1,5 +1,7 @@
 //! The example `transfers`, and the check of its sum.
 
+#![allow(dead_code, reason = "each test target uses a part of it")]
+
 #[path = "../../examples/transfers/account.rs"]
 mod account;
 
@@ -8,7 +10,7 @@ use unisono::Cluster;
 use unisono::entity::{EntitySpec, SavedRef};
 use unisono::job::{QueueSpec, QueueStatus};
 
-use super::{LONG, SECOND};
+use crate::workloads::{LONG, SECOND};
 
 pub(crate) fn account_spec() -> EntitySpec {
     EntitySpec::new("account").shards(3)

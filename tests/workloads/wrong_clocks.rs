@@ -14,11 +14,11 @@ use super::durable::{flush_and_unplug, settings, start, store_of, with_disk};
 use super::folds::checked;
 use super::{LONG, SECOND};
 
-pub(crate) const HOUR: Duration = Duration::from_secs(3_600);
-pub(crate) const DAY: Duration = Duration::from_secs(86_400);
+pub const HOUR: Duration = Duration::from_secs(3_600);
+pub const DAY: Duration = Duration::from_secs(86_400);
 
 /// Within this time, a cluster follows the clocks of its members.
-pub(crate) const UNTIL_CORRECTED: Duration = Duration::from_secs(45);
+pub const UNTIL_CORRECTED: Duration = Duration::from_secs(45);
 
 /// The true time of a simulation, since 1970.
 fn true_time(cluster: &TestCluster) -> Duration {
@@ -26,26 +26,26 @@ fn true_time(cluster: &TestCluster) -> Duration {
 }
 
 /// The clock of a host without a battery that has just booted.
-pub(crate) fn unset_clock(cluster: &TestCluster) -> Skew {
+pub fn unset_clock(cluster: &TestCluster) -> Skew {
     Skew::behind(true_time(cluster) - 20 * SECOND)
 }
 
-pub(crate) fn time_error(cluster: &TestCluster, node: &Cluster) -> Duration {
+pub fn time_error(cluster: &TestCluster, node: &Cluster) -> Duration {
     Duration::from_millis(node.now().as_millis()).abs_diff(true_time(cluster))
 }
 
 #[track_caller]
-pub(crate) fn assert_time_is_right(cluster: &TestCluster, node: &Cluster) {
+pub fn assert_time_is_right(cluster: &TestCluster, node: &Cluster) {
     assert!(time_error(cluster, node) < 2 * SECOND, "the time is wrong at {}: {}", node.node(), node.now());
 }
 
 #[track_caller]
-pub(crate) fn assert_ttl(table: &Table<u32, Lww<u32>>, key: u32, ttl: Duration) {
+pub fn assert_ttl(table: &Table<u32, Lww<u32>>, key: u32, ttl: Duration) {
     let left = table.expires_in(&key);
     assert!(left.is_some_and(|left| left.abs_diff(ttl) < 3 * LONG), "the ttl is wrong: {left:?} instead of {ttl:?}");
 }
 
-pub(crate) async fn has_time_finding(node: &Cluster) -> bool {
+pub async fn has_time_finding(node: &Cluster) -> bool {
     node.doctor().await.unwrap().iter().any(|finding| finding.check == Check::ClusterTime)
 }
 
@@ -72,7 +72,7 @@ fn assert_timer_ticks(cluster: &TestCluster, node: &Cluster) {
 }
 
 /// The founder boots in 1970 and is corrected, with an odd seed after the others have joined. Then all restart.
-pub(crate) fn founder_boots_in_1970(seed: u64) -> Result<(), String> {
+pub fn founder_boots_in_1970(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| async move {
         cluster.set_skew("n1", unset_clock(&cluster));
         let n1 = start(&cluster, "n1").await;
@@ -97,7 +97,7 @@ pub(crate) fn founder_boots_in_1970(seed: u64) -> Result<(), String> {
 }
 
 /// A lone device boots in 1970 each time, and gets the time only in its first run.
-pub(crate) fn device_without_a_battery(seed: u64) -> Result<(), String> {
+pub fn device_without_a_battery(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| async move {
         let tables = |node: &Cluster| [settings(node), node.table(TableConfig::new("own").local().durable()).unwrap()];
         cluster.set_skew("n1", unset_clock(&cluster));
@@ -131,7 +131,7 @@ pub(crate) fn device_without_a_battery(seed: u64) -> Result<(), String> {
 }
 
 /// One node runs alone with its clock nine days ahead. Then it joins the others, or with an odd seed they join it.
-pub(crate) fn one_boot_nine_days_ahead(seed: u64) -> Result<(), String> {
+pub fn one_boot_nine_days_ahead(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| async move {
         let [right, _] = cluster.start_all(["right", "wrong"], with_timer).await.unwrap();
         cluster.assert_converged().await;
@@ -168,7 +168,7 @@ pub(crate) fn one_boot_nine_days_ahead(seed: u64) -> Result<(), String> {
 }
 
 /// The founder's clock is an hour ahead, or with an odd seed behind. Three right clocks join, and it leaves.
-pub(crate) fn founder_is_an_hour_off(seed: u64) -> Result<(), String> {
+pub fn founder_is_an_hour_off(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| async move {
         cluster.set_skew("founder", if cluster.seed() % 2 == 0 { Skew::ahead(HOUR) } else { Skew::behind(HOUR) });
         let founder = cluster.start("founder", with_timer).await.unwrap();
@@ -191,7 +191,7 @@ pub(crate) fn founder_is_an_hour_off(seed: u64) -> Result<(), String> {
 }
 
 /// A node with a wrong clock is cut off from two others.
-pub(crate) fn wrong_clock_is_cut_off(seed: u64) -> Result<(), String> {
+pub fn wrong_clock_is_cut_off(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| async move {
         let nodes = cluster.start_all(["n1", "n2", "wrong"], with_disk).await.unwrap();
         cluster.assert_converged().await;
@@ -205,7 +205,7 @@ pub(crate) fn wrong_clock_is_cut_off(seed: u64) -> Result<(), String> {
 }
 
 /// A node founds a cluster with a clock that is a day behind, or with an odd seed ahead, and then meets a larger one.
-pub(crate) fn island_has_another_time(seed: u64) -> Result<(), String> {
+pub fn island_has_another_time(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| async move {
         cluster.set_skew("wrong", if cluster.seed() % 2 == 0 { Skew::behind(DAY) } else { Skew::ahead(DAY) });
         let nodes = cluster.start_all(["n1", "n2", "wrong"], with_disk).await.unwrap();
@@ -226,7 +226,7 @@ pub(crate) fn island_has_another_time(seed: u64) -> Result<(), String> {
 }
 
 /// Nodes without a clock found a cluster, which then meets one node with the right time. With an odd seed they are two.
-pub(crate) fn island_has_no_time(seed: u64) -> Result<(), String> {
+pub fn island_has_no_time(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| async move {
         let unset = &["unset-1", "unset-2"][..if cluster.seed() % 2 == 0 { 1 } else { 2 }];
         for name in unset {
@@ -255,7 +255,7 @@ pub(crate) fn island_has_no_time(seed: u64) -> Result<(), String> {
 
 /// A node of release 0.1.1 founds a cluster with a clock that is a day behind, leaves, and returns after the
 /// correction.
-pub(crate) fn released_member_is_a_day_behind(seed: u64) -> Result<(), String> {
+pub fn released_member_is_a_day_behind(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| async move {
         cluster.set_engine_options("released", NodeOptions::named("released").features(Features::RELEASE_0_1_1));
         cluster.set_skew("released", Skew::behind(DAY));
@@ -282,7 +282,7 @@ pub(crate) fn released_member_is_a_day_behind(seed: u64) -> Result<(), String> {
 
 /// A node of release 0.1.1 runs with the right time, and then without a clock. The seed decides how it is upgraded:
 /// with the right time, without a clock, or beside a node that founds the cluster.
-pub(crate) fn release_boots_without_a_clock(seed: u64) -> Result<(), String> {
+pub fn release_boots_without_a_clock(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| async move {
         cluster.set_engine_options("n1", NodeOptions::named("n1").features(Features::RELEASE_0_1_1));
         settings(&start(&cluster, "n1").await).insert(&1, &1).unwrap();
@@ -307,7 +307,7 @@ pub(crate) fn release_boots_without_a_clock(seed: u64) -> Result<(), String> {
 
 /// A cluster without a clock exports for one with the right time, or with an odd seed the other way round. Seeds take
 /// turns in pairs to restore and to import.
-pub(crate) fn backup_meets_an_unset_clock(seed: u64) -> Result<(), String> {
+pub fn backup_meets_an_unset_clock(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| async move {
         cluster.set_skew(if cluster.seed() % 2 == 0 { "source" } else { "target" }, unset_clock(&cluster));
         let source = start(&cluster, "source").await;

@@ -12,9 +12,7 @@ use unisono::role::{Message, RoleProtocol, RoleResult};
 use unisono::testkit::NetworkRule;
 
 use super::*;
-use crate::workloads::{LONG, sample};
-
-const MS: Duration = Duration::from_millis(1);
+use crate::workloads::{LONG, MS, sample};
 
 async fn findings(node: &Cluster) -> Vec<String> {
     node.doctor().await.unwrap().iter().map(ToString::to_string).collect()

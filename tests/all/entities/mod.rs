@@ -28,9 +28,8 @@ use unisono::entity::EntitySpec;
 use unisono::error::MessageError;
 use unisono::testkit::TestCluster;
 
+use crate::workloads::SECOND;
 use crate::workloads::entities::{Count, Counters, Step, counter, spec};
-
-const SECOND: Duration = Duration::from_secs(1);
 
 /// A node that hosts all entities, and one that only calls them.
 async fn host_and_caller(cluster: &TestCluster, counters: &Counters, spec: EntitySpec) -> [Cluster; 2] {

@@ -1,8 +1,9 @@
 //! An entity type is one line in the story and in the metrics, and all its shards in the events.
 
-use unisono::{Event, RoleContext, RoleSpec};
+use unisono::{Event, RoleSpec};
 
 use super::*;
+use crate::workloads::idle;
 
 fn lines_about(node: &Cluster, word: &str) -> Vec<String> {
     node.story().entries.into_iter().map(|entry| entry.what).filter(|what| what.contains(word)).collect()
@@ -35,13 +36,9 @@ fn the_story_has_one_line_for_a_type_and_the_events_have_each_shard() {
 #[test]
 fn other_roles_with_numbered_names_keep_their_lines() {
     TestCluster::run(1, |cluster| async move {
-        let gate = |context: RoleContext| async move {
-            context.stopped().await;
-            Ok(())
-        };
         let gates = ["gate/0", "gate/1"].map(|name| RoleSpec::new(name).kind("gate"));
         let builder = gates.into_iter().fold(cluster.builder("larry"), unisono::Builder::role);
-        let larry = builder.role_kind("gate", gate).start().await.unwrap();
+        let larry = builder.role_kind("gate", idle).start().await.unwrap();
         cluster.settle().await.unwrap();
         assert_eq!(lines_about(&larry, "role gate/").len(), 2);
     });

@@ -235,3 +235,26 @@ fn one_version_serves_all_calls_of_a_round_trip() {
         assert!(saves <= 4.0, "{saves}");
     });
 }
+
+/// The host ends during a save that no witness confirms, and a read of its own process waits behind that save.
+#[test]
+fn a_node_that_has_ended_shows_no_unconfirmed_version() {
+    TestCluster::run_seeds(sample(0..5), |cluster| async move {
+        let host = cluster.start("host", hosting).await.unwrap();
+        cluster.start("witness", |builder| builder).await.unwrap();
+        cluster.settle().await.unwrap();
+        let entity = ledger(&host, 7);
+        entity.call(Order::Deposit(1)).await.unwrap();
+        let _cut = cluster.partition(&[&["host"]]);
+        let crash = async {
+            cluster.advance(SECOND / 20).await;
+            cluster.crash("host");
+        };
+        let read = async {
+            cluster.advance(SECOND / 50).await;
+            entity.call(Order::Read).await
+        };
+        let (deposit, read, ()) = tokio::join!(entity.call(Order::Deposit(2)), read, crash);
+        assert!(deposit.is_err() && read.is_err(), "{deposit:?}, {read:?}");
+    });
+}

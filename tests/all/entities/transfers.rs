@@ -5,9 +5,9 @@ use std::io::Cursor;
 use unisono::Builder;
 
 use super::*;
+use crate::transfer_workload::*;
 use crate::workloads::backups::export;
 use crate::workloads::jobs::holds_within;
-use crate::workloads::transfers::*;
 use crate::workloads::{LONG, sample};
 
 /// The node `bank` has the accounts, and `worker` the queue. Returns a third one.

@@ -13,9 +13,8 @@ use unisono::security::Mode;
 use unisono::testkit::{NodeOptions, Simulation};
 
 use crate::workloads::keys::{bytes_of, cluster, forged_counter, key, moved_introduction, set_keys};
-use crate::workloads::sample;
+use crate::workloads::{SECOND, sample};
 
-const SECOND: Duration = Duration::from_secs(1);
 const NAMES: [&str; 3] = ["larry", "gary", "harry"];
 
 #[test]

@@ -21,10 +21,7 @@ use unisono::{
 };
 
 use crate::workloads::messages::{Ask, Gate, Log, gate, gate_of, with_gate};
-
-/// A timeout in virtual time, longer than any step here.
-const LONG: Duration = Duration::from_secs(60);
-const SECOND: Duration = Duration::from_secs(1);
+use crate::workloads::{LONG, SECOND};
 
 /// Another protocol, used with the same role.
 struct Lamp;

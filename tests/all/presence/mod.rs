@@ -12,10 +12,10 @@ use unisono::presence::{Presence, PresenceConfig, PresenceId};
 use unisono::table::Watch;
 use unisono::testkit::TestCluster;
 
+use crate::workloads::SECOND;
 use crate::workloads::tables::nodes;
 
 const NAMES: [&str; 3] = ["larry", "gary", "mary"];
-const SECOND: Duration = Duration::from_secs(1);
 
 /// Long enough for a silent node to be Down.
 const SILENCE: Duration = Duration::from_secs(10);

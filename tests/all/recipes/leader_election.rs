@@ -15,9 +15,7 @@ use unisono::role::{FencingToken, RoleError};
 use unisono::testkit::TestCluster;
 
 use super::{Hosts, run_on_all_hosts};
-use crate::workloads::SECOND;
-
-const MINUTE: Duration = Duration::from_secs(60);
+use crate::workloads::{MINUTE, SECOND};
 
 #[derive(Default)]
 struct Stored {

@@ -14,9 +14,8 @@ use unisono::{Builder, member::Events};
 use unisono::{Event, RoleContext, RoleSpec};
 
 use crate::workloads::roles::gate;
+use crate::workloads::{LONG, SECOND};
 
-const LONG: Duration = Duration::from_secs(60);
-const SECOND: Duration = Duration::from_secs(1);
 const FOUR_NODES: [&str; 4] = ["larry", "moe", "curly", "shemp"];
 
 async fn serve(context: RoleContext) -> Result<(), unisono::role::RoleError> {

@@ -26,10 +26,7 @@ use unisono::{
     table::{Change, Lagged},
 };
 
-/// A timeout in virtual time, longer than any step here.
-const LONG: Duration = Duration::from_secs(60);
-
-const SECOND: Duration = Duration::from_secs(1);
+use crate::workloads::{LONG, SECOND};
 
 /// The actions of servers, in order.
 #[derive(Clone, Default)]

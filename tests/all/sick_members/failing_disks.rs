@@ -2,21 +2,17 @@ use unisono::entity::EntitySpec;
 use unisono::internal::engine::Features;
 use unisono::role::{Balance, Obstacle};
 use unisono::testkit::{DiskFault, NodeOptions, TestCluster};
-use unisono::{Builder, Cluster, RoleContext, RoleSpec};
+use unisono::{Builder, Cluster, RoleSpec};
 
 use crate::workloads::jobs::{Reminder, Wish, Work, forget_runs, reminder, reminder_spec, runs};
 use crate::workloads::saved::{Ledger, Order, ledger, read, spec};
-use crate::workloads::{LONG, SECOND};
+use crate::workloads::{LONG, SECOND, idle};
 
 const SHARD: &str = "entity:ledger/0";
 
 fn hosting(spec: EntitySpec) -> impl Fn(Builder) -> Builder {
-    let gate = |context: RoleContext| async move {
-        context.stopped().await;
-        Ok(())
-    };
     move |builder| {
-        let builder = builder.data_dir("/data").balance(Balance::Off).role_kind("gate", gate);
+        let builder = builder.data_dir("/data").balance(Balance::Off).role_kind("gate", idle);
         builder.role(RoleSpec::new("gate")).saved_entity::<Ledger>(spec.clone().wait_for_disk())
     }
 }

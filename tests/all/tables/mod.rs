@@ -22,10 +22,8 @@ use std::time::Duration;
 use unisono::Cluster;
 use unisono::testkit::TestCluster;
 
+use crate::workloads::LONG;
 use crate::workloads::tables::nodes;
-
-/// A timeout in virtual time, longer than any step here.
-const LONG: Duration = Duration::from_secs(60);
 
 /// Crashes and restarts a node. Returns when all members are known to have the rows of its former process.
 async fn restarted(cluster: &TestCluster, name: &str) -> Cluster {

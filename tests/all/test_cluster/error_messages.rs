@@ -3,6 +3,7 @@
 use unisono::{error::WaitError, member::Ended};
 
 use super::*;
+use crate::workloads::idle;
 
 /// The message of a panic.
 fn panic_message(body: impl FnOnce() + std::panic::UnwindSafe) -> String {
@@ -47,11 +48,7 @@ fn differences_between_nodes_are_described() {
 }
 
 fn with_siren(builder: Builder) -> Builder {
-    let siren = |context: RoleContext| async move {
-        context.stopped().await;
-        Ok(())
-    };
-    builder.role_kind("siren", siren).role(RoleSpec::new("siren"))
+    builder.role_kind("siren", idle).role(RoleSpec::new("siren"))
 }
 
 #[test]

@@ -9,7 +9,7 @@ use unisono::{
 };
 
 use super::*;
-use crate::workloads::sample;
+use crate::workloads::{idle, sample};
 
 const GATES: usize = 9;
 
@@ -18,13 +18,8 @@ fn gate(number: usize) -> String {
 }
 
 fn setup(builder: Builder) -> Builder {
-    let gate_task = |context: RoleContext| async move {
-        context.stopped().await;
-        Ok(())
-    };
-    (1..=GATES).fold(builder.role_kind("gate", gate_task), |builder, number| {
-        builder.role(RoleSpec::new(gate(number)).kind("gate"))
-    })
+    (1..=GATES)
+        .fold(builder.role_kind("gate", idle), |builder, number| builder.role(RoleSpec::new(gate(number)).kind("gate")))
 }
 
 /// The host of each gate.

@@ -11,9 +11,8 @@ use unisono::{
 };
 
 use super::*;
-use crate::workloads::sample;
+use crate::workloads::{SECOND, sample};
 
-const SECOND: Duration = Duration::from_secs(1);
 const THREE_NODES: [&str; 3] = ["larry", "gary", "jerry"];
 
 /// The numbers of started and finished jobs.

@@ -21,8 +21,7 @@ use unisono::Builder;
 use unisono::testkit::{NetworkRule, TestCluster};
 use unisono::{Cluster, Lww, RoleContext, RoleSpec, Status, Table};
 
-/// A timeout in virtual time, longer than any step here.
-const LONG: Duration = Duration::from_secs(60);
+use crate::workloads::LONG;
 
 type Cars = Table<String, Lww<u32>>;
 

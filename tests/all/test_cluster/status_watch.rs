@@ -4,16 +4,14 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 use unisono::testkit::TestCluster;
-use unisono::{Builder, RoleContext, RoleSpec};
+use unisono::{Builder, RoleSpec};
+
+use crate::workloads::idle;
 
 #[test]
 fn status_watches_give_only_changes_and_end_with_the_node() {
     TestCluster::run(1, |cluster| async move {
-        let gate = |context: RoleContext| async move {
-            context.stopped().await;
-            Ok(())
-        };
-        let set_up = move |builder: Builder| builder.role_kind("gate", gate).role(RoleSpec::new("gate"));
+        let set_up = move |builder: Builder| builder.role_kind("gate", idle).role(RoleSpec::new("gate"));
         cluster.start("larry", set_up).await.unwrap();
         cluster.settle().await.unwrap();
         let gary = cluster.start("gary", set_up).await.unwrap();

@@ -14,7 +14,8 @@ use unisono::testkit::TestCluster;
 use unisono::timer::Every;
 use unisono::{Builder, Cluster, RoleContext, RoleSpec};
 
-const SECOND: Duration = Duration::from_secs(1);
+use crate::workloads::SECOND;
+
 const NAMES: [&str; 3] = ["n1", "n2", "n3"];
 
 /// The work of one tick.

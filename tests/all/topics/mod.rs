@@ -12,9 +12,8 @@ use unisono::testkit::{NetworkRule, TestCluster};
 use unisono::topic::{Missed, Subscription, Topic, TopicError};
 use unisono::{Builder, Cluster};
 
-/// A timeout in virtual time, longer than any step here.
-const LONG: Duration = Duration::from_secs(60);
-const SECOND: Duration = Duration::from_secs(1);
+use crate::workloads::{LONG, SECOND};
+
 const MILLISECOND: Duration = Duration::from_millis(1);
 
 async fn start_three(cluster: &TestCluster, setup: impl Fn(Builder) -> Builder + 'static) -> [Cluster; 3] {

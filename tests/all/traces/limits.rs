@@ -6,9 +6,10 @@ use tracing_opentelemetry::OpenTelemetrySpanExt as _;
 use unisono::error::{MessageError, TopicError};
 use unisono::internal::engine::Features;
 use unisono::testkit::NodeOptions;
-use unisono::{Cluster, RoleContext, RoleSpec};
+use unisono::{Cluster, RoleSpec};
 
 use super::*;
+use crate::workloads::idle;
 
 #[test]
 fn outside_a_span_there_are_no_more_bytes() {
@@ -91,11 +92,7 @@ fn a_released_node_is_sent_none() {
 #[test]
 fn a_cast_that_waited_loses_its_context_on_the_way_to_a_released_successor() {
     traced(async |cluster, exported| {
-        let deaf = |context: RoleContext| async move {
-            context.stopped().await;
-            Ok(())
-        };
-        let new = cluster.start("new", move |it| it.role_kind("desk", deaf).role(RoleSpec::new("desk"))).await.unwrap();
+        let new = cluster.start("new", move |it| it.role_kind("desk", idle).role(RoleSpec::new("desk"))).await.unwrap();
         cluster.settle().await.unwrap();
         in_request(async { new.role::<Desk>("desk").cast(()).unwrap() }).await;
         start_released(cluster).await;

@@ -8,6 +8,7 @@ use unisono::role::{Message, RoleProtocol};
 use unisono::{DistrServer, Lww, RoleContext, RoleSpec};
 
 use super::*;
+use crate::workloads::idle;
 
 /// What a handler that takes an `R` makes of a value.
 async fn read_as<R>(node: &Cluster, written: impl Serialize) -> Result<R, MessageError>
@@ -149,12 +150,8 @@ impl<V: Version> RoleProtocol for Slow<V> {
 #[test]
 fn a_call_that_waited_at_a_new_node_reaches_its_released_successor() {
     TestCluster::run(1, |cluster| async move {
-        let deaf = |context: RoleContext| async move {
-            context.stopped().await;
-            Ok(())
-        };
         let host =
-            cluster.start("host", move |it| it.role_kind("slow", deaf).role(RoleSpec::new("slow"))).await.unwrap();
+            cluster.start("host", move |it| it.role_kind("slow", idle).role(RoleSpec::new("slow"))).await.unwrap();
         let caller = cluster.start("caller", |builder| builder).await.unwrap();
         cluster.settle().await.unwrap();
         let call =

@@ -10,6 +10,7 @@ use unisono::security::Key;
 use unisono::{Builder, Cluster, Lww, RoleContext, RoleSpec, Table};
 
 use super::{POLL_INTERVAL, TIMEOUT};
+use crate::workloads::idle;
 
 /// Indexes in [`Nodes::all`]. larry receives the inputs. They are sent in the name of harry, and are about gary.
 pub(super) const LARRY: usize = 0;
@@ -60,12 +61,8 @@ impl Nodes {
 
     /// A node of this cluster, without peers.
     pub(super) fn builder(&self, node: &str) -> Builder {
-        let gate = |context: RoleContext| async move {
-            context.stopped().await;
-            Ok(())
-        };
         let builder = Cluster::builder().name(&self.name).node(node).port(0).preset(Preset::Lan);
-        self.key.iter().cloned().fold(builder, Builder::key).role_kind(GATE, gate).role(RoleSpec::new(GATE))
+        self.key.iter().cloned().fold(builder, Builder::key).role_kind(GATE, idle).role(RoleSpec::new(GATE))
     }
 
     /// Starts a node whose only peer is the first one.

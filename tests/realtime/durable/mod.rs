@@ -14,7 +14,7 @@ use unisono::config::Settings;
 use unisono::internal::persistence::{DataFile, Directory};
 use unisono::{Builder, Cluster, Counter, Event, Lww, Table, TableConfig};
 
-use crate::ports::reserved_port;
+use crate::support::ports::reserved_port;
 use crate::support::scratch::ScratchDir;
 
 const TIMEOUT: Duration = Duration::from_secs(60);

@@ -12,10 +12,10 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use unisono::config::FoundingConfig;
 
 use super::*;
+use crate::harness::process::Process;
 use crate::reports::{next_report, report};
 use crate::support::child::{rerun, test_name};
 use crate::support::print_uncaptured;
-use crate::support::process::Process;
 
 /// In the environment of a child: its number, the first of three ports, and the directory.
 const CHILD_ENV: &str = "DURABLE_TEST_CHILD";

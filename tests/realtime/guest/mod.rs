@@ -21,7 +21,8 @@ use unisono::config::{MonitorConfig, TimingConfig};
 use unisono::role::{Message, RoleProtocol, RoleRef, RoleResult};
 use unisono::{Builder, Cluster, Lww, RoleContext, RoleSpec, Table};
 
-const SECOND: Duration = Duration::from_secs(1);
+use crate::workloads::SECOND;
+
 /// A timeout, longer than any step here.
 const LONG: Duration = Duration::from_secs(30);
 

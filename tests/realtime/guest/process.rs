@@ -4,9 +4,9 @@ use std::io::Read;
 use std::sync::mpsc;
 
 use super::*;
+use crate::harness::process::Process;
 use crate::reports::{next_report, report};
 use crate::support::child::{rerun, test_name};
-use crate::support::process::Process;
 
 /// In the environment of a child: `test` or `peer`.
 const PART_ENV: &str = "UNISONO_GUEST_PART";

@@ -7,7 +7,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, timeout};
 use unisono::discovery::{Kubernetes, KubernetesConfig, KubernetesSource, Lookup, StrategyContext};
 
-use crate::views::TIMEOUT;
+use crate::support::views::TIMEOUT;
 use server::{OpenBody, Server};
 
 mod server;

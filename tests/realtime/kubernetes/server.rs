@@ -19,7 +19,7 @@ use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 
 use crate::support::scratch::ScratchDir;
-use crate::views::TIMEOUT;
+use crate::support::views::TIMEOUT;
 
 /// A server on the loopback network, and a service account that trusts it. Dropping it removes both.
 pub(super) struct Server {

@@ -18,7 +18,8 @@ use unisono::{
     role::{Message, RoleProtocol},
 };
 
-const SECOND: Duration = Duration::from_secs(1);
+use crate::workloads::SECOND;
+
 /// A timeout, longer than any step here.
 const LONG: Duration = Duration::from_secs(30);
 

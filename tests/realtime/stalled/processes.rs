@@ -3,9 +3,9 @@
 use unisono::config::TimingConfig;
 
 use super::*;
+use crate::harness::process::Process;
 use crate::reports::{next_report, report};
 use crate::support::child::{rerun, test_name};
-use crate::support::process::Process;
 
 /// Set in the environment of the child process.
 const CHILD_ENV: &str = "UNISONO_STALLED_CHILD";

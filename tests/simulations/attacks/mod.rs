@@ -19,8 +19,7 @@ use unisono::role::PartitionPolicy;
 use unisono::testkit::{Attacker, NodeIndex, NodeOptions, Simulation};
 use unisono::{NodeId, ReplicaId, RoleSpec};
 
-const SECOND: Duration = Duration::from_secs(1);
-const HOUR: Duration = Duration::from_secs(3_600);
+use crate::workloads::{HOUR, SECOND};
 
 /// The numbers of messages between engines, as in `src/engine/protocol/message.rs`.
 const DIGEST: u32 = 0;

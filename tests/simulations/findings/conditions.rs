@@ -315,7 +315,7 @@ async fn wrong_clock(cluster: &TestCluster) -> DuringAndAfter {
 }
 
 async fn bad_key_file(cluster: &TestCluster) -> DuringAndAfter {
-    let directory = crate::scratch::ScratchDir::new("findings");
+    let directory = crate::support::scratch::ScratchDir::new("findings");
     std::fs::create_dir_all(&*directory).unwrap();
     let (path, key) = (directory.join("keys"), Key::generate().unwrap().expose_base64());
     std::fs::write(&path, &key).unwrap();

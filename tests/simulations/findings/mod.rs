@@ -13,7 +13,7 @@ use unisono::doctor::{Check, Finding};
 use unisono::testkit::TestCluster;
 use unisono::{Builder, Cluster, RoleContext, RoleSpec};
 
-const SECOND: Duration = Duration::from_secs(1);
+use crate::workloads::SECOND;
 
 /// A fault of the application. It is there until it is repaired.
 #[derive(Clone, Default)]

@@ -9,7 +9,7 @@ use unisono::testkit::{NodeOptions, Skew};
 
 use super::conditions::{Cart, try_provoke};
 use super::*;
-use crate::scratch::ScratchDir;
+use crate::support::scratch::ScratchDir;
 use crate::web_nodes::{join, non_voter};
 use crate::workloads::jobs::{Reminder, Wish, Work, reminder, reminder_spec};
 use crate::workloads::saved::site::Site;

@@ -12,9 +12,7 @@ use unisono::testkit::{TableName, TestCluster};
 use unisono::{Builder, Cluster, Lww, ReplicaId, RoleContext, RoleSpec, Table};
 
 use crate::workloads::durable::store_of;
-
-const MS: Duration = Duration::from_millis(1);
-const MINUTE: Duration = Duration::from_secs(60);
+use crate::workloads::{MINUTE, MS};
 
 fn cars(node: &Cluster) -> Table<u32, Lww<u32>> {
     node.table("cars").unwrap()

@@ -9,8 +9,7 @@ use unisono::internal::roles::{Balance, RoleSpec};
 use unisono::testkit::{NodeIndex, Rng, Simulation};
 
 use super::scenarios::options;
-
-const SECOND: Duration = Duration::from_secs(1);
+use crate::workloads::SECOND;
 
 /// What must hold at every step.
 #[derive(Default)]

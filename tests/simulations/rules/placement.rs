@@ -1,13 +1,10 @@
 //! Where twenty roles run: on five nodes when one dies, while nodes join one after the other, and when a node is busy.
 
-use std::time::Duration;
-
 use unisono::internal::roles::RoleSpec;
 use unisono::testkit::{NodeIndex, NodeOptions, Simulation};
 
 use super::scenarios::options;
-
-const SECOND: Duration = Duration::from_secs(1);
+use crate::workloads::SECOND;
 
 /// Twenty roles. Their names depend on the seed, and so do their places.
 struct PlacementFixture {

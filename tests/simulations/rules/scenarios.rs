@@ -9,7 +9,7 @@ use unisono::internal::store::TableName;
 use unisono::testkit::Skew;
 use unisono::testkit::{Delay, Habits, NetworkRule, NodeIndex, NodeOptions, Simulation};
 
-const SECOND: Duration = Duration::from_secs(1);
+use crate::workloads::SECOND;
 
 pub(super) fn options(name: &str) -> NodeOptions {
     NodeOptions::named(name)

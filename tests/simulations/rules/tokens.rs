@@ -1,12 +1,10 @@
 //! A new fencing token must be above all earlier ones, also those whose row was removed in favour of a higher token.
 
-use std::time::Duration;
-
 use unisono::internal::store::TableName;
 use unisono::testkit::{NodeIndex, NodeOptions, Simulation};
 use unisono::{RoleSpec, role::FencingToken};
 
-const SECOND: Duration = Duration::from_secs(1);
+use crate::workloads::SECOND;
 
 /// The token of a node's instance, as that node reports it.
 fn token(simulation: &Simulation, node: NodeIndex) -> Option<FencingToken> {

@@ -35,7 +35,8 @@ use std::time::Duration;
 use unisono::internal::store::TableName;
 use unisono::testkit::{NodeIndex, NodeOptions, Simulation};
 
-const SECOND: Duration = Duration::from_secs(1);
+use crate::workloads::SECOND;
+
 const MILLISECOND: Duration = Duration::from_millis(1);
 
 fn lot() -> TableName {

@@ -11,11 +11,11 @@ use unisono::testkit::Rng;
 
 use super::nemesis::Fault;
 use super::tables::Kind;
+use crate::transfer_workload::{Account, account_spec, transfer, transfer_spec};
 use crate::workloads::jobs::{Reminder, queue_spec, reminder_spec, with_queue};
 use crate::workloads::saved::Ledger;
 use crate::workloads::saved::site::{FIVE_MINUTES, with_gate};
 use crate::workloads::status_readers::with_idle_roles;
-use crate::workloads::transfers::{Account, account_spec, transfer, transfer_spec};
 
 pub(super) const EVICT_AFTER: Duration = Duration::from_secs(20);
 pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(10);

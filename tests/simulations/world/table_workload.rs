@@ -15,8 +15,8 @@ use super::setup::Setup;
 use super::table_history::{DiskAge, History, Promises, Write};
 use super::tables::{ITEMS_PER_COUNTER, Item, Kind, SHARED_KEYS, Tables, open_durable};
 use crate::excuses;
-use crate::workloads::SECOND;
 use crate::workloads::durable::store_of;
+use crate::workloads::{SECOND, idle};
 
 /// The index of a node, and the token with which a role has started there.
 type SeenToken = (usize, FencingToken);
@@ -67,15 +67,10 @@ pub(super) struct TableUser {
 pub(super) fn with_roles(builder: Builder, setup: &Setup, host: usize, tokens: Sender<SeenToken>) -> Builder {
     let report_token = move |context: RoleContext| {
         let _ = tokens.send((host, context.token()));
-        run_until_stopped(context)
+        idle(context)
     };
-    let builder = builder.role_kind("job", run_until_stopped).role_kind("token", report_token);
+    let builder = builder.role_kind("job", idle).role_kind("token", report_token);
     if setup.has_token_role { builder.role(RoleSpec::new("token")) } else { builder }
-}
-
-async fn run_until_stopped(context: RoleContext) -> unisono::role::RoleResult {
-    context.stopped().await;
-    Ok(())
 }
 
 impl World {

@@ -5,7 +5,7 @@ use tokio::task::JoinSet;
 use super::fault_log::{Harm, HurtKind};
 use super::hosts::{Host, MS, World};
 use super::setup::Disks;
-use crate::workloads::transfers::{Account, MAX_BALANCE, account, deposit, payment, sum_at_rest};
+use crate::transfer_workload::{Account, MAX_BALANCE, account, deposit, payment, sum_at_rest};
 use crate::workloads::{LONG, SECOND};
 
 /// The last account refuses about half of its credits.

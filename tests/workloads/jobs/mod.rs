@@ -1,6 +1,6 @@
 //! A queue and an entity with an alarm that note each run, so that each loss and each repetition shows.
 
-pub(crate) mod rules;
+pub mod rules;
 
 use std::cell::RefCell;
 use std::time::Duration;
@@ -20,46 +20,46 @@ thread_local! {
 
 /// One attempt of a job, or one call of an alarm.
 #[derive(Clone, Debug)]
-pub(crate) struct Run {
-    pub(crate) id: u32,
-    pub(crate) node: String,
+pub struct Run {
+    pub id: u32,
+    pub node: String,
     /// Zero for an alarm.
-    pub(crate) attempt: u32,
-    pub(crate) began: Instant,
+    pub attempt: u32,
+    pub began: Instant,
     /// Whether it began before its time, by the time of the cluster.
-    pub(crate) is_early: bool,
+    pub is_early: bool,
     /// When it returned, and whether it succeeded.
-    pub(crate) end: Option<(Instant, bool)>,
+    pub end: Option<(Instant, bool)>,
 }
 
 impl Run {
-    pub(crate) fn has_succeeded(&self) -> bool {
+    pub fn has_succeeded(&self) -> bool {
         matches!(self.end, Some((_, true)))
     }
 
-    pub(crate) fn has_failed(&self) -> bool {
+    pub fn has_failed(&self) -> bool {
         matches!(self.end, Some((_, false)))
     }
 }
 
-pub(crate) fn forget_runs() {
+pub fn forget_runs() {
     RUNS.take();
 }
 
-pub(crate) fn all_runs() -> Vec<Run> {
+pub fn all_runs() -> Vec<Run> {
     RUNS.with_borrow(Vec::clone)
 }
 
-pub(crate) fn runs(id: u32) -> Vec<Run> {
+pub fn runs(id: u32) -> Vec<Run> {
     RUNS.with_borrow(|runs| runs.iter().filter(|run| run.id == id).cloned().collect())
 }
 
-pub(crate) fn successes(id: u32) -> usize {
+pub fn successes(id: u32) -> usize {
     runs(id).iter().filter(|run| run.has_succeeded()).count()
 }
 
 /// Waits on virtual time. Returns whether the condition held within this time.
-pub(crate) async fn holds_within(limit: Duration, mut condition: impl FnMut() -> bool) -> bool {
+pub async fn holds_within(limit: Duration, mut condition: impl FnMut() -> bool) -> bool {
     let began = Instant::now();
     while !condition() {
         if began.elapsed() > limit {
@@ -72,28 +72,28 @@ pub(crate) async fn holds_within(limit: Duration, mut condition: impl FnMut() ->
 
 /// What a job or an alarm does.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Work {
-    pub(crate) id: u32,
-    pub(crate) takes: Duration,
+pub struct Work {
+    pub id: u32,
+    pub takes: Duration,
     /// So many runs fail before one succeeds. The second failure is a panic.
-    pub(crate) failures: usize,
-    pub(crate) not_before: WallTime,
+    pub failures: usize,
+    pub not_before: WallTime,
 }
 
 impl Work {
-    pub(crate) fn new(id: u32) -> Self {
+    pub fn new(id: u32) -> Self {
         Self { id, ..Self::default() }
     }
 
-    pub(crate) fn taking(self, takes: Duration) -> Self {
+    pub fn taking(self, takes: Duration) -> Self {
         Self { takes, ..self }
     }
 
-    pub(crate) fn failing(self, failures: usize) -> Self {
+    pub fn failing(self, failures: usize) -> Self {
         Self { failures, ..self }
     }
 
-    pub(crate) async fn run(self, cluster: &Cluster, attempt: u32) -> RoleResult {
+    pub async fn run(self, cluster: &Cluster, attempt: u32) -> RoleResult {
         let failures = if self.failures == 0 { 0 } else { runs(self.id).iter().filter(|run| run.has_failed()).count() };
         let is_early = cluster.now() < self.not_before;
         let run =
@@ -113,7 +113,7 @@ impl Work {
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Reminder {
+pub struct Reminder {
     work: Work,
     /// How often the alarm sets itself again.
     repeats: u32,
@@ -122,7 +122,7 @@ pub(crate) struct Reminder {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) enum Wish {
+pub enum Wish {
     Remind(Work, Duration),
     RemindAt(Work, WallTime),
     /// With a pause of one second.
@@ -183,26 +183,26 @@ impl SavedEntity for Reminder {
     }
 }
 
-pub(crate) fn keyed(id: u32) -> JobOptions {
+pub fn keyed(id: u32) -> JobOptions {
     JobOptions::new().key(id.to_string())
 }
 
-pub(crate) fn queue_spec() -> QueueSpec {
+pub fn queue_spec() -> QueueSpec {
     QueueSpec::new("work").shards(1).backoff(Duration::from_millis(100), Duration::from_secs(1))
 }
 
-pub(crate) fn reminder_spec() -> EntitySpec {
+pub fn reminder_spec() -> EntitySpec {
     EntitySpec::new("reminder").shards(1)
 }
 
-pub(crate) fn with_queue(builder: Builder, spec: QueueSpec) -> Builder {
+pub fn with_queue(builder: Builder, spec: QueueSpec) -> Builder {
     builder.job_queue(spec, |work: Work, job: JobContext| async move { work.run(job.cluster(), job.attempt()).await })
 }
 
-pub(crate) fn queue(node: &Cluster) -> Jobs<Work> {
+pub fn queue(node: &Cluster) -> Jobs<Work> {
     node.jobs("work").unwrap()
 }
 
-pub(crate) fn reminder(node: &Cluster, key: u32) -> SavedRef<Reminder> {
+pub fn reminder(node: &Cluster, key: u32) -> SavedRef<Reminder> {
     node.saved_entity("reminder", &key).unwrap()
 }

@@ -15,7 +15,7 @@ use super::{
 use crate::workloads::{LONG, SECOND};
 
 /// Starts `host`, which runs all shards, and `next`, which can take them over. Returns `third`, a mere witness.
-pub(crate) async fn open_office(cluster: &TestCluster, jobs: QueueSpec, reminders: EntitySpec) -> Cluster {
+pub async fn open_office(cluster: &TestCluster, jobs: QueueSpec, reminders: EntitySpec) -> Cluster {
     forget_runs();
     for name in ["host", "next", "third"] {
         let (jobs, reminders) = (jobs.clone(), reminders.clone());
@@ -42,7 +42,7 @@ fn in_office(seed: u64, story: impl AsyncFnOnce(&TestCluster, Cluster)) -> Resul
     Ok(())
 }
 
-pub(crate) fn alarm_is_cleared_while_its_host_is_frozen(seed: u64) -> Result<(), String> {
+pub fn alarm_is_cleared_while_its_host_is_frozen(seed: u64) -> Result<(), String> {
     in_office(seed, async |cluster, third| {
         reminder(&third, 1).call(Wish::Remind(Work::new(1), 20 * SECOND)).await.unwrap();
         cluster.freeze("host");
@@ -57,7 +57,7 @@ pub(crate) fn alarm_is_cleared_while_its_host_is_frozen(seed: u64) -> Result<(),
     })
 }
 
-pub(crate) fn job_is_cancelled_while_its_host_is_frozen(seed: u64) -> Result<(), String> {
+pub fn job_is_cancelled_while_its_host_is_frozen(seed: u64) -> Result<(), String> {
     in_office(seed, async |cluster, third| {
         queue(&third).enqueue_with(&Work::new(1), keyed(1).delay(20 * SECOND)).await.unwrap();
         cluster.freeze("host");
@@ -70,7 +70,7 @@ pub(crate) fn job_is_cancelled_while_its_host_is_frozen(seed: u64) -> Result<(),
     })
 }
 
-pub(crate) fn job_is_cancelled_while_its_host_is_evicted(seed: u64) -> Result<(), String> {
+pub fn job_is_cancelled_while_its_host_is_evicted(seed: u64) -> Result<(), String> {
     in_office(seed, async |cluster, third| {
         queue(&third).enqueue_with(&Work::new(1), keyed(1).delay(20 * SECOND)).await.unwrap();
         cluster.freeze("host");
@@ -85,7 +85,7 @@ pub(crate) fn job_is_cancelled_while_its_host_is_evicted(seed: u64) -> Result<()
 }
 
 /// The keeper has asked its witnesses before it counts the attempt, and finds their answers when it wakes.
-pub(crate) fn keeper_is_frozen_before_its_grant_arrives(seed: u64) -> Result<(), String> {
+pub fn keeper_is_frozen_before_its_grant_arrives(seed: u64) -> Result<(), String> {
     in_office(seed, async |cluster, third| {
         queue(&third).enqueue_with(&Work::new(1), keyed(1).delay(25 * SECOND)).await.unwrap();
         cluster.advance(24 * SECOND).await;
@@ -103,7 +103,7 @@ pub(crate) fn keeper_is_frozen_before_its_grant_arrives(seed: u64) -> Result<(),
 }
 
 /// The successor has not asked all members that the keeper knew, so it rules out no version of the keeper.
-pub(crate) fn job_is_finished_while_its_keeper_and_a_witness_are_frozen(seed: u64) -> Result<(), String> {
+pub fn job_is_finished_while_its_keeper_and_a_witness_are_frozen(seed: u64) -> Result<(), String> {
     in_office(seed, async |cluster, third| {
         queue(&third).enqueue_with(&Work::new(1), keyed(1).delay(5 * SECOND)).await.unwrap();
         cluster.advance(SECOND).await;
@@ -120,10 +120,7 @@ pub(crate) fn job_is_finished_while_its_keeper_and_a_witness_are_frozen(seed: u6
 
 /// Seed 81002381 of the trials with web nodes. The keeper wakes with the first attempt of an enqueue in its socket.
 /// With the preset `local`, the whole freeze lasts less than a second.
-pub(crate) fn job_is_enqueued_and_cancelled_while_its_keeper_is_frozen(
-    seed: u64,
-    preset: Preset,
-) -> Result<(), String> {
+pub fn job_is_enqueued_and_cancelled_while_its_keeper_is_frozen(seed: u64, preset: Preset) -> Result<(), String> {
     in_office(seed, async |cluster, third| {
         for name in ["host", "next", "third"] {
             cluster.node(name).set_timing(preset, &TimingConfig::default()).await.unwrap();
@@ -140,14 +137,14 @@ pub(crate) fn job_is_enqueued_and_cancelled_while_its_keeper_is_frozen(
     })
 }
 
-pub(crate) fn alarm_fails_once(seed: u64) -> Result<(), String> {
+pub fn alarm_fails_once(seed: u64) -> Result<(), String> {
     in_office(seed, async |_, third| {
         reminder(&third, 1).call(Wish::Remind(Work::new(1).failing(1), SECOND)).await.unwrap();
         assert!(holds_within(10 * SECOND, || successes(1) == 1).await, "it is lost");
     })
 }
 
-pub(crate) fn host_dies_while_a_job_runs(seed: u64) -> Result<(), String> {
+pub fn host_dies_while_a_job_runs(seed: u64) -> Result<(), String> {
     in_office(seed, async |cluster, third| {
         queue(&third).enqueue(&Work::new(1).taking(SECOND)).await.unwrap();
         cluster.advance(SECOND / 2).await;
@@ -159,7 +156,7 @@ pub(crate) fn host_dies_while_a_job_runs(seed: u64) -> Result<(), String> {
 }
 
 /// The keeper pauses until the turn of the other worker has come.
-pub(crate) fn two_workers_ask_for_one_job(seed: u64) -> Result<(), String> {
+pub fn two_workers_ask_for_one_job(seed: u64) -> Result<(), String> {
     in_office(seed, async |cluster, third| {
         queue(&third).enqueue_with(&Work::new(1).taking(SECOND), keyed(1).delay(SECOND / 10)).await.unwrap();
         cluster.advance(SECOND / 20).await;
@@ -191,8 +188,7 @@ async fn lose_host_during_delivery(cluster: &TestCluster, delay: Duration) {
 }
 
 /// The queue has finished the job when the successor of the entity delivers it again.
-#[expect(clippy::unnecessary_wraps, reason = "the signature of a scenario")]
-pub(crate) fn host_dies_before_it_hears_of_its_delivery(seed: u64) -> Result<(), String> {
+pub fn host_dies_before_it_hears_of_its_delivery(seed: u64) -> Result<(), String> {
     TestCluster::run(seed, |cluster| async move {
         lose_host_during_delivery(&cluster, Duration::ZERO).await;
         assert!(holds_within(SECOND, || successes(1) == 1).await);
@@ -204,8 +200,7 @@ pub(crate) fn host_dies_before_it_hears_of_its_delivery(seed: u64) -> Result<(),
 }
 
 /// A job without a delay is finished before the stop.
-#[expect(clippy::unnecessary_wraps, reason = "the signature of a scenario")]
-pub(crate) fn all_stop_while_a_job_is_delivered(seed: u64, delay: Duration) -> Result<(), String> {
+pub fn all_stop_while_a_job_is_delivered(seed: u64, delay: Duration) -> Result<(), String> {
     TestCluster::run(seed, |cluster| async move {
         lose_host_during_delivery(&cluster, delay).await;
         cluster.advance(SECOND / 5).await;

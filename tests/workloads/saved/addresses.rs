@@ -1,17 +1,13 @@
 //! Starts without discovery: only the addresses on the disks lead to the members.
 
-use std::time::Duration;
-
 use unisono::testkit::NetworkRule;
 
 use super::site::{FIVE_MINUTES, NAMES};
 use super::starts::at_site;
-use crate::workloads::{LONG, SECOND};
-
-const MS: Duration = Duration::from_millis(1);
+use crate::workloads::{LONG, MS, SECOND};
 
 /// No node finds another one, except at a stored address.
-pub(crate) fn switch_is_up_after_the_hosts(seed: u64) -> Result<(), String> {
+pub fn switch_is_up_after_the_hosts(seed: u64) -> Result<(), String> {
     at_site(seed, std::convert::identity, async |site| {
         site.open(&NAMES).await;
         site.unplug(&NAMES);
@@ -26,7 +22,7 @@ pub(crate) fn switch_is_up_after_the_hosts(seed: u64) -> Result<(), String> {
 }
 
 /// Each ends when it has the goodbye of the other, and before it has found that one Down.
-pub(crate) fn all_leave_at_once(seed: u64) -> Result<(), String> {
+pub fn all_leave_at_once(seed: u64) -> Result<(), String> {
     at_site(seed, std::convert::identity, async |site| {
         let with_disk = |builder: unisono::Builder| builder.data_dir("/data");
         let [a, b] = site.cluster.start_all(["a", "b"], with_disk).await.unwrap();
@@ -40,7 +36,7 @@ pub(crate) fn all_leave_at_once(seed: u64) -> Result<(), String> {
 }
 
 /// The node without a disk is in no list. Only its address leads to it.
-pub(crate) fn cluster_stops_just_after_a_join(seed: u64) -> Result<(), String> {
+pub fn cluster_stops_just_after_a_join(seed: u64) -> Result<(), String> {
     at_site(seed, std::convert::identity, async |site| {
         site.open(&["a"]).await;
         site.caller("web").start().await.unwrap().wait_ready(LONG).await.unwrap();
@@ -54,7 +50,7 @@ pub(crate) fn cluster_stops_just_after_a_join(seed: u64) -> Result<(), String> {
 }
 
 /// While it waits, a node that had left takes over a list without its own disk. It also stores an address that is gone.
-pub(crate) fn unlisted_disk_restarts(seed: u64) -> Result<(), String> {
+pub fn unlisted_disk_restarts(seed: u64) -> Result<(), String> {
     at_site(seed, super::site::Site::patient, async |site| {
         site.open(&NAMES).await;
         for name in NAMES {

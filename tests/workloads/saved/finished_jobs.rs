@@ -1,18 +1,14 @@
 //! Starts in which an old disk still has jobs that other nodes have finished.
 
-use std::time::Duration;
-
 use unisono::job::JobOptions;
 
 use super::site::{NAMES, Site};
 use super::starts::at_site;
 use crate::workloads::jobs::{Work, holds_within, queue, runs, successes};
-use crate::workloads::{LONG, SECOND};
-
-const MS: Duration = Duration::from_millis(1);
+use crate::workloads::{LONG, MS, SECOND};
 
 /// The node that left last has finished the jobs, and has long removed their rows.
-pub(crate) fn old_disk_waits_behind_a_cut(seed: u64) -> Result<(), String> {
+pub fn old_disk_waits_behind_a_cut(seed: u64) -> Result<(), String> {
     const JOBS: u32 = 10;
     at_site(seed, Site::patient, async |site| {
         site.open(&["a", "b"]).await;
@@ -47,7 +43,7 @@ async fn leave_one_by_one_during_jobs(site: &Site, jobs: u32) {
 }
 
 /// The old disk is merged beside a sponsor that may not have the context of the last disk yet.
-pub(crate) fn old_disk_joins_just_after_the_last_one(seed: u64) -> Result<(), String> {
+pub fn old_disk_joins_just_after_the_last_one(seed: u64) -> Result<(), String> {
     const JOBS: u32 = 10;
     at_site(seed, Site::patient, async |site| {
         leave_one_by_one_during_jobs(site, JOBS).await;
@@ -62,7 +58,7 @@ pub(crate) fn old_disk_joins_just_after_the_last_one(seed: u64) -> Result<(), St
 }
 
 /// The old disk has founded a cluster of its own.
-pub(crate) fn old_disk_follows_the_last_one(seed: u64) -> Result<(), String> {
+pub fn old_disk_follows_the_last_one(seed: u64) -> Result<(), String> {
     const JOBS: u32 = 10;
     at_site(seed, Site::patient, async |site| {
         leave_one_by_one_during_jobs(site, JOBS).await;
@@ -78,7 +74,7 @@ pub(crate) fn old_disk_follows_the_last_one(seed: u64) -> Result<(), String> {
 }
 
 /// The node that left last runs the jobs. The shards of the other one are older, or have the higher tokens.
-pub(crate) fn old_disk_arrives_during_jobs(seed: u64) -> Result<(), String> {
+pub fn old_disk_arrives_during_jobs(seed: u64) -> Result<(), String> {
     const JOBS: u32 = 2;
     at_site(seed, Site::patient, async |site| {
         site.open(&["a", "b"]).await;
@@ -102,7 +98,7 @@ pub(crate) fn old_disk_arrives_during_jobs(seed: u64) -> Result<(), String> {
     })
 }
 
-pub(crate) fn nodes_return_in_the_order_of_their_leaves(seed: u64) -> Result<(), String> {
+pub fn nodes_return_in_the_order_of_their_leaves(seed: u64) -> Result<(), String> {
     const JOBS: u32 = 90;
     at_site(seed, Site::patient, async |site| {
         site.open(&NAMES).await;

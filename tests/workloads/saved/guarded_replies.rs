@@ -1,19 +1,15 @@
 //! For each check of a guarded reply, a history that loses a deposit without it. The caller is `third`.
 
-use std::time::Duration;
-
 use unisono::testkit::NetworkRule;
 
 use super::Order;
 use super::rules::{Bank, in_bank};
-use crate::workloads::SECOND;
-
-const MS: Duration = Duration::from_millis(1);
+use crate::workloads::{MS, SECOND};
 
 /// A query with its reply is shorter than this, and the row of a version is longer.
 const QUERY_BYTES: usize = 150;
 
-pub(crate) fn reply_arrives_without_its_row(seed: u64) -> Result<(), String> {
+pub fn reply_arrives_without_its_row(seed: u64) -> Result<(), String> {
     in_bank(seed, async |bank| {
         let _no_row = bank.cluster.network().add(NetworkRule::largest_datagram(QUERY_BYTES).from(&bank.at("host")));
         bank.begin("third", Order::Deposit(2)).await;
@@ -23,11 +19,11 @@ pub(crate) fn reply_arrives_without_its_row(seed: u64) -> Result<(), String> {
     })
 }
 
-pub(crate) fn only_the_host_knows_of_its_successor(seed: u64) -> Result<(), String> {
+pub fn only_the_host_knows_of_its_successor(seed: u64) -> Result<(), String> {
     in_bank(seed, async |bank| end_call_beside_successor(bank, "host", "third").await)
 }
 
-pub(crate) fn only_the_caller_knows_of_the_successor(seed: u64) -> Result<(), String> {
+pub fn only_the_caller_knows_of_the_successor(seed: u64) -> Result<(), String> {
     in_bank(seed, async |bank| end_call_beside_successor(bank, "third", "host").await)
 }
 

@@ -1,12 +1,12 @@
 //! A saved entity that lists its deposits, so that each loss and each repetition shows.
 
-pub(crate) mod addresses;
-pub(crate) mod finished_jobs;
-pub(crate) mod guarded_replies;
-pub(crate) mod newcomers;
-pub(crate) mod rules;
-pub(crate) mod site;
-pub(crate) mod starts;
+pub mod addresses;
+pub mod finished_jobs;
+pub mod guarded_replies;
+pub mod newcomers;
+pub mod rules;
+pub mod site;
+pub mod starts;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,16 +19,16 @@ use unisono::role::RoleError;
 use super::LONG;
 
 /// The entities with keys from this one on resolve their conflicts.
-pub(crate) const FIRST_MERGING_KEY: u32 = 100;
+pub const FIRST_MERGING_KEY: u32 = 100;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Ledger {
-    pub(crate) deposits: Vec<u32>,
+pub struct Ledger {
+    pub deposits: Vec<u32>,
     merges: bool,
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) enum Order {
+pub enum Order {
     Deposit(u32),
     /// A deposit that takes this long.
     Slow(u32, Duration),
@@ -74,20 +74,20 @@ impl SavedEntity for Ledger {
     }
 }
 
-pub(crate) fn spec() -> EntitySpec {
+pub fn spec() -> EntitySpec {
     EntitySpec::new("ledger").shards(1)
 }
 
-pub(crate) fn ledger(node: &Cluster, key: u32) -> SavedRef<Ledger> {
+pub fn ledger(node: &Cluster, key: u32) -> SavedRef<Ledger> {
     node.saved_entity("ledger", &key).unwrap()
 }
 
-pub(crate) async fn read(node: &Cluster, key: u32) -> Vec<u32> {
+pub async fn read(node: &Cluster, key: u32) -> Vec<u32> {
     ledger(node, key).call_within(Order::Read, LONG).await.unwrap()
 }
 
 /// The deposits in the kept versions of a key.
-pub(crate) fn kept_deposits(node: &Cluster, key: u32) -> BTreeSet<u32> {
+pub fn kept_deposits(node: &Cluster, key: u32) -> BTreeSet<u32> {
     let versions = node.kept_versions::<Ledger>("ledger").unwrap().into_iter().filter(|version| version.key == key);
     versions.flat_map(|version| version.state.unwrap().unwrap_or_default().deposits).collect()
 }

@@ -26,7 +26,7 @@ fn during_pull(seed: u64, rows: u32, story: impl AsyncFnOnce(&Site)) -> Result<(
     })
 }
 
-pub(crate) fn pull_outlasts_the_agreement(seed: u64) -> Result<(), String> {
+pub fn pull_outlasts_the_agreement(seed: u64) -> Result<(), String> {
     during_pull(seed, 100, async |site| {
         site.cluster.node("b").wait_ready(LONG).await.unwrap();
         site.cluster.settle().await.unwrap();
@@ -35,7 +35,7 @@ pub(crate) fn pull_outlasts_the_agreement(seed: u64) -> Result<(), String> {
     })
 }
 
-pub(crate) fn newcomer_freezes(seed: u64) -> Result<(), String> {
+pub fn newcomer_freezes(seed: u64) -> Result<(), String> {
     during_pull(seed, 100, async |site| {
         assert_eq!(site.gate_hosts(), ["a"]);
         site.cluster.freeze("b");
@@ -45,7 +45,7 @@ pub(crate) fn newcomer_freezes(seed: u64) -> Result<(), String> {
 }
 
 /// The rows of the other island need longer than an agreement.
-pub(crate) fn island_arrives_from_afar(seed: u64) -> Result<(), String> {
+pub fn island_arrives_from_afar(seed: u64) -> Result<(), String> {
     at_site(seed, Site::patient, async |site| {
         site.open(&["a", "b"]).await;
         site.cluster.node("b").leave().await.unwrap();
@@ -62,7 +62,7 @@ pub(crate) fn island_arrives_from_afar(seed: u64) -> Result<(), String> {
     })
 }
 
-pub(crate) fn newcomer_gives_up_and_founds(seed: u64) -> Result<(), String> {
+pub fn newcomer_gives_up_and_founds(seed: u64) -> Result<(), String> {
     during_pull(seed, 1_000, async |site| {
         let _firewall = site.cluster.network().add(NetworkRule::no_streams());
         site.cluster.freeze("a");

@@ -1,7 +1,6 @@
 //! For each rule of `src/patterns/entity/saved/DESIGN.md`, the shortest history that loses a deposit without it.
 
 use std::cell::RefCell;
-use std::time::Duration;
 
 use tokio::task::JoinHandle;
 use unisono::entity::EntitySpec;
@@ -9,20 +8,19 @@ use unisono::testkit::{NetworkRule, NodeIndex, Rng, TestCluster};
 use unisono::{Cluster, Lww};
 
 use super::{Ledger, Order, kept_deposits, ledger, read, spec};
-use crate::workloads::{LONG, SECOND};
+use crate::workloads::{LONG, MS, SECOND};
 
 const SHARD: &str = "entity:ledger/0";
-const MS: Duration = Duration::from_millis(1);
 
 /// `host` runs the only shard, `next` can take it over, and `third` is only a witness.
-pub(crate) struct Bank {
-    pub(crate) cluster: TestCluster,
+pub struct Bank {
+    pub cluster: TestCluster,
     /// Each returns its deposit if that was acknowledged.
     calls: RefCell<Vec<JoinHandle<Option<u32>>>>,
 }
 
 impl Bank {
-    pub(crate) async fn open(cluster: TestCluster, spec: EntitySpec, has_disks: bool) -> Self {
+    pub async fn open(cluster: TestCluster, spec: EntitySpec, has_disks: bool) -> Self {
         for name in ["host", "next", "third"] {
             let spec = spec.clone();
             let setup = move |mut builder: unisono::Builder| {
@@ -40,16 +38,16 @@ impl Bank {
         bank
     }
 
-    pub(crate) fn node(&self, name: &str) -> Cluster {
+    pub fn node(&self, name: &str) -> Cluster {
         self.cluster.node(name)
     }
 
-    pub(crate) fn at(&self, name: &str) -> [NodeIndex; 1] {
+    pub fn at(&self, name: &str) -> [NodeIndex; 1] {
         [self.cluster.index(name)]
     }
 
     /// Begins a deposit.
-    pub(crate) fn spawn(&self, node: &str, order: Order) {
+    pub fn spawn(&self, node: &str, order: Order) {
         let (Order::Deposit(id) | Order::Slow(id, _)) = order else { panic!("{order:?} is no deposit") };
         let ledger = ledger(&self.node(node), 7);
         let call = async move { ledger.call_within(order, LONG).await.ok().map(|_| id) };
@@ -57,13 +55,13 @@ impl Bank {
     }
 
     /// Begins a deposit, and lets it reach an entity on its own node.
-    pub(crate) async fn begin(&self, node: &str, order: Order) {
+    pub async fn begin(&self, node: &str, order: Order) {
         self.spawn(node, order);
         self.cluster.advance(MS).await;
     }
 
     /// Makes a deposit, and waits for its answer.
-    pub(crate) async fn deposit(&self, node: &str, id: u32) {
+    pub async fn deposit(&self, node: &str, id: u32) {
         ledger(&self.node(node), 7).call_within(Order::Deposit(id), LONG).await.unwrap();
         self.calls.borrow_mut().push(tokio::spawn(async move { Some(id) }));
     }
@@ -86,7 +84,7 @@ impl Bank {
     }
 
     /// Requires that the entity has each acknowledged deposit once, and that there was no conflict.
-    pub(crate) async fn audit(&self) {
+    pub async fn audit(&self) {
         self.audit_deposits().await;
         assert_eq!(kept_deposits(&self.node("next"), 7).len(), 0, "a conflict is reported");
     }
@@ -116,7 +114,7 @@ pub(super) fn in_bank(seed: u64, story: impl AsyncFnOnce(&Bank)) -> Result<(), S
     Ok(())
 }
 
-pub(crate) fn host_dies_before_its_row_has_left(seed: u64) -> Result<(), String> {
+pub fn host_dies_before_its_row_has_left(seed: u64) -> Result<(), String> {
     in_bank(seed, async |bank| {
         let _cut = bank.cluster.network().add(NetworkRule::cut().from(&bank.at("host")));
         bank.begin("host", Order::Deposit(2)).await;
@@ -127,7 +125,7 @@ pub(crate) fn host_dies_before_its_row_has_left(seed: u64) -> Result<(), String>
 }
 
 /// The old instance takes a call at the moment of the wake.
-pub(crate) fn host_is_frozen(seed: u64) -> Result<(), String> {
+pub fn host_is_frozen(seed: u64) -> Result<(), String> {
     in_bank(seed, async |bank| {
         bank.cluster.freeze("host");
         bank.deposit("third", 2).await;
@@ -139,7 +137,7 @@ pub(crate) fn host_is_frozen(seed: u64) -> Result<(), String> {
 }
 
 /// The witness has slept through the takeover too.
-pub(crate) fn host_and_witness_wake_together(seed: u64) -> Result<(), String> {
+pub fn host_and_witness_wake_together(seed: u64) -> Result<(), String> {
     in_bank(seed, async |bank| {
         bank.cluster.freeze("host");
         bank.cluster.freeze("third");
@@ -154,7 +152,7 @@ pub(crate) fn host_and_witness_wake_together(seed: u64) -> Result<(), String> {
 }
 
 /// No one repeats the call that the old instance takes, so its version stays the later one.
-pub(crate) fn caller_of_the_frozen_host_gives_up(seed: u64) -> Result<(), String> {
+pub fn caller_of_the_frozen_host_gives_up(seed: u64) -> Result<(), String> {
     in_bank(seed, async |bank| {
         bank.cluster.freeze("host");
         bank.await_successor().await;
@@ -167,7 +165,7 @@ pub(crate) fn caller_of_the_frozen_host_gives_up(seed: u64) -> Result<(), String
 }
 
 /// The old instance ends a call when its node has the version of the successor.
-pub(crate) fn host_is_frozen_within_a_call(seed: u64) -> Result<(), String> {
+pub fn host_is_frozen_within_a_call(seed: u64) -> Result<(), String> {
     in_bank(seed, async |bank| {
         let rest = MS * u32::try_from(Rng::new(seed).between(1, 1_000)).unwrap();
         bank.begin("host", Order::Slow(2, 15 * SECOND + rest)).await;
@@ -183,7 +181,7 @@ pub(crate) fn host_is_frozen_within_a_call(seed: u64) -> Result<(), String> {
 }
 
 /// One witness has the only copy. The other one agrees with the successor.
-pub(crate) fn successor_lacks_the_last_row(seed: u64) -> Result<(), String> {
+pub fn successor_lacks_the_last_row(seed: u64) -> Result<(), String> {
     in_bank(seed, async |bank| {
         bank.cluster.start("fourth", |builder| builder).await.unwrap();
         bank.cluster.settle().await.unwrap();
@@ -207,7 +205,7 @@ pub(crate) fn successor_lacks_the_last_row(seed: u64) -> Result<(), String> {
 }
 
 /// Only the successor has the last version, and the third member cannot fetch it for a while.
-pub(crate) fn successor_dies_after_a_read(seed: u64) -> Result<(), String> {
+pub fn successor_dies_after_a_read(seed: u64) -> Result<(), String> {
     in_bank(seed, async |bank| {
         let network = bank.cluster.network();
         let no_repair = network.add(NetworkRule::streams_unanswered().from(&bank.at("third")).to(&bank.at("next")));
@@ -227,7 +225,7 @@ pub(crate) fn successor_dies_after_a_read(seed: u64) -> Result<(), String> {
     })
 }
 
-pub(crate) fn host_dies_after_a_read_in_its_next_term(seed: u64) -> Result<(), String> {
+pub fn host_dies_after_a_read_in_its_next_term(seed: u64) -> Result<(), String> {
     in_bank(seed, async |bank| {
         let network = bank.cluster.network();
         let host = bank.node("host");
@@ -250,7 +248,7 @@ pub(crate) fn host_dies_after_a_read_in_its_next_term(seed: u64) -> Result<(), S
 }
 
 /// The loss may also split the cluster, so conflicts are allowed.
-pub(crate) fn witness_misses_the_token(seed: u64) -> Result<(), String> {
+pub fn witness_misses_the_token(seed: u64) -> Result<(), String> {
     in_bank(seed, async |bank| {
         let network = bank.cluster.network();
         let _no_repair = network.add(NetworkRule::no_streams());
@@ -268,7 +266,7 @@ pub(crate) fn witness_misses_the_token(seed: u64) -> Result<(), String> {
     })
 }
 
-pub(crate) fn host_dies_before_its_answer_has_left(seed: u64) -> Result<(), String> {
+pub fn host_dies_before_its_answer_has_left(seed: u64) -> Result<(), String> {
     in_bank(seed, async |bank| {
         bank.begin("third", Order::Slow(2, 20 * MS)).await;
         bank.cluster.advance(10 * MS).await;
@@ -282,7 +280,7 @@ pub(crate) fn host_dies_before_its_answer_has_left(seed: u64) -> Result<(), Stri
 }
 
 /// The new process stands for a member that has restarted, and has forgotten its promise.
-pub(crate) fn newcomer_joins_the_replaced_host(seed: u64) -> Result<(), String> {
+pub fn newcomer_joins_the_replaced_host(seed: u64) -> Result<(), String> {
     in_bank(seed, async |bank| {
         bank.cluster.freeze("host");
         let apart = bank.cluster.partition(&[&["host"]]);
@@ -299,7 +297,7 @@ pub(crate) fn newcomer_joins_the_replaced_host(seed: u64) -> Result<(), String> 
     })
 }
 
-pub(crate) fn both_sides_answer(seed: u64) -> Result<(), String> {
+pub fn both_sides_answer(seed: u64) -> Result<(), String> {
     in_bank(seed, async |bank| {
         let _apart = bank.cluster.partition(&[&["host"]]);
         bank.deposit("host", 2).await;
@@ -308,8 +306,7 @@ pub(crate) fn both_sides_answer(seed: u64) -> Result<(), String> {
     })
 }
 
-#[expect(clippy::unnecessary_wraps, reason = "the signature of a scenario")]
-pub(crate) fn oldest_disk_starts_first(seed: u64) -> Result<(), String> {
+pub fn oldest_disk_starts_first(seed: u64) -> Result<(), String> {
     TestCluster::run(seed, |cluster| async move {
         let bank = Bank::open(cluster, spec().wait_for_disk(), true).await;
         bank.cluster.advance(2 * SECOND).await;

@@ -9,40 +9,36 @@ use unisono::config::{FoundingConfig, TimingConfig};
 use unisono::entity::EntitySpec;
 use unisono::role::PartitionPolicy;
 use unisono::testkit::TestCluster;
-use unisono::{Builder, Cluster, RoleContext};
+use unisono::{Builder, Cluster};
 
 use super::{Ledger, Order, kept_deposits, ledger, read, spec};
 use crate::workloads::jobs::{forget_runs, holds_within, queue_spec, with_queue};
 use crate::workloads::majority::gate;
-use crate::workloads::{LONG, SECOND};
+use crate::workloads::{LONG, SECOND, idle};
 
 pub(super) const KEY: u32 = 7;
-pub(crate) const NAMES: [&str; 3] = ["a", "b", "c"];
+pub const NAMES: [&str; 3] = ["a", "b", "c"];
 /// What the production checklist chooses.
-pub(crate) const FIVE_MINUTES: Duration = Duration::from_secs(300);
+pub const FIVE_MINUTES: Duration = Duration::from_secs(300);
 
 /// Nodes with disks, a ledger, a queue, and a role that needs a majority.
-pub(crate) struct Site {
-    pub(crate) cluster: TestCluster,
-    pub(crate) spec: EntitySpec,
-    pub(crate) founding: FoundingConfig,
-    pub(crate) timing: TimingConfig,
+pub struct Site {
+    pub cluster: TestCluster,
+    pub spec: EntitySpec,
+    pub founding: FoundingConfig,
+    pub timing: TimingConfig,
     last_deposit: Cell<u32>,
     /// Each returns its deposit if that was acknowledged.
     calls: RefCell<Vec<JoinHandle<Option<u32>>>>,
 }
 
 /// Adds the role `gate`, which needs a majority.
-pub(crate) fn with_gate(builder: Builder) -> Builder {
-    let hold = |context: RoleContext| async move {
-        context.stopped().await;
-        Ok(())
-    };
-    builder.role_kind("gate", hold).role(gate())
+pub fn with_gate(builder: Builder) -> Builder {
+    builder.role_kind("gate", idle).role(gate())
 }
 
 impl Site {
-    pub(crate) fn new(cluster: TestCluster) -> Self {
+    pub fn new(cluster: TestCluster) -> Self {
         forget_runs();
         let spec = spec().wait_for_disk();
         Self {
@@ -55,39 +51,39 @@ impl Site {
         }
     }
 
-    pub(crate) fn patient(mut self) -> Self {
+    pub fn patient(mut self) -> Self {
         self.founding.wait_for_disks = FIVE_MINUTES;
         self
     }
 
-    pub(crate) fn quick_to_evict(mut self) -> Self {
+    pub fn quick_to_evict(mut self) -> Self {
         self.timing.evict_after = Some(10 * SECOND);
         self
     }
 
-    pub(crate) fn with_majority(mut self) -> Self {
+    pub fn with_majority(mut self) -> Self {
         self.spec = self.spec.partition(PartitionPolicy::Majority);
         self
     }
 
     /// A node that only calls.
-    pub(crate) fn caller(&self, name: &str) -> Builder {
+    pub fn caller(&self, name: &str) -> Builder {
         self.cluster.builder(name).founding(self.founding.clone()).timing(self.timing)
     }
 
-    pub(crate) fn host(&self, name: &str) -> Builder {
+    pub fn host(&self, name: &str) -> Builder {
         let builder = self.caller(name).data_dir("/data").saved_entity::<Ledger>(self.spec.clone());
         with_gate(with_queue(builder, queue_spec().shards(3).concurrency(2)))
     }
 
-    pub(crate) async fn start(&self, name: &str) -> Cluster {
+    pub async fn start(&self, name: &str) -> Cluster {
         let node = self.host(name).start().await.unwrap();
         node.wait_ready(LONG).await.unwrap();
         node
     }
 
     /// Starts the nodes of a new cluster, and makes a deposit.
-    pub(crate) async fn open(&self, names: &[&str]) {
+    pub async fn open(&self, names: &[&str]) {
         for name in names {
             self.start(name).await;
         }
@@ -96,27 +92,27 @@ impl Site {
         self.cluster.advance(2 * SECOND).await;
     }
 
-    pub(crate) fn unplug(&self, names: &[&str]) {
+    pub fn unplug(&self, names: &[&str]) {
         for name in names {
             self.cluster.unplug(name);
         }
     }
 
-    pub(crate) fn begin_deposit(&self, node: &str) {
+    pub fn begin_deposit(&self, node: &str) {
         let id = self.last_deposit.replace(self.last_deposit.get() + 1);
         let ledger = ledger(&self.cluster.node(node), KEY);
         let call = async move { ledger.call_within(Order::Deposit(id), FIVE_MINUTES).await.ok().map(|_| id) };
         self.calls.borrow_mut().push(tokio::spawn(call));
     }
 
-    pub(crate) async fn deposit(&self, node: &str) {
+    pub async fn deposit(&self, node: &str) {
         let id = self.last_deposit.replace(self.last_deposit.get() + 1);
         ledger(&self.cluster.node(node), KEY).call_within(Order::Deposit(id), LONG).await.unwrap();
         self.calls.borrow_mut().push(tokio::spawn(async move { Some(id) }));
     }
 
     /// Starts a node, and lets a deposit on it wait for this long.
-    pub(crate) async fn start_and_tempt(&self, name: &str, span: Duration) {
+    pub async fn start_and_tempt(&self, name: &str, span: Duration) {
         self.start(name).await;
         self.begin_deposit(name);
         self.cluster.advance(span).await;
@@ -137,11 +133,11 @@ impl Site {
         kept_deposits(&self.cluster.node(node), KEY)
     }
 
-    pub(crate) async fn audit(&self, node: &str) {
+    pub async fn audit(&self, node: &str) {
         assert_eq!(self.check_deposits(node).await, BTreeSet::new(), "a conflict is reported");
     }
 
-    pub(crate) fn gate_hosts(&self) -> Vec<String> {
+    pub fn gate_hosts(&self) -> Vec<String> {
         self.cluster.running("gate").iter().map(ToString::to_string).collect()
     }
 

@@ -1,15 +1,12 @@
 //! For each rule of a start from disks, the shortest history that has two histories without it.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use unisono::testkit::{DiskFault, TestCluster};
 
 use super::site::{KEY, NAMES, Site};
 use super::{Ledger, Order, ledger};
-use crate::workloads::{LONG, SECOND};
-
-const MS: Duration = Duration::from_millis(1);
+use crate::workloads::{LONG, MS, SECOND};
 
 #[expect(clippy::unnecessary_wraps, reason = "the signature of a scenario")]
 pub(super) fn at_site(seed: u64, setup: fn(Site) -> Site, story: impl AsyncFnOnce(&Site)) -> Result<(), String> {
@@ -22,7 +19,7 @@ async fn deposit_as_stranger(site: &Site, node: &str) {
     ledger(&site.cluster.node(node), KEY).call_within(Order::Deposit(1_000), LONG).await.unwrap();
 }
 
-pub(crate) fn newcomer_is_behind_a_firewall(seed: u64) -> Result<(), String> {
+pub fn newcomer_is_behind_a_firewall(seed: u64) -> Result<(), String> {
     at_site(seed, std::convert::identity, async |site| {
         site.open(&NAMES).await;
         // In every other seed, the long history has had one host only, which began alone.
@@ -39,7 +36,7 @@ pub(crate) fn newcomer_is_behind_a_firewall(seed: u64) -> Result<(), String> {
     })
 }
 
-pub(crate) fn empty_disk_starts_first(seed: u64) -> Result<(), String> {
+pub fn empty_disk_starts_first(seed: u64) -> Result<(), String> {
     at_site(seed, std::convert::identity, async |site| {
         site.open(&NAMES).await;
         site.unplug(&NAMES);
@@ -53,7 +50,7 @@ pub(crate) fn empty_disk_starts_first(seed: u64) -> Result<(), String> {
 }
 
 /// Both versions are fresh, and the one with the lower token was never answered.
-pub(crate) fn founder_is_frozen_before_the_first_save(seed: u64) -> Result<(), String> {
+pub fn founder_is_frozen_before_the_first_save(seed: u64) -> Result<(), String> {
     at_site(seed, std::convert::identity, async |site| {
         site.start("a").await;
         site.cluster.settle().await.unwrap();
@@ -68,7 +65,7 @@ pub(crate) fn founder_is_frozen_before_the_first_save(seed: u64) -> Result<(), S
     })
 }
 
-pub(crate) fn old_disk_starts_long_before_the_others(seed: u64) -> Result<(), String> {
+pub fn old_disk_starts_long_before_the_others(seed: u64) -> Result<(), String> {
     at_site(seed, Site::with_majority, async |site| {
         site.open(&NAMES).await;
         site.unplug(&["a"]);
@@ -82,7 +79,7 @@ pub(crate) fn old_disk_starts_long_before_the_others(seed: u64) -> Result<(), St
 }
 
 /// Only the disk of the host has the last deposit: its witness has confirmed it from memory.
-pub(crate) fn last_disk_follows_the_majority(seed: u64) -> Result<(), String> {
+pub fn last_disk_follows_the_majority(seed: u64) -> Result<(), String> {
     at_site(seed, Site::with_majority, async |site| {
         site.open(&NAMES).await;
         site.cluster.advance(15 * SECOND).await;
@@ -103,7 +100,7 @@ pub(crate) fn last_disk_follows_the_majority(seed: u64) -> Result<(), String> {
 }
 
 /// The nodes that only call would give the lone disk a majority of the members.
-pub(crate) fn one_disk_returns_behind_a_cut(seed: u64) -> Result<(), String> {
+pub fn one_disk_returns_behind_a_cut(seed: u64) -> Result<(), String> {
     at_site(seed, std::convert::identity, async |site| {
         site.open(&NAMES).await;
         site.unplug(&NAMES);
@@ -123,7 +120,7 @@ pub(crate) fn one_disk_returns_behind_a_cut(seed: u64) -> Result<(), String> {
 }
 
 /// Three of five disks are a majority, and two of these three are not.
-pub(crate) fn majority_splits_again(seed: u64) -> Result<(), String> {
+pub fn majority_splits_again(seed: u64) -> Result<(), String> {
     at_site(seed, std::convert::identity, async |site| {
         let names = ["a", "b", "c", "d", "e"];
         site.open(&names).await;
@@ -143,7 +140,7 @@ pub(crate) fn majority_splits_again(seed: u64) -> Result<(), String> {
 }
 
 /// Two of the three that have started must not be enough for a save: the third may form a majority with the rest.
-pub(crate) fn majority_saves_and_splits(seed: u64) -> Result<(), String> {
+pub fn majority_saves_and_splits(seed: u64) -> Result<(), String> {
     at_site(seed, Site::with_majority, async |site| {
         let names = ["a", "b", "c", "d", "e"];
         site.open(&names).await;
@@ -166,7 +163,7 @@ pub(crate) fn majority_saves_and_splits(seed: u64) -> Result<(), String> {
 }
 
 /// The disk of a names only a and b. That of b also names c, which has the last deposit.
-pub(crate) fn second_disk_names_a_third(seed: u64) -> Result<(), String> {
+pub fn second_disk_names_a_third(seed: u64) -> Result<(), String> {
     at_site(seed, Site::patient, async |site| {
         site.open(&["a", "b"]).await;
         site.unplug(&["a"]);
@@ -182,7 +179,7 @@ pub(crate) fn second_disk_names_a_third(seed: u64) -> Result<(), String> {
 }
 
 /// The first node hosts nothing at first, so that the newcomer makes the deposit at once.
-pub(crate) fn power_fails_just_after_a_join(seed: u64) -> Result<(), String> {
+pub fn power_fails_just_after_a_join(seed: u64) -> Result<(), String> {
     at_site(seed, Site::patient, async |site| {
         site.caller("a").data_dir("/data").start().await.unwrap();
         site.cluster.advance(2 * SECOND).await;
@@ -203,7 +200,7 @@ pub(crate) fn power_fails_just_after_a_join(seed: u64) -> Result<(), String> {
 }
 
 /// The two that wait are a majority for longer than `evict_after`.
-pub(crate) fn waiting_nodes_restart(seed: u64) -> Result<(), String> {
+pub fn waiting_nodes_restart(seed: u64) -> Result<(), String> {
     at_site(
         seed,
         |site| site.patient().quick_to_evict(),
@@ -227,7 +224,7 @@ pub(crate) fn waiting_nodes_restart(seed: u64) -> Result<(), String> {
 }
 
 /// The two that leave together still name each other, and would be a majority of their list.
-pub(crate) fn two_leave_together_and_return_first(seed: u64) -> Result<(), String> {
+pub fn two_leave_together_and_return_first(seed: u64) -> Result<(), String> {
     at_site(seed, Site::with_majority, async |site| {
         // The first hosts all roles, so both leaves take equally long.
         site.open(&["c", "a", "b"]).await;
@@ -244,7 +241,7 @@ pub(crate) fn two_leave_together_and_return_first(seed: u64) -> Result<(), Strin
 }
 
 /// The old disk and two empty ones, under listed and new names, are no majority.
-pub(crate) fn old_disk_meets_empty_ones(seed: u64) -> Result<(), String> {
+pub fn old_disk_meets_empty_ones(seed: u64) -> Result<(), String> {
     at_site(seed, Site::with_majority, async |site| {
         site.open(&NAMES).await;
         site.unplug(&["a"]);
@@ -263,7 +260,7 @@ pub(crate) fn old_disk_meets_empty_ones(seed: u64) -> Result<(), String> {
 }
 
 /// The survivor begins the state from nothing, and alone. But it is no newcomer.
-pub(crate) fn two_of_three_fail_before_the_first_save(seed: u64) -> Result<(), String> {
+pub fn two_of_three_fail_before_the_first_save(seed: u64) -> Result<(), String> {
     at_site(seed, std::convert::identity, async |site| {
         for name in ["founder", "a", "b", "c"] {
             site.start(name).await;
@@ -287,7 +284,7 @@ pub(crate) fn two_of_three_fail_before_the_first_save(seed: u64) -> Result<(), S
 }
 
 /// The newcomer is the only witness, and has never seen the dead member alive.
-pub(crate) fn node_joins_beside_a_dead_one(seed: u64) -> Result<(), String> {
+pub fn node_joins_beside_a_dead_one(seed: u64) -> Result<(), String> {
     at_site(seed, Site::patient, async |site| {
         site.open(&["a", "b"]).await;
         site.unplug(&["b"]);
@@ -310,7 +307,7 @@ pub(crate) fn node_joins_beside_a_dead_one(seed: u64) -> Result<(), String> {
 }
 
 /// The others have gone on without its disk, and one of them has died since.
-pub(crate) fn waiting_node_meets_a_cluster_with_a_dead_member(seed: u64) -> Result<(), String> {
+pub fn waiting_node_meets_a_cluster_with_a_dead_member(seed: u64) -> Result<(), String> {
     at_site(seed, Site::patient, async |site| {
         site.open(&NAMES).await;
         site.unplug(&["c"]);
