@@ -33,6 +33,14 @@ fn declare_gary(larry: &mut Engine, seq: u64) {
     receive(larry, seq, member_row(b"", &info));
 }
 
+pub(in crate::engine) fn engine_with_gary_in_view() -> Engine {
+    let mut larry = ready_larry();
+    receive(&mut larry, 1, member_row(PROTOCOL_FEATURES_ROW_KEY, &Features::OURS));
+    declare_gary(&mut larry, 2);
+    assert_gary_in_view(&mut larry, true);
+    larry
+}
+
 /// Checks the view after a housekeeping, and again after all rows were read anew.
 #[track_caller]
 fn assert_gary_in_view(larry: &mut Engine, expected: bool) {

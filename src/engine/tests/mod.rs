@@ -27,6 +27,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+pub(super) use self::declarations::engine_with_gary_in_view;
 use super::admission::NameOwnership;
 use super::members::Members;
 use super::messaging::Messaging;

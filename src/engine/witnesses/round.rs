@@ -315,8 +315,10 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+    use crate::engine::net_context::net;
     use crate::engine::sync::peers::CompletePull;
-    use crate::engine::tests::{EngineParts, NOW, OWN, PEER, engine_parts};
+    use crate::engine::tests::{EngineParts, NOW, OWN, PEER, engine_parts, engine_with_gary_in_view};
+    use crate::engine::{Engine, Output};
     use crate::id::MemberSetId;
 
     #[test]
@@ -339,5 +341,25 @@ mod tests {
             replication.peers.record_pull(PEER, CompletePull { requested_at: at(requested), left_out });
             assert_eq!(round.holds_writes_of(&cx, &roles, &replication.peers, PEER, ours), counts, "{requested}");
         }
+    }
+
+    #[test]
+    fn a_fetch_pulls_as_soon_as_an_earlier_pull_has_ended() {
+        let mut larry = engine_with_gary_in_view();
+        let ours = absent_writes(&larry.cx, &larry.roles);
+        let mut round = Round::new(&larry.cx, 1, Purpose::Fetch);
+        larry.replication.pull_from(net!(larry), PEER, RepairKind::Rows);
+        let id = QueryId { asker: OWN, witness: PEER, number: 1 };
+        let absent = Some(AbsentWrites { view: ours.view, hash: !ours.hash });
+        round.record(NOW.instant, &WitnessAnswer { id, superseded: Vec::new(), writes: 0, absent });
+        round.ask(net!(larry), &larry.roles, &mut larry.replication, None);
+        let mut count_new_pulls = |larry: &mut Engine| {
+            larry.cx.take_outputs();
+            round.begin_postponed_pulls(net!(larry), &larry.roles, &mut larry.replication);
+            larry.cx.take_outputs().iter().filter(|output| matches!(output, Output::Connect { .. })).count()
+        };
+        assert_eq!(count_new_pulls(&mut larry), 0);
+        larry.replication.scheduler.on_session_ended(PEER);
+        assert_eq!(count_new_pulls(&mut larry), 1);
     }
 }

@@ -116,9 +116,3 @@ fn run_variant(draw: fn(&mut Rng) -> Setup) {
     crate::excuses::report(&tally);
     run.expect_no_failure();
 }
-
-/// A host ends during a save, and a read of its own process waits behind that.
-#[test]
-fn a_node_that_has_ended_shows_no_unconfirmed_version() {
-    run_trial(914_200);
-}
