@@ -24,6 +24,7 @@ use crate::engine::founding::FoundingState;
 use crate::engine::protocol::features::Features;
 use crate::engine::timers::Timers;
 use crate::id::ReplicaId;
+use crate::sabotage::{Rule, is_broken};
 use crate::store::Store;
 use crate::time::Now;
 use crate::wire::{self, Envelope};
@@ -101,6 +102,11 @@ impl Context {
     /// Whether this node belongs to a cluster, may run roles, and its application may write.
     pub(in crate::engine) fn is_ready(&self) -> bool {
         self.store.is_ready()
+    }
+
+    /// Whether this node acts on a role without waiting for the other roles.
+    pub(in crate::engine) fn uses_per_role_agreement(&self) -> bool {
+        self.config.features.contains(Features::ROLE_AGREEMENT) && !is_broken(Rule::AllRolesWait)
     }
 
     /// Whether this node is leaving or has left.

@@ -85,7 +85,7 @@ pub(crate) use protocol::probe::StreamConnectResult;
 #[doc(hidden)]
 pub use protocol::traffic_labels::datagram_traffic_label;
 pub use protocol::witness::Term;
-pub(crate) use scheduling::registry::describe_spec_differences;
+pub(crate) use scheduling::describe_spec_differences;
 
 pub use crate::roles::{RoleReport, RoleStart};
 
@@ -96,6 +96,7 @@ use admission::member_changes;
 use coalescer::MemberAndRoleCounts;
 use context::Context;
 use net_context::net;
+use scheduling::{cluster_state, parts};
 use timers::EngineTimer;
 
 /// The engine is called at least once per [`HOUSEKEEPING_INTERVAL`]. A longer gap than this means that the process was
@@ -115,6 +116,12 @@ pub struct Engine {
     past: Option<lifecycle::past::Past>,
     gathering: Option<lifecycle::gathering::Gathering>,
     confirmation: lifecycle::confirmation::FoundingConfirmation,
+    system: scheduling::SystemTables,
+    view: scheduling::View,
+    voters: scheduling::Voters,
+    local: scheduling::LocalMember,
+    registry: scheduling::RoleRegistry,
+    reporter: scheduling::RoleReporter,
     roles: scheduling::RoleManager,
     queries: queries::Queries,
     lasting_problems: queries::lasting_problems::LastingProblems,
@@ -156,6 +163,12 @@ impl Engine {
             gathering: None,
             lasting_problems: Default::default(),
             confirmation: Default::default(),
+            system: scheduling::SystemTables::new(),
+            view: scheduling::View::default(),
+            voters: scheduling::Voters::default(),
+            local: scheduling::LocalMember::default(),
+            registry: scheduling::RoleRegistry::new(&config),
+            reporter: scheduling::RoleReporter::default(),
             roles: scheduling::RoleManager::new(&config),
             queries: queries::Queries::default(),
             leave: lifecycle::leave::LeaveState::default(),
@@ -256,7 +269,9 @@ impl Engine {
                 self.roles.on_role_task_report(&mut self.cx, report);
             }
             Input::Command(command) => self.on_command(command),
-            Input::Application(pulse) => self.roles.on_application_health_changed(&mut self.cx, &self.members, pulse),
+            Input::Application(pulse) => {
+                self.local.on_application_health_changed(&mut self.cx, &self.members, &mut self.system, pulse);
+            }
             Input::RandomNumber(number) => self.on_random_number(number),
             Input::KeyRefused { address, keys } => self.transport.on_key_refused(&mut self.cx, address, keys),
             Input::Disk(input) => self.on_disk_input(input),
@@ -283,7 +298,7 @@ impl Engine {
             self.cx.timers.next_deadline(),
             self.members.swim.poll_timeout(),
             self.members.watchers.poll_timeout(),
-            self.roles.poll_timeout(),
+            self.roles.poll_timeout(&self.voters),
             self.doctor.next_round_at,
         ]
         .into_iter()
@@ -302,7 +317,7 @@ impl Engine {
     /// Sets the board whose signals this node publishes. The default board stays empty.
     #[doc(hidden)]
     pub fn set_board(&mut self, board: Arc<crate::signals::GaugeBoard>) {
-        self.roles.signals.set_gauge_board(board);
+        self.local.set_gauge_board(board);
     }
 
     /// Sets the subnets of the cluster. While all live members are in them, an
@@ -346,8 +361,8 @@ impl Engine {
         loop {
             let moved = self.drain_membership_outputs()
                 | self.send_locally_written_rows()
-                | self.roles.reconcile(&mut self.cx, &mut self.members)
-                | self.witnesses.poll(net!(self), &mut self.roles, &mut self.replication)
+                | self.roles.reconcile(&mut self.cx, &mut self.members, parts!(self))
+                | self.poll_witnesses()
                 | self.poll_name_holder_checks();
             if !moved {
                 break;
@@ -362,14 +377,29 @@ impl Engine {
         self.publish_status();
         self.advance_leave();
         let Self { roles, replication, messaging, names, queries, .. } = self;
-        queries.answer_convergence_waiters(net!(self), roles, replication, messaging, names);
+        queries.answer_convergence_waiters(net!(self), roles, cluster_state!(self), replication, messaging, names);
         self.publish_status();
         self.end_turn();
     }
 
+    /// Returns whether the other parts have new work.
+    fn poll_witnesses(&mut self) -> bool {
+        let needs = witnesses::RoleNeeds {
+            awaits_absent_writes: self.roles.awaits_absent_writes(),
+            has_shards: crate::roles::has_shards(&self.roles.assignment_input().roles),
+        };
+        let Self { system, view, voters, replication, .. } = self;
+        let progress = self.witnesses.poll(net!(self), system, view, voters, replication, needs);
+        if progress.has_fetched {
+            self.roles.on_absent_writes_fetched(system);
+            voters.on_disk_lists_fetched(system);
+        }
+        progress.has_new_work
+    }
+
     /// Sends the rows that were written on this node; returns whether there were any.
     fn send_locally_written_rows(&mut self) -> bool {
-        self.replication.drain_outbox(net!(self), &mut self.roles)
+        self.replication.drain_outbox(net!(self), &mut self.system, &self.view)
     }
 
     /// Sets the timer for the next row that expires.
@@ -411,7 +441,7 @@ impl Engine {
 
     /// Whether a change is not processed everywhere yet.
     fn has_unprocessed_changes(&self) -> bool {
-        self.members.stale || self.roles.has_unprocessed_changes() || self.cx.status.dirty
+        self.members.stale || self.system.has_unprocessed_changes() || self.cx.status.dirty
     }
 }
 

@@ -74,7 +74,8 @@ pub(in crate::engine) fn on_member_joined_or_died_news(
     let is_dead = |record: &&MemberRecord| {
         record.state == SwimState::Down && net.members.swim.member_record(record.identity.replica) == Some(record)
     };
-    net.members.known_dead.extend(records.iter().filter(is_dead).map(|record| record.identity.replica));
+    let dead = records.iter().filter(is_dead).map(|record| record.identity.replica).collect();
+    net.members.mark_dead(dead);
     if net.members.swim.member_list_fingerprint() != before && spread == NewcomerDissemination::ByThisNode {
         net.broadcast(&DatagramMessage::MemberNews(records), Some(sender));
     }

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use crate::engine::cluster_size;
 use crate::engine::lifecycle::leave_stages::LeaveTimeouts;
-use crate::engine::{Command, Denial, Engine, ImportBatch, MemberKeys, Reply, RequestId, Timing};
+use crate::engine::scheduling::parts;
+use crate::engine::{Command, Denial, Engine, ImportBatch, MemberKeys, Reply, RequestId, Timing, cluster_size};
 use crate::roles::{RoleChange, first_shard_role_name};
 use crate::store::ImportCounts;
 use crate::typed::backup_shares::are_shares_of_one_key;
@@ -15,7 +15,7 @@ impl Engine {
             Command::AwaitConverged { request } => self.queries.add_convergence_waiter(&mut self.cx, request, true),
             Command::AwaitTables { request } => self.queries.add_convergence_waiter(&mut self.cx, request, false),
             Command::WaitReplicated { request, until, who } => {
-                self.queries.add_replication_waiter(&mut self.cx, &self.members, &self.roles, request, until, who);
+                self.queries.add_replication_waiter(&mut self.cx, &self.members, &self.view, request, until, who);
             }
             Command::Stats { request } => {
                 let reply = Reply::Stats(Box::new(self.stats()));
@@ -27,23 +27,36 @@ impl Engine {
             }
             Command::Explain { request, role } => {
                 self.place_changed_roles();
-                self.roles.on_explain_request(&mut self.cx, request, &role);
+                self.reporter.on_explain_request(
+                    &mut self.cx,
+                    &self.system,
+                    self.roles.assignment_input(),
+                    self.roles.agreement(),
+                    request,
+                    &role,
+                );
             }
             Command::Vitals { request } => self.cx.reply_after_status(request, Reply::Vitals(Box::new(self.vitals()))),
             Command::Problems { request } => self.cx.reply_after_status(request, Reply::Problems(self.problems())),
             Command::PendingRollbacks { request } => {
-                let pending = self.roles.pending_rollbacks(&self.cx);
+                let pending = self.registry.pending_rollbacks(
+                    &self.cx,
+                    &self.system,
+                    &self.view,
+                    &self.voters,
+                    self.roles.assignment_input(),
+                );
                 self.cx.reply_to_command(request, Reply::Problems(Vec::from_iter(pending)));
             }
             Command::WhatIf { request } => {
                 self.place_changed_roles();
-                self.roles.on_placement_what_if_request(&mut self.cx, request);
+                self.reporter.on_placement_what_if_request(&mut self.cx, self.roles.assignment_input(), request);
             }
             Command::AskWitnesses { request, term, goal, quorum, replies } => {
                 self.witnesses.add_request(&mut self.cx, request, term, (goal, quorum), replies);
             }
             Command::SetDiskHealth { request, entity, works } => {
-                self.roles.set_disk_health(&mut self.cx, &self.members, entity, works);
+                self.local.set_disk_health(&mut self.cx, &self.members, &mut self.system, entity, works);
                 self.cx.reply_to_command(request, Reply::Done);
             }
             Command::Forget { request } => {
@@ -67,23 +80,29 @@ impl Engine {
                     deadline: deadline_ms.map(Duration::from_millis),
                 };
                 let Self { cx, members, roles, replication, leave, .. } = self;
-                leave.begin(cx, members, roles, replication, request, timeouts);
+                leave.begin(cx, members, roles, parts!(self), replication, request, timeouts);
             }
             Command::AddRole { request, spec } => {
                 let role = spec.name.clone();
-                let done = self.roles.add_role(&mut self.cx, *spec);
+                let done = self.registry.add_role(&mut self.cx, &mut self.system, *spec);
                 self.reply_with_role_change(request, &role, done);
             }
             Command::RemoveRole { request, role } => {
-                let done = self.roles.remove_role(&mut self.cx, &role);
+                let runs_here = self.roles.locally_running_roles().any(|(running, ..)| running == role);
+                let done = self.registry.remove_role(&mut self.cx, &mut self.system, &role, runs_here);
                 self.reply_with_role_change(request, &role, done);
             }
             Command::ResetRole { request, role } => {
-                let done = self.roles.reset_role(&mut self.cx, &role);
+                let done = self.registry.reset_role(&mut self.cx, &mut self.system, &role);
                 self.reply_with_role_change(request, &role, done);
             }
             Command::RemoveEntityType { request, entity } => {
-                let done = self.roles.remove_entity_type(&mut self.cx, &entity);
+                let done = self.registry.remove_entity_type(
+                    &mut self.cx,
+                    &mut self.system,
+                    self.roles.assignment_input(),
+                    &entity,
+                );
                 self.reply_with_role_change(request, &first_shard_role_name(&entity), done);
             }
             Command::Import { request, rows } => {
@@ -113,7 +132,7 @@ impl Engine {
 
     /// Processes the changes that wait for a pause, so that an answer covers all earlier commands.
     fn place_changed_roles(&mut self) {
-        if self.roles.has_unprocessed_changes() {
+        if self.system.has_unprocessed_changes() {
             self.process_pending_changes();
         }
     }
@@ -121,7 +140,7 @@ impl Engine {
     /// Publishes the status before the answer: the caller may read it on another thread as soon as it has the answer.
     fn reply_with_role_change(&mut self, request: RequestId, role: &str, done: Result<RoleChange, Denial>) {
         if done.is_ok() && !self.cx.coalescer.can_process_now() {
-            self.roles.preview_role_status(&mut self.cx, role);
+            self.reporter.preview_role_status(&mut self.cx, &mut self.system, self.roles.assignment_input(), role);
         }
         self.process_pending_changes();
         let reply = done.map_or_else(Reply::Denied, |change| Reply::Role(Box::new(change)));

@@ -59,13 +59,19 @@ impl Engine {
         self.members.swim.record_heard_from(self.cx.now.instant, envelope.sender);
         let outcome = match envelope.kind {
             kind::SWIM => wire::parse_padded_body(body).and_then(|body| self.on_swim_datagram(envelope.sender, body)),
-            kind::ROWS => {
-                self.replication.on_eager_rows(&mut self.cx, &self.members, &mut self.roles, envelope.sender, body)
-            }
+            kind::ROWS => self.replication.on_eager_rows(
+                &mut self.cx,
+                &self.members,
+                &mut self.system,
+                &self.view,
+                envelope.sender,
+                body,
+            ),
             kind::REPORTS => self.replication.on_reports_to_forward(
                 &mut self.cx,
                 &self.members,
-                &mut self.roles,
+                &mut self.system,
+                &self.view,
                 envelope.sender,
                 body,
             ),
@@ -119,7 +125,7 @@ impl Engine {
             self.on_members_changed([sender]);
         }
         if digest.base_of_receiver == Some(0) {
-            self.roles.on_foreign_digest(&self.cx, sender);
+            self.voters.on_foreign_digest(&self.cx, &mut self.system, &self.view, sender);
         }
         if digest.in_reply_to.is_none() {
             self.publish_role_writes_of(sender);
@@ -204,7 +210,7 @@ impl Engine {
     }
 
     fn on_message_from_member(&mut self, sender: ReplicaId, message: DatagramMessage) {
-        let Self { cx, members, transport, replication, messaging, names, roles, .. } = self;
+        let Self { cx, members, transport, replication, messaging, names, voters, .. } = self;
         let now = cx.now.instant;
         match message {
             DatagramMessage::Digest(_)
@@ -236,8 +242,8 @@ impl Engine {
             DatagramMessage::TokenAnswer { nonce, token } => {
                 transport.admission_tokens.on_answer(cx, sender, nonce, token);
             }
-            DatagramMessage::AgesQuery => replication.on_ages_query(net!(self), roles, sender),
-            DatagramMessage::Ages(ages) => replication.on_ages(cx, members, roles, &ages),
+            DatagramMessage::AgesQuery => replication.on_ages_query(net!(self), voters, sender),
+            DatagramMessage::Ages(ages) => replication.on_ages(cx, members, voters, &ages),
             DatagramMessage::ConnectionRefused(about) => members.watchers.on_connect_refusal_report(now, sender, about),
             DatagramMessage::CheckMember(about) => members.watchers.on_liveness_check_request(now, sender, about),
             DatagramMessage::WitnessQuery(query) => self.witnesses.on_query(net!(self), replication, sender, query),

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::engine::net_context::net;
+use crate::engine::scheduling::{cluster_state, parts};
 use crate::engine::timers::EngineTimer;
 use crate::engine::{Engine, Event, Features, HOUSEKEEPING_INTERVAL};
 use crate::id::ReplicaId;
@@ -27,7 +28,7 @@ impl Engine {
         self.members.watchers.on_deadline(now);
         // The housekeeping below counts the Down members, so report those that were found just now before it.
         self.drain_membership_outputs();
-        self.roles.on_deadline(&mut self.cx);
+        self.roles.on_deadline(&mut self.cx, &mut self.system, &mut self.voters);
         if self.cx.timers.take_due(EngineTimer::RowExpiry, now) {
             self.cx.store.expire(self.cx.now);
         }
@@ -51,7 +52,7 @@ impl Engine {
         // The end of the turn takes the rows from the outbox.
         self.cx.timers.take_due(EngineTimer::Push, now);
         if self.cx.timers.take_due(EngineTimer::FingerprintReport, now) {
-            self.roles.invalidate_roles();
+            self.system.invalidate_roles();
         }
         if self.cx.timers.take_due(EngineTimer::GapRepair, now) {
             self.replication.repair_gaps(net!(self));
@@ -61,7 +62,7 @@ impl Engine {
                 self.leave.poll_members_for_acks(net!(self), &mut self.replication);
             }
             let Self { roles, replication, messaging, queries, .. } = self;
-            queries.request_digests_for_waiters(net!(self), roles, replication, messaging);
+            queries.request_digests_for_waiters(net!(self), roles, cluster_state!(self), replication, messaging);
         }
         // The end of the turn polls the witnesses.
         self.cx.timers.take_due(EngineTimer::Witnesses, now);
@@ -72,7 +73,7 @@ impl Engine {
             self.on_housekeeping_tick();
         }
         if self.cx.timers.take_due(EngineTimer::UnreadyTimeout, now) {
-            self.roles.on_flapping_backoff_expired(&mut self.cx, &self.members);
+            self.local.on_flapping_backoff_expired(&mut self.cx, &self.members, &mut self.system);
         }
         if self.cx.timers.take_due(EngineTimer::LeaveTimeout, now) {
             self.on_leave_timeout();
@@ -97,33 +98,51 @@ impl Engine {
         self.messaging.close_idle_streams(&mut self.cx, &mut self.streams);
         self.replication.stop_pushing_if_idle(&mut self.cx, &mut self.streams);
         self.replication.sent.prune(self.cx.now.instant);
-        self.roles.update_slow_responder_flag(&mut self.cx, &self.members);
+        self.local.update_slow_responder_flag(&mut self.cx, &self.members, &mut self.system);
         self.replication.exchange_member_lists(net!(self));
         self.replication.pull_missed_first_rows(net!(self));
         self.replication.keep_time(&mut self.cx, &self.members);
         self.replication.record_acked_writes(&self.cx, &self.members);
-        self.roles.publish_load_signals(&mut self.cx, &self.members);
-        self.roles.allow_rebalance_if_due(&mut self.cx, &self.members);
-        self.roles.emit_delayed_availability_events(&mut self.cx);
+        self.local.publish_load_signals(&mut self.cx, &self.members, &mut self.system, self.roles.agreement());
+        self.local.allow_rebalance_if_due(
+            &mut self.cx,
+            &self.members,
+            &mut self.system,
+            &self.view,
+            self.roles.assignment_input(),
+        );
+        self.reporter.emit_delayed_availability_events(&mut self.cx);
         self.fold_shares_of_ended_replicas();
-        self.members.leavers.retain(|replica, _| self.members.swim.member(*replica).is_some());
+        self.members.prune_leavers();
         self.request_digests_from_slow_leavers();
-        self.members.down_since.retain(|replica, _| self.members.swim.member(*replica).is_some());
-        self.members.known_dead.retain(|replica| self.members.down_since.contains_key(replica));
+        self.members.prune_down_members();
         self.members.prune_reports();
         self.members.mark_silent_members_missing(&self.cx);
         self.queries.publish_and_compare_schemas(&mut self.cx, &self.members);
-        self.roles.compact_role_rows(&mut self.cx, &self.members);
+        self.registry.compact_role_rows(&self.cx, &self.members, &mut self.system, &self.view, self.roles.agreement());
         debug_assert!(
-            self.roles.system.matches_store(&self.cx.store),
+            self.system.matches_store(&self.cx.store),
             "a row of a system table changed, and was not read again"
         );
         if self.cx.is_ready() {
-            self.roles.prune_tokens_of_removed_roles(&mut self.cx);
+            self.roles.prune_tokens_of_removed_roles(&mut self.cx, &mut self.system, &self.view);
             let (replication, members) = (&self.replication, &self.members);
             let is_roster_shared = || replication.do_all_know_all_admissions(members);
-            self.roles.maintain_absent_nodes(&mut self.cx, members, is_roster_shared);
-            self.roles.follow_configurations(&mut self.cx);
+            self.voters.maintain_absent_nodes(
+                &mut self.cx,
+                members,
+                &mut self.system,
+                &self.view,
+                self.roles.assignment_input(),
+                is_roster_shared,
+            );
+            self.registry.follow_configurations(
+                &mut self.cx,
+                &mut self.system,
+                &self.view,
+                &self.voters,
+                self.roles.assignment_input(),
+            );
             self.report_lasting_problems();
             self.remove_late_initial_rows();
         }
@@ -137,9 +156,9 @@ impl Engine {
             self.cx.store.tidy(self.cx.now);
             self.cx.store.collect(self.cx.now);
             self.replication.prune_departed_replicas(&self.cx, &mut self.members, &self.streams);
-            let Self { replication, roles, .. } = self;
-            replication.request_ages(net!(self), roles);
-            replication.request_audit(net!(self), roles);
+            let Self { replication, system, .. } = self;
+            replication.request_ages(net!(self), system);
+            replication.request_audit(net!(self), system);
         }
     }
 
@@ -148,7 +167,7 @@ impl Engine {
             return;
         }
         let mut problems = self.replication.audits.problems(&self.members);
-        problems.extend(self.roles.majority_problems(&self.cx));
+        problems.extend(self.voters.majority_problems(&self.cx, &self.system, self.roles.assignment_input()));
         self.lasting_problems.update(&mut self.cx, problems);
     }
 
@@ -163,7 +182,7 @@ impl Engine {
 
     /// Records the replicas that said goodbye or were proved dead, and folds their shares of counters.
     fn fold_shares_of_ended_replicas(&mut self) {
-        let Self { cx, members, roles, .. } = self;
+        let Self { cx, members, system, .. } = self;
         if !cx.config.features.contains(Features::FOLDS) || !cx.is_ready() || cx.is_leaving() {
             return;
         }
@@ -172,7 +191,7 @@ impl Engine {
         let superseded = members.roster.iter().filter_map(|(_, entry)| entry.name_right.supersedes).map(|it| it.run);
         let superseded = superseded.filter(|replica| !members.roster.is_admitted(*replica));
         cx.store.record_ended(cx.now, left.chain(&members.known_dead).copied().chain(superseded));
-        if members.roster.members().all(|member| roles.system.protocol_features_of(member).contains(Features::FOLDS)) {
+        if members.roster.members().all(|member| system.protocol_features_of(member).contains(Features::FOLDS)) {
             cx.store.fold_shares(cx.now);
         }
     }
@@ -183,8 +202,7 @@ impl Engine {
         let silent = self.members.silent_since.iter();
         let absent = silent.filter(|(_, since)| self.cx.now.instant.since(**since) >= ABSENCE_DELAY);
         let mut absent: BTreeSet<_> = absent.map(|(member, _)| *member).collect();
-        let of_peers =
-            self.members.live_roster_peers().iter().map(|peer| self.roles.system.protocol_features_of(*peer));
+        let of_peers = self.members.live_roster_peers().iter().map(|peer| self.system.protocol_features_of(*peer));
         let mut features = of_peers.chain([self.cx.config.features]);
         if !absent.is_empty() && !features.all(|features| features.contains(Features::CONFIRMATIONS)) {
             absent.clear();
@@ -208,7 +226,7 @@ impl Engine {
     /// Processes waiting changes before a deadline of the agreement or
     /// of the roles: these must not act on outdated assignment input.
     fn flush_changes_before_role_deadline(&mut self) {
-        let due = self.roles.poll_timeout().is_some_and(|due| due <= self.cx.now.instant);
+        let due = self.roles.poll_timeout(&self.voters).is_some_and(|due| due <= self.cx.now.instant);
         if due && !self.cx.coalescer.can_process_now() {
             self.flush_batched_changes();
         }
@@ -220,7 +238,7 @@ impl Engine {
             self.cx.coalescer.skip_pause();
             self.drain_membership_outputs();
             self.send_locally_written_rows();
-            self.roles.reconcile(&mut self.cx, &mut self.members);
+            self.roles.reconcile(&mut self.cx, &mut self.members, parts!(self));
         }
     }
 }

@@ -14,12 +14,15 @@ impl Engine {
 
     /// The problems that last and that the status does not show, each as the event that reports it.
     pub(in crate::engine) fn problems(&self) -> Vec<Event> {
-        let Self { cx, members, transport, roles, queries, .. } = self;
+        let Self { cx, members, transport, system, voters, reporter, queries, .. } = self;
         let mut problems: Vec<_> = transport.versions.recent_mismatches(cx.now.instant).collect();
         if cx.has_joined_or_founded_cluster() && !cx.is_leaving() {
             problems.extend(members.down_in_roster(cx));
             problems.extend(wrong_time_problem(cx, members));
-            problems.extend(roles.problems(cx));
+            let input = self.roles.assignment_input();
+            problems.extend(reporter.role_problems(cx, system, &self.local, &self.registry, input));
+            problems.extend(voters.voter_problems(cx, system, input));
+            problems.extend(reporter.failing_disk_problems(system, input));
             problems.extend(self.replication.audits.problems(members));
             problems.extend(queries.schemas.differences_of_live_members(cx, members));
         }

@@ -65,7 +65,7 @@ impl Engine {
     /// The other members whose names no member would hold after a merge of `other`, except those that want to go.
     fn members_evicted_by(&self, sender: Option<ReplicaId>, other: &Roster) -> BTreeSet<ReplicaId> {
         // A released member would remove the rows of absent nodes before those nodes are back in all rosters.
-        let applies = self.roles.assignment_input().roster_features.contains(Features::REVISION_0_1_6)
+        let applies = self.view.features_of_declared_members().contains(Features::REVISION_0_1_6)
             && self.cx.has_joined_or_founded_cluster()
             && !self.cx.has_announced_own_departure();
         let (roster, mut evicted) = (&self.members.roster, BTreeSet::new());
@@ -73,7 +73,7 @@ impl Engine {
             let Some(member) = roster.replica_holding_node_name(&entry.node) else { continue };
             let goes = Some(member) == sender
                 || self.members.leavers.contains_key(&member)
-                || self.roles.system.is_member_leaving(member);
+                || self.system.is_member_leaving(member);
             if member == self.cx.own_id || goes || !roster.is_admitted(member) {
                 continue;
             }

@@ -6,6 +6,7 @@ use crate::engine::lifecycle::join::JoinState;
 use crate::engine::lifecycle::leave::LeaveStep;
 use crate::engine::net_context::net;
 use crate::engine::protocol::message::DIRECTORY_ROW_KEY;
+use crate::engine::scheduling::parts;
 use crate::engine::sync::pending_rows::FIRST_ROWS_TIMEOUT;
 use crate::engine::timers::EngineTimer;
 use crate::engine::{Engine, Event, EvictionReason, Features};
@@ -13,13 +14,13 @@ use crate::engine::{Engine, Event, EvictionReason, Features};
 impl Engine {
     /// Takes the next step of joining, or of the confirmation after that.
     pub(in crate::engine) fn on_join_timer(&mut self) {
-        let Self { cx, roles, replication, names, .. } = self;
+        let Self { cx, system, view, replication, names, .. } = self;
         if let Some(gathering) = &mut self.gathering {
             if !cx.is_leaving() && gathering.poll(net!(self), replication) {
                 self.end_gathering();
             }
         } else if cx.has_joined_or_founded_cluster() {
-            self.confirmation.confirm_if_waited_enough(net!(self), roles, replication);
+            self.confirmation.confirm_if_waited_enough(net!(self), system, view, replication);
         } else if let Some(is_unconfirmed) = self.past.as_ref().and_then(|past| past.ready_as_unconfirmed) {
             self.restore_and_become_ready(is_unconfirmed);
         } else if self.join.try_join(net!(self), names) {
@@ -58,7 +59,13 @@ impl Engine {
         // The declarations below go to the members that are known now.
         self.refresh_member_sets();
         let own = self.cx.own_id;
-        self.replication.merge_rows_of_newly_admitted(&mut self.cx, &self.members, &mut self.roles, &[own]);
+        self.replication.merge_rows_of_newly_admitted(
+            &mut self.cx,
+            &self.members,
+            &mut self.system,
+            &self.view,
+            &[own],
+        );
         if self.members.is_large_cluster() {
             self.cx.coalescer.init_join_burst(self.cx.now.instant, self.members.admission_ages_relative_to(own));
             self.replication.first_rows_check_at = Some(self.cx.now.instant + FIRST_ROWS_TIMEOUT);
@@ -68,10 +75,10 @@ impl Engine {
             self.members.swim.stop_gossip_rounds();
         }
         if is_unconfirmed {
-            self.confirmation.mark_unconfirmed(&mut self.cx, &mut self.roles);
+            self.confirmation.mark_unconfirmed(&mut self.cx, &mut self.system);
         }
         // Before the declaration, so that no member takes this node for one without a disk.
-        if let Some(directory) = self.roles.disks.announced_directory {
+        if let Some(directory) = self.voters.disks().announced_directory() {
             self.cx.set_member_row(DIRECTORY_ROW_KEY, Some(&directory.to_be_bytes()));
         }
         if self.gathering.is_none() {
@@ -97,7 +104,7 @@ impl Engine {
     }
 
     fn become_ready(&mut self) {
-        self.roles.publish_initial_rows(&mut self.cx, &mut self.members);
+        parts!(self).publish_initial_rows(&mut self.cx, &mut self.members);
         if self.cx.config.features.contains(Features::DURABLE_TABLES) {
             self.cx.store.on_opened(self.cx.now);
         }
@@ -110,14 +117,14 @@ impl Engine {
     /// Takes the next steps of leaving, as far as they are possible now.
     pub(in crate::engine) fn advance_leave(&mut self) {
         let Self { roles, replication, messaging, witnesses, leave, .. } = self;
-        let step = leave.advance(net!(self), roles, replication, witnesses, messaging);
+        let step = leave.advance(net!(self), roles, parts!(self), replication, witnesses, messaging);
         self.apply_leave_step(step);
     }
 
     /// Ends the current stage of leaving, because its timeout is over.
     pub(in crate::engine) fn on_leave_timeout(&mut self) {
         let Self { roles, replication, messaging, witnesses, leave, .. } = self;
-        let step = leave.on_stage_timeout(net!(self), roles, replication, witnesses, messaging);
+        let step = leave.on_stage_timeout(net!(self), roles, parts!(self), replication, witnesses, messaging);
         self.apply_leave_step(step);
     }
 

@@ -56,7 +56,7 @@ impl Engine {
 
     /// Handles a change of the liveness of these replicas, or of their entries in the roster.
     pub(in crate::engine) fn on_members_changed(&mut self, changed: impl IntoIterator<Item = ReplicaId>) {
-        self.roles.invalidate_members();
+        self.system.invalidate_members();
         self.cx.status.dirty = true;
         self.members.stale = true;
         if self.cx.coalescer.can_process_now() {
@@ -111,7 +111,7 @@ impl Engine {
             // had found it Down.
             MemberChange::Renewed(identity) if identity.replica == self.cx.own_id && identity.renewal == 0 => {}
             MemberChange::Renewed(identity) if identity.replica == self.cx.own_id => {
-                self.roles.on_self_rejoined(&mut self.cx, &self.members);
+                self.local.on_self_rejoined(&mut self.cx, &self.members, &mut self.system);
             }
             MemberChange::Renewed(identity) => {
                 self.members.watchers.on_suspicion_refuted(self.cx.now.instant, identity.replica);
@@ -126,13 +126,9 @@ impl Engine {
 
     fn on_member_up(&mut self, identity: Identity) {
         let replica = identity.replica;
-        self.members.silent_since.remove(&replica);
-        self.members.inherited_silences.remove(&replica);
-        self.members.known_dead.remove(&replica);
-        self.members.reports.left.remove(&replica);
-        let returns = self.members.down_since.remove(&replica).is_some();
+        let returns = self.members.mark_up(replica);
         if returns {
-            self.roles.on_down_members_changed(&mut self.cx, &self.members);
+            self.local.on_down_members_changed(&mut self.cx, &self.members, &mut self.system);
             self.members.watchers.on_suspicion_refuted(self.cx.now.instant, replica);
         }
         if self.cx.has_joined_or_founded_cluster() {
@@ -152,15 +148,12 @@ impl Engine {
 
     fn on_member_down(&mut self, identity: &Identity, cause: DownCause) {
         let replica = identity.replica;
-        if self.members.down_since.insert(replica, self.cx.now.instant).is_some() {
+        if !self.members.mark_down(replica, self.cx.now.instant, &cause) {
             return;
         }
         self.transport.known_addresses.insert(self.cx.now.instant, identity.address);
-        if matches!(cause, DownCause::Refused { .. }) {
-            self.members.known_dead.insert(replica);
-        }
         self.cx.coalescer.on_urgent_change(self.cx.now.instant);
-        self.roles.on_down_members_changed(&mut self.cx, &self.members);
+        self.local.on_down_members_changed(&mut self.cx, &self.members, &mut self.system);
         self.replication.scheduler.forget_peer(replica);
         self.close_streams_with(replica);
         self.members.report_down(&mut self.cx, identity, cause);
@@ -204,7 +197,7 @@ impl Engine {
             return;
         }
         if self.names.has_changed_replica_id() {
-            self.leave.begin_yielding_name(&mut self.cx, &mut self.roles);
+            self.leave.begin_yielding_name(&mut self.cx, &mut self.system, &mut self.roles);
         } else {
             self.leave.withdraw_after_being_superseded(&mut self.cx, &mut self.members, &mut self.roles);
         }

@@ -12,9 +12,9 @@ use crate::wire::Malformed;
 impl Engine {
     /// The compact form of a datagram of SWIM, if it has one and both nodes have that feature.
     pub(super) fn compact_probe(&self, to: SocketAddr, bytes: &[u8]) -> Option<Bytes> {
-        let Self { cx, members, roles, .. } = self;
+        let Self { cx, members, system, .. } = self;
         members.swim.compact_probe(to, bytes, |member| {
-            let both = [cx.config.features, roles.system.protocol_features_of(member)];
+            let both = [cx.config.features, system.protocol_features_of(member)];
             both.iter().all(|features| features.contains(Features::COMPACT_PROBES))
         })
     }

@@ -7,7 +7,7 @@ use crate::engine::lifecycle::past::Past;
 use crate::engine::net_context::net;
 use crate::engine::protocol::message::DatagramMessage;
 use crate::engine::timers::EngineTimer;
-use crate::engine::{Engine, Event, Features};
+use crate::engine::{Engine, Event};
 use crate::id::ReplicaId;
 use crate::membership::SwimState;
 use crate::sabotage::{Rule, is_broken};
@@ -78,7 +78,7 @@ impl Engine {
             }
             let is_done = self.cx.store.restore(self.cx.now, &mut past.replicated);
             self.replication.adopt_time_of_store(&self.cx);
-            self.roles.invalidate_system_tables();
+            self.system.invalidate_all();
             if !is_done {
                 return self.cx.timers.set(EngineTimer::Join, self.cx.now.instant + RESTORE_STEP_PAUSE);
             }
@@ -88,13 +88,10 @@ impl Engine {
         if let Some((path, reason)) = set_aside {
             self.cx.emit_event(Event::DataSetAside { path, reason });
         }
-        let is_listed = self.cx.config.features.contains(Features::DISK_LIST) && !self.cx.config.founding.non_voting;
-        self.roles.disks.own_directory = directory.filter(|_| is_listed);
-        let announced = directory.filter(|_| self.cx.config.features.contains(Features::DIRECTORY_IDS));
-        self.roles.disks.announced_directory = announced;
+        self.voters.disks_mut().set_directory(&self.cx, directory);
         self.become_member(is_unconfirmed);
-        if announced.is_some() {
-            self.roles.invalidate_system_tables();
+        if self.voters.disks().announced_directory().is_some() {
+            self.system.invalidate_all();
             self.tend_disk();
         }
         for node in forgotten {
@@ -123,9 +120,9 @@ impl Engine {
 
     /// Pings the stored addresses at which no member has been since the start. The network may come up after the hosts.
     pub(in crate::engine) fn search_stored_addresses(&mut self) {
-        let Self { cx, members, transport, roles, .. } = self;
+        let Self { cx, members, transport, voters, .. } = self;
         let is_needed = !cx.is_ready()
-            || roles.disks.has_missing()
+            || voters.disks().has_missing()
             || cx.now.instant.since(cx.founding.since) < MIN_STORED_ADDRESS_SEARCH;
         if !is_needed || cx.is_leaving() || is_broken(Rule::StoredAddressesTriedOnce) {
             return transport.silent_stored_addresses.clear();

@@ -38,8 +38,8 @@ impl Engine {
             Err(Denial::Unknown(_)) => Vec::new(),
             runs => runs?,
         };
-        let was_absent = self.roles.forget_absent_node(&mut self.cx, node);
-        let was_listed = self.roles.unlist_disks_of(&mut self.cx, node);
+        let was_absent = self.voters.forget_absent_node(&mut self.cx, &mut self.system, node);
+        let was_listed = self.voters.unlist_disks_of(&mut self.cx, &mut self.system, node);
         if runs.is_empty() && !was_absent && !was_listed {
             return Err(Denial::Unknown(node.clone()));
         }
@@ -53,7 +53,13 @@ impl Engine {
     /// longer waits for them.
     pub(in crate::engine) fn evict_long_down_members(&mut self) {
         self.drop_forged_name_entries();
-        for replica in self.roles.maintain_moved_directories(&mut self.cx, &self.members) {
+        for replica in self.voters.maintain_moved_directories(
+            &self.cx,
+            &self.members,
+            &mut self.system,
+            &self.view,
+            self.roles.agreement(),
+        ) {
             self.evict_from_roster(replica, EvictionReason::DirectoryMoved);
         }
         for replica in self.members.due_for_eviction(&self.cx) {
@@ -66,7 +72,13 @@ impl Engine {
 
     /// Evicts a member that may still run elsewhere.
     fn evict_down_member(&mut self, replica: ReplicaId, why: EvictionReason) {
-        let still_counts = self.roles.keep_evictee_in_quorum_if_minority(&mut self.cx, &self.members, replica);
+        let still_counts = self.voters.keep_evictee_in_quorum_if_minority(
+            &mut self.cx,
+            &self.members,
+            &mut self.system,
+            &self.view,
+            replica,
+        );
         if !still_counts || !self.cx.config.features.contains(Features::REVISION_0_1_6) {
             return self.evict_from_roster(replica, why);
         }
@@ -132,10 +144,9 @@ impl Engine {
     pub(in crate::engine) fn on_member_leaving(&mut self, replica: ReplicaId) {
         let Some((identity, _)) = self.members.swim.member(replica) else { return };
         let node = identity.node.clone();
-        if self.members.leavers.contains_key(&replica) {
+        if !self.members.mark_leaving(replica, self.cx.now.instant) {
             return;
         }
-        self.members.leavers.insert(replica, self.cx.now.instant);
         self.members.report_goodbye(&mut self.cx, node, replica);
         self.evict_from_roster(replica, EvictionReason::Left);
         self.on_members_changed([replica]);
@@ -160,7 +171,7 @@ impl Engine {
     pub(super) fn merge_roster(&mut self, other: &Roster) -> Option<Roster> {
         let sound = self.members.without_forged_name_entries(&self.cx, other);
         let other = sound.as_ref().unwrap_or(other);
-        if self.roles.majority_age(self.cx.now.instant) >= Some(self.cx.config.timing.evict_after) {
+        if self.voters.majority_age(self.cx.now.instant) >= Some(self.cx.config.timing.evict_after) {
             self.members.note_revived_members(&self.cx, other);
         }
         let rest = self.names.withhold_rival_roster_entries(net!(self), other);
@@ -181,10 +192,10 @@ impl Engine {
     fn on_roster_changed(&mut self, news: &RosterChange) {
         // A member that said goodbye and is admitted again stays.
         for member in &news.readmitted {
-            self.members.leavers.remove(member);
+            self.members.mark_staying(*member);
         }
         self.replication.on_roster_changed(news);
-        let is_leaving = |replica| self.roles.member_info(replica).is_some_and(|info| info.is_leaving);
+        let is_leaving = |replica| self.system.member_info(replica).is_some_and(|info| info.is_leaving);
         let may_return = |replica: &ReplicaId| self.members.may_return(*replica) && !is_leaving(*replica);
         if self.cx.config.features.contains(Features::AGES) && news.evicted.iter().any(may_return) {
             self.cx.store.note_removals_for(self.cx.now, GRACE);
@@ -199,9 +210,9 @@ impl Engine {
         }
         if !news.evicted.is_empty() {
             // This reads the rows that say that a member is leaving, which the store is about to delete.
-            self.roles.on_evictions(&self.cx, &self.members, &news.evicted);
-            self.roles.forget_absent_leavers(&mut self.cx, &self.members, &news.evicted);
-            for member in news.evicted.iter().filter(|member| self.roles.system.is_member_leaving(**member)) {
+            self.roles.on_evictions(&self.cx, &self.members, &mut self.system, &news.evicted);
+            self.voters.forget_absent_leavers(&mut self.cx, &self.members, &mut self.system, &news.evicted);
+            for member in news.evicted.iter().filter(|member| self.system.is_member_leaving(**member)) {
                 self.members.report_evicted_leaver(&mut self.cx, *member);
             }
         }
@@ -211,12 +222,18 @@ impl Engine {
         self.cx.store.set_alone(is_alone);
         let deleted = self.cx.store.change_roster(&news.members, &news.non_members, self.members.roster.fingerprint());
         if !news.evicted.is_empty() || !deleted.is_empty() {
-            self.roles.on_owner_rows_deleted(&deleted);
+            self.system.on_owner_rows_deleted(&deleted);
         }
         debug_assert!(self.cx.store.has_roster(&self.members.roster.member_set()));
         self.on_members_changed(news.members.iter().chain(&news.non_members).copied());
         self.replication.speed_up_digests(&mut self.cx);
-        self.replication.merge_rows_of_newly_admitted(&mut self.cx, &self.members, &mut self.roles, &news.members);
+        self.replication.merge_rows_of_newly_admitted(
+            &mut self.cx,
+            &self.members,
+            &mut self.system,
+            &self.view,
+            &news.members,
+        );
     }
 
     /// Sends a change of the roster to other members, and with it the record of the newcomer that it admits.

@@ -72,7 +72,7 @@ impl Engine {
         let now = self.cx.now.instant;
         // A member that is Down is confirmed by the list of a node that knew it.
         for record in members.iter().flatten() {
-            self.members.unverified.remove(&record.identity.replica);
+            self.members.mark_verified(record.identity.replica);
         }
         if self.cx.has_joined_or_founded_cluster() {
             self.members.swim.on_push_pull(now, peer, members);
@@ -127,7 +127,7 @@ impl Engine {
             }
             StreamPurpose::Join => {
                 self.cx.store.finish_first_pull();
-                self.restore_and_become_ready(is_founding_unconfirmed(&self.cx, &self.roles, peer));
+                self.restore_and_become_ready(is_founding_unconfirmed(&self.cx, &self.system, peer));
                 self.inherit_admission_token(peer);
             }
             StreamPurpose::Repair
@@ -137,7 +137,7 @@ impl Engine {
             | StreamPurpose::LivenessProbe => {
                 self.replication.scheduler.on_session_ended(peer);
                 if all_taken {
-                    self.confirmation.on_pull_complete(&mut self.cx, &mut self.roles, peer);
+                    self.confirmation.on_pull_complete(&mut self.cx, &mut self.system, peer);
                 }
                 if all_taken
                     && let Some(gathering) = &mut self.gathering
@@ -150,7 +150,7 @@ impl Engine {
         }
         // A row of a bucket may win although its dot was known. All other rows of sessions are noted as they arrive.
         if mode == PullMode::Buckets {
-            self.roles.invalidate_system_tables();
+            self.system.invalidate_all();
         }
         self.replication.schedule_gap_repair(&mut self.cx, &self.members);
     }

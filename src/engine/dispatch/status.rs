@@ -2,6 +2,7 @@
 
 use crate::convergence::Fingerprint;
 use crate::engine::queries::status::build_status;
+use crate::engine::scheduling::cluster_state;
 use crate::engine::timers::EngineTimer;
 use crate::engine::{Engine, EngineStats, Features, Output, Status};
 use crate::id::ReplicaId;
@@ -30,7 +31,7 @@ impl Engine {
     #[cfg(feature = "testkit")]
     #[doc(hidden)]
     pub fn cached_role_names(&self) -> usize {
-        self.roles.cached_role_names()
+        self.roles.cached_role_names(&self.system)
     }
 
     /// Whether a replica is known and not Down.
@@ -48,19 +49,19 @@ impl Engine {
     /// The fingerprint that each node reports, as far as this one knows.
     #[cfg(feature = "testkit")]
     pub(crate) fn reported_fingerprints(&self) -> &SortedMap<ReplicaId, Fingerprint> {
-        self.roles.system.reported_fingerprints()
+        self.system.reported_fingerprints()
     }
 
     /// A hash of the rows of fencing tokens.
     #[cfg(feature = "testkit")]
     pub(crate) fn fencing_tokens_digest(&self) -> u64 {
-        self.cx.store.table(&self.roles.system.tables.tokens).digest()
+        self.cx.store.table(&self.system.names().tokens).digest()
     }
 
     /// The rank of the effective row of each role, removals included.
     #[cfg(feature = "testkit")]
     pub(crate) fn effective_role_ranks(&self) -> impl Iterator<Item = (&str, (u64, crate::roles::RoleOrigin))> {
-        self.roles.system.role_rows().effective_rows().map(|(role, rank, _)| (role, rank))
+        self.system.role_rows().effective_rows().map(|(role, rank, _)| (role, rank))
     }
 
     /// What this engine counted since its start.
@@ -87,7 +88,7 @@ impl Engine {
     /// Whether all members of the view report the same fingerprint, even if only since a moment ago.
     #[cfg(feature = "testkit")]
     pub(crate) fn has_agreement(&self) -> bool {
-        self.roles.has_agreement()
+        self.roles.has_agreement(&self.system)
     }
 
     /// The assignment input.
@@ -99,19 +100,27 @@ impl Engine {
     /// The admitted members that are not Down, and not in the view.
     #[cfg(feature = "testkit")]
     pub(crate) fn newcomers(&self) -> usize {
-        let outside = &self.roles.assignment_input().live_outside_view;
+        let outside = self.view.live_outside();
         outside.iter().filter(|member| self.members.roster.is_admitted(**member)).count()
     }
 
     /// The members of the view.
     #[cfg(feature = "testkit")]
     pub(crate) fn view(&self) -> impl Iterator<Item = ReplicaId> + '_ {
-        self.roles.view()
+        self.view.members()
     }
 
     /// The status of the cluster, as this node sees it.
     pub fn status(&self) -> Status {
-        build_status(&self.cx, &self.members, &self.transport, &self.names, &self.roles)
+        build_status(
+            &self.cx,
+            &self.members,
+            &self.transport,
+            &self.names,
+            &self.roles,
+            &self.reporter,
+            cluster_state!(self),
+        )
     }
 
     /// Shards must learn of a freeze before they get the calls that have waited in the sockets.
@@ -148,7 +157,7 @@ impl Engine {
             return;
         }
         // A node that is not ready processes no roles, and its status has none.
-        if !self.cx.is_ready() || !self.roles.are_statuses_stale() {
+        if !self.cx.is_ready() || !self.system.are_statuses_stale() {
             self.cx.held.on_roles_processed(false);
         }
         self.cx.release_processed_outputs();
@@ -157,7 +166,7 @@ impl Engine {
     /// Call this before a digest acknowledges the writes of `author`. After `wait_replicated`, its application may rely
     /// on this node's status to show the roles that it has added or started.
     pub(in crate::engine) fn publish_role_writes_of(&mut self, author: ReplicaId) {
-        if self.roles.has_unprocessed_writes_of(author) && self.cx.config.features.contains(Features::REVISION_0_1_6) {
+        if self.system.has_unprocessed_writes_of(author) && self.cx.config.features.contains(Features::REVISION_0_1_6) {
             self.flush_batched_changes();
             self.publish_status();
         }

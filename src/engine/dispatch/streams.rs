@@ -140,14 +140,14 @@ impl Engine {
         let handled = if !is_part && matches!(state.phase, StreamPhase::AwaitingHello | StreamPhase::AwaitingWelcome) {
             self.on_first_frame(stream, bytes)
         } else {
-            let Self { streams, roles, replication, .. } = self;
+            let Self { streams, system, view, replication, .. } = self;
             match (decode_frame(bytes), streams.open.get(&stream).map(|state| &state.phase)) {
                 (Ok(FrameBody::Rows(rows)), Some(StreamPhase::Pulling(_))) if !is_part => {
                     let disk = self.past.as_ref().map(|past| &past.replicated);
-                    replication.on_session_rows(net!(self), roles, stream, rows, disk)
+                    replication.on_session_rows(net!(self), system, view, stream, rows, disk)
                 }
                 (Ok(FrameBody::Rows(rows)), Some(StreamPhase::ReceivingPush)) => {
-                    replication.on_pushed_rows(net!(self), roles, stream, rows)
+                    replication.on_pushed_rows(net!(self), system, view, stream, rows)
                 }
                 (Ok(FrameBody::Message(control)), _) => self.on_stream_message(stream, control),
                 _ => Err(Malformed),

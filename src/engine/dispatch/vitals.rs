@@ -10,7 +10,7 @@ impl Engine {
         let Self { cx, members, transport, replication, names, .. } = self;
         let all = members.swim.members().map(|(identity, _)| identity).chain([members.swim.identity()]);
         let blocker = if cx.is_ready() {
-            cx.founding.wait_reason_if_unconfirmed().or_else(|| self.roles.agreement_blocker())
+            cx.founding.wait_reason_if_unconfirmed().or_else(|| self.roles.agreement_blocker(&self.system))
         } else {
             Some(reason_node_not_ready(cx, members, transport, names))
         };
@@ -27,7 +27,7 @@ impl Engine {
     }
 
     fn member_vitals(&self, &Identity { replica, address, .. }: &Identity) -> MemberVitals {
-        let (info, is_live) = (self.roles.member_info(replica), self.members.live_roster_peers().contains(&replica));
+        let (info, is_live) = (self.system.member_info(replica), self.members.live_roster_peers().contains(&replica));
         let peer = self.replication.peers.get(replica).filter(|_| is_live);
         let own = (replica == self.cx.own_id).then_some(self.cx.config.protocol);
         MemberVitals {

@@ -14,7 +14,7 @@ use std::time::Duration;
 use crate::engine::Event;
 use crate::engine::context::Context;
 use crate::engine::net_context::NetContext;
-use crate::engine::scheduling::RoleManager;
+use crate::engine::scheduling::{SystemTable, SystemTables, View};
 use crate::engine::sync::Replication;
 use crate::engine::timers::EngineTimer;
 use crate::id::ReplicaId;
@@ -39,9 +39,9 @@ pub(in crate::engine) struct FoundingConfirmation {
 
 impl FoundingConfirmation {
     /// Makes this node unconfirmed. Call it before the node declares itself.
-    pub(in crate::engine) fn mark_unconfirmed(&mut self, cx: &mut Context, roles: &mut RoleManager) {
+    pub(in crate::engine) fn mark_unconfirmed(&mut self, cx: &mut Context, system: &mut SystemTables) {
         cx.founding.is_unconfirmed = true;
-        roles.write_own_system_row(cx, roles.system.tables.members.clone(), FOUNDING_UNCONFIRMED_ROW_KEY, &[]);
+        system.write_own_row(cx, SystemTable::Members, FOUNDING_UNCONFIRMED_ROW_KEY, Some(&[]));
         cx.timers.set(EngineTimer::Join, cx.now.instant);
     }
 
@@ -49,7 +49,8 @@ impl FoundingConfirmation {
     pub(in crate::engine) fn confirm_if_waited_enough(
         &mut self,
         net: &mut NetContext<'_>,
-        roles: &mut RoleManager,
+        system: &mut SystemTables,
+        view: &View,
         replication: &mut Replication,
     ) {
         if !net.cx.founding.is_unconfirmed || net.cx.is_leaving() {
@@ -57,13 +58,13 @@ impl FoundingConfirmation {
         }
         let now = net.cx.now.instant;
         let is_trying = net.transport.retry_contact_pings(net.cx, net.members);
-        let has_company = roles.view().any(|member| member != net.cx.own_id);
+        let has_company = view.members().any(|member| member != net.cx.own_id);
         let may_wait = has_company || net.cx.config.founding.confirm_alone;
         self.waiting_since = may_wait.then(|| self.waiting_since.unwrap_or(now));
         let has_waited = self.waiting_since.is_some_and(|since| now.since(since) >= FOUNDING_SELF_CONFIRM_TIMEOUT);
         // Any other node, in the roster or not, may hold the rows of an older cluster. Only a pull from it counts then.
         let may_be_older = |node: &ReplicaId| {
-            !is_founding_unconfirmed(net.cx, roles, *node) && !net.members.is_duplicate_of_live_name(*node)
+            !is_founding_unconfirmed(net.cx, system, *node) && !net.members.is_duplicate_of_live_name(*node)
         };
         let is_settled = net.cx.founding.unanswered_discovery_lookup().is_none()
             && !is_trying
@@ -73,10 +74,10 @@ impl FoundingConfirmation {
             .live_roster_peers()
             .iter()
             .copied()
-            .find(|member| roles.is_in_view(*member) && may_be_older(member));
+            .find(|member| view.contains(*member) && may_be_older(member));
         match source {
             Some(source) => replication.pull_from(net, source, RepairKind::Rosters),
-            None if is_settled || has_waited => return self.confirm(net.cx, roles),
+            None if is_settled || has_waited => return self.confirm(net.cx, system),
             None => {}
         }
         if !std::mem::replace(&mut self.is_reported, true) {
@@ -87,18 +88,22 @@ impl FoundingConfirmation {
     }
 
     /// This node has pulled all that a member holds.
-    pub(in crate::engine) fn on_pull_complete(&mut self, cx: &mut Context, roles: &mut RoleManager, member: ReplicaId) {
-        if cx.founding.is_unconfirmed && !cx.is_leaving() && !is_founding_unconfirmed(cx, roles, member) {
-            self.confirm(cx, roles);
+    pub(in crate::engine) fn on_pull_complete(
+        &mut self,
+        cx: &mut Context,
+        system: &mut SystemTables,
+        member: ReplicaId,
+    ) {
+        if cx.founding.is_unconfirmed && !cx.is_leaving() && !is_founding_unconfirmed(cx, system, member) {
+            self.confirm(cx, system);
         }
     }
 
-    fn confirm(&mut self, cx: &mut Context, roles: &mut RoleManager) {
+    fn confirm(&mut self, cx: &mut Context, system: &mut SystemTables) {
         cx.founding.is_unconfirmed = false;
-        let removed = cx.store.remove_own(cx.now, &roles.system.tables.members, FOUNDING_UNCONFIRMED_ROW_KEY);
-        cx.stats.own_writes_refused += u64::from(removed.is_err());
+        system.write_own_row(cx, SystemTable::Members, FOUNDING_UNCONFIRMED_ROW_KEY, None);
         // The roles that were held back are checked again.
-        roles.invalidate_system_tables();
+        system.invalidate_all();
         cx.status.mark_urgent();
         if self.is_reported {
             cx.emit_event(Event::Confirmed);
@@ -107,8 +112,8 @@ impl FoundingConfirmation {
 }
 
 /// Whether a node says that it is unconfirmed.
-pub(in crate::engine) fn is_founding_unconfirmed(cx: &Context, roles: &RoleManager, node: ReplicaId) -> bool {
+pub(in crate::engine) fn is_founding_unconfirmed(cx: &Context, system: &SystemTables, node: ReplicaId) -> bool {
     cx.store
-        .get(&roles.system.tables.members, &RowKey::from(encode_owner_row_key(node, FOUNDING_UNCONFIRMED_ROW_KEY)))
+        .get(&system.names().members, &RowKey::from(encode_owner_row_key(node, FOUNDING_UNCONFIRMED_ROW_KEY)))
         .is_some()
 }

@@ -8,7 +8,8 @@ use crate::engine::context::{Context, OwnDepartureState};
 use crate::engine::members::Members;
 use crate::engine::messaging::Messaging;
 use crate::engine::net_context::NetContext;
-use crate::engine::scheduling::RoleManager;
+use crate::engine::scheduling::cluster_state;
+use crate::engine::scheduling::{PlacementParts, RoleManager};
 use crate::engine::sync::Replication;
 use crate::engine::timers::EngineTimer;
 use crate::engine::witnesses::Witnesses;
@@ -54,6 +55,7 @@ impl LeaveState {
         cx: &mut Context,
         members: &Members,
         roles: &mut RoleManager,
+        parts: &mut PlacementParts<'_>,
         replication: &Replication,
         request: RequestId,
         timeouts: LeaveTimeouts,
@@ -75,12 +77,12 @@ impl LeaveState {
         self.progress = Some(LeaveProgress::new(request, since, timeouts, LeaveStage::Draining));
         cx.departure = OwnDepartureState::Leaving;
         cx.status.mark_urgent();
-        let others = roles.view().any(|member| member != cx.own_id);
+        let others = parts.view.members().any(|member| member != cx.own_id);
         if !(cx.has_joined_or_founded_cluster() && others) {
             return self.stop_roles(cx, roles);
         }
         self.set_stage_timeout(cx, since + timeouts.hand_over / 2);
-        roles.publish_member_info(cx, members);
+        parts.local.publish_member_info(cx, members, parts.system);
     }
 
     /// Ends the present stage at this time, or earlier if the deadline requires it.
@@ -175,6 +177,7 @@ impl LeaveState {
         &mut self,
         net: &mut NetContext<'_>,
         roles: &mut RoleManager,
+        parts: &mut PlacementParts<'_>,
         replication: &mut Replication,
         witnesses: &mut Witnesses,
         messaging: &Messaging,
@@ -188,7 +191,7 @@ impl LeaveState {
                 }
                 LeaveStage::SavingRows(until) => {
                     let until = *until;
-                    if self.search_for_row_recipient(net, roles, replication) {
+                    if self.search_for_row_recipient(net, parts, replication) {
                         return None;
                     }
                     let held = self.most_own_writes_held_by_a_peer(net.members, replication);
@@ -199,7 +202,7 @@ impl LeaveState {
                         || held >= until
                         || (self.are_all_live_members_leaving(net.members, replication)
                             && !net.cx.store.holds_anything());
-                    let may_go = is_saved && witnesses.hand_over(net, roles);
+                    let may_go = is_saved && witnesses.hand_over(net, cluster_state!(parts));
                     return may_go.then(|| self.enter_goodbye_stage(net.cx, net.members, replication, &[]));
                 }
                 LeaveStage::Goodbye { until, acknowledged_at: noted, .. } => {
@@ -224,6 +227,7 @@ impl LeaveState {
         &mut self,
         net: &mut NetContext<'_>,
         roles: &mut RoleManager,
+        parts: &mut PlacementParts<'_>,
         replication: &mut Replication,
         witnesses: &mut Witnesses,
         messaging: &Messaging,
@@ -254,7 +258,7 @@ impl LeaveState {
             }
             LeaveStage::Goodbye { .. } | LeaveStage::Gone => {}
         }
-        self.advance(net, roles, replication, witnesses, messaging)
+        self.advance(net, roles, parts, replication, witnesses, messaging)
     }
 
     /// Asks again for what the present stage waits for.

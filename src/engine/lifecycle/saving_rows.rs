@@ -6,7 +6,7 @@ use super::unsaved_rows::find_unreplicated_rows;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::net_context::NetContext;
-use crate::engine::scheduling::RoleManager;
+use crate::engine::scheduling::PlacementParts;
 use crate::engine::sync::Replication;
 use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};
@@ -41,7 +41,7 @@ impl LeaveState {
     pub(super) fn search_for_row_recipient(
         &mut self,
         net: &mut NetContext<'_>,
-        roles: &mut RoleManager,
+        parts: &mut PlacementParts<'_>,
         replication: &Replication,
     ) -> bool {
         let is_last = self.are_all_live_members_leaving(net.members, replication) && net.cx.store.holds_rows();
@@ -51,7 +51,7 @@ impl LeaveState {
         if !std::mem::replace(&mut self.has_searched, true) {
             // The new declaration keeps roles away from this node. It also replaces a write, so another node knows
             // all own writes only after the last row of a session, and not when it has some of the rows.
-            roles.publish_member_info(net.cx, net.members);
+            parts.local.publish_member_info(net.cx, net.members, parts.system);
             net.transport.ping_known_addresses(net.cx, net.members);
         }
         net.transport.retry_contact_pings(net.cx, net.members)

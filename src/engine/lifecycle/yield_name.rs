@@ -14,7 +14,7 @@ use super::leave_stages::{LeaveProgress, LeaveStage, LeaveTimeouts};
 use super::unsaved_rows::find_unreplicated_rows;
 use crate::engine::context::{Context, OwnDepartureState};
 use crate::engine::members::Members;
-use crate::engine::scheduling::RoleManager;
+use crate::engine::scheduling::{RoleManager, SystemTables};
 use crate::engine::sync::Replication;
 use crate::engine::timers::EngineTimer;
 use crate::engine::{Reply, RequestId};
@@ -24,7 +24,12 @@ const NAME_YIELD_ROW_HANDOVER_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl LeaveState {
     /// Another process has this node's name. Ends all roles and writes, and then waits until a member has the rows.
-    pub(in crate::engine) fn begin_yielding_name(&mut self, cx: &mut Context, roles: &mut RoleManager) {
+    pub(in crate::engine) fn begin_yielding_name(
+        &mut self,
+        cx: &mut Context,
+        system: &mut SystemTables,
+        roles: &mut RoleManager,
+    ) {
         cx.store.close();
         cx.store.forget_own_rows();
         let timeouts =
@@ -35,7 +40,7 @@ impl LeaveState {
         cx.timers.set(EngineTimer::LeaveTimeout, cx.now.instant + NAME_YIELD_ROW_HANDOVER_TIMEOUT);
         cx.timers.set_if_earlier(EngineTimer::QueryMembers, cx.now.instant);
         roles.stop_all(cx.now);
-        roles.invalidate_system_tables();
+        system.invalidate_all();
         cx.status.mark_urgent();
     }
 

@@ -5,6 +5,7 @@ mod reports;
 pub(super) mod roster;
 #[cfg(test)]
 mod roster_tests;
+mod transitions;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

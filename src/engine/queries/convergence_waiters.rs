@@ -10,7 +10,7 @@ use crate::engine::messaging::Messaging;
 use crate::engine::net_context::NetContext;
 use crate::engine::queries::Queries;
 use crate::engine::queries::write_barrier::{EQUALITY_TIMEOUT, WriteBarrier};
-use crate::engine::scheduling::RoleManager;
+use crate::engine::scheduling::{ClusterState, RoleManager};
 use crate::engine::sync::Replication;
 use crate::engine::timers::EngineTimer;
 use crate::engine::transport::Transport;
@@ -66,7 +66,12 @@ pub(in crate::engine) fn reason_node_not_ready(
 }
 
 /// What keeps this node from agreeing with the other members.
-fn membership_blocker(net: &NetContext<'_>, roles: &RoleManager, names: &NameOwnership) -> Option<Blocker> {
+fn membership_blocker(
+    net: &NetContext<'_>,
+    roles: &RoleManager,
+    cluster: ClusterState<'_>,
+    names: &NameOwnership,
+) -> Option<Blocker> {
     if net.cx.has_left_or_been_replaced()
         && let Some(Identity { node, address, .. }) = names.name_taken_by(net.cx)
     {
@@ -75,7 +80,7 @@ fn membership_blocker(net: &NetContext<'_>, roles: &RoleManager, names: &NameOwn
     if !net.cx.is_ready() {
         return Some(reason_node_not_ready(net.cx, net.members, net.transport, names));
     }
-    roles.agreement_blocker()
+    roles.agreement_blocker(cluster.system)
 }
 
 impl Queries {
@@ -96,12 +101,14 @@ impl Queries {
         &mut self,
         net: &mut NetContext<'_>,
         roles: &mut RoleManager,
+        cluster: ClusterState<'_>,
         replication: &mut Replication,
         messaging: &mut Messaging,
     ) {
         self.query_replication_progress(net, replication);
         let ConvergenceWaiters { waiters, barrier, .. } = &mut self.convergence;
-        let is_busy = waiters.first().is_some_and(|first| barrier.is_needed(net.cx, roles, replication, first.since));
+        let is_busy =
+            waiters.first().is_some_and(|first| barrier.is_needed(net.cx, cluster.view, replication, first.since));
         replication.gossip.has_write_barrier = is_busy;
         if waiters.is_empty() {
             return;
@@ -113,8 +120,9 @@ impl Queries {
             return net.cx.timers.set_if_earlier(EngineTimer::QueryMembers, now + CONVERGENCE_QUERY_INTERVAL);
         }
         let own = replication.own_digest_summary(net.cx, net.members);
-        let behind: Vec<ReplicaId> = roles
-            .view()
+        let behind: Vec<ReplicaId> = cluster
+            .view
+            .members()
             .filter(|member| *member != net.cx.own_id)
             .filter(|member| is_busy || self.fresh_digest_of(replication, *member) != Some(own))
             .collect();
@@ -158,24 +166,25 @@ impl Queries {
         &mut self,
         net: &mut NetContext<'_>,
         roles: &mut RoleManager,
+        cluster: ClusterState<'_>,
         replication: &Replication,
         messaging: &Messaging,
         names: &NameOwnership,
     ) {
         self.answer_replication_waiters(net.cx, net.members, replication);
-        let is_behind = !net.cx.coalescer.can_process_now() && roles.has_unprocessed_changes();
+        let is_behind = !net.cx.coalescer.can_process_now() && cluster.system.has_unprocessed_changes();
         if self.convergence.waiters.is_empty() || !net.cx.coalescer.can_publish_now() || is_behind {
             return;
         }
-        self.answer_earlier_waiters(net, roles, replication, messaging, names);
-        if let Some(passed) = self.convergence.barrier.take_passed(net.cx, roles, replication)
-            && membership_blocker(net, roles, names).is_none()
+        self.answer_earlier_waiters(net, roles, cluster, replication, messaging, names);
+        if let Some(passed) = self.convergence.barrier.take_passed(net.cx, cluster.view, replication)
+            && membership_blocker(net, roles, cluster, names).is_none()
         {
             let until = passed.min(net.cx.now.instant - EQUALITY_TIMEOUT);
-            self.answer_waiters_until(net.cx, roles, until);
+            self.answer_waiters_until(net.cx, roles, cluster, until);
         }
-        let blocker = self.convergence_blocker(net, roles, replication, messaging, names);
-        let role = if blocker.is_none() { roles.unsettled_role_blocker() } else { None };
+        let blocker = self.convergence_blocker(net, roles, cluster, replication, messaging, names);
+        let role = if blocker.is_none() { roles.unsettled_role_blocker(cluster.system, cluster.view) } else { None };
         // An unconfirmed node holds roles back, so its lookup is the cause.
         let role = role.map(|role| net.cx.founding.wait_reason_if_unconfirmed().unwrap_or(role));
         let ConvergenceWaiters { waiters, checked_blockers, .. } = &mut self.convergence;
@@ -209,6 +218,7 @@ impl Queries {
         &mut self,
         net: &mut NetContext<'_>,
         roles: &mut RoleManager,
+        cluster: ClusterState<'_>,
         replication: &Replication,
         messaging: &Messaging,
         names: &NameOwnership,
@@ -219,19 +229,25 @@ impl Queries {
             return;
         }
         let asked_at = |member| Some(replication.peers.get(member)?.last_answer.as_ref()?.0);
-        let oldest = roles.view().filter(|member| *member != net.cx.own_id).map(asked_at).min().flatten();
+        let oldest = cluster.view.members().filter(|member| *member != net.cx.own_id).map(asked_at).min().flatten();
         let Some(oldest) = oldest.filter(|oldest| (first.since..last_since).contains(oldest)) else { return };
         self.convergence.since = oldest;
-        let blocker = self.convergence_blocker(net, roles, replication, messaging, names);
+        let blocker = self.convergence_blocker(net, roles, cluster, replication, messaging, names);
         self.convergence.since = last_since;
         if blocker.is_none() {
-            self.answer_waiters_until(net.cx, roles, oldest);
+            self.answer_waiters_until(net.cx, roles, cluster, oldest);
         }
     }
 
     /// Answers the callers that began to wait up to this time, unless they still wait for roles.
-    fn answer_waiters_until(&mut self, cx: &mut Context, roles: &mut RoleManager, until: Instant) {
-        let are_roles_settled = roles.unsettled_role_blocker().is_none();
+    fn answer_waiters_until(
+        &mut self,
+        cx: &mut Context,
+        roles: &mut RoleManager,
+        cluster: ClusterState<'_>,
+        until: Instant,
+    ) {
+        let are_roles_settled = roles.unsettled_role_blocker(cluster.system, cluster.view).is_none();
         let is_done = |waiter: &mut ConvergenceWaiter| waiter.since <= until && (are_roles_settled || !waiter.roles);
         for waiter in self.convergence.waiters.extract_if(.., is_done) {
             cx.reply_to_command(waiter.request, Reply::Converged);
@@ -243,11 +259,12 @@ impl Queries {
         &mut self,
         net: &NetContext<'_>,
         roles: &RoleManager,
+        cluster: ClusterState<'_>,
         replication: &Replication,
         messaging: &Messaging,
         names: &NameOwnership,
     ) -> Option<Blocker> {
-        if let Some(blocker) = membership_blocker(net, roles, names) {
+        if let Some(blocker) = membership_blocker(net, roles, cluster, names) {
             return Some(blocker);
         }
         let view = &roles.assignment_input().candidates;

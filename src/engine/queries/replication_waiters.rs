@@ -7,7 +7,7 @@ use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::net_context::NetContext;
 use crate::engine::queries::Queries;
-use crate::engine::scheduling::RoleManager;
+use crate::engine::scheduling::View;
 use crate::engine::sync::Replication;
 use crate::engine::timers::EngineTimer;
 use crate::engine::{Blocker, ReplicateTo, Reply, RequestId};
@@ -54,7 +54,7 @@ impl Queries {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        roles: &RoleManager,
+        view: &View,
         request: RequestId,
         until: u64,
         who: ReplicateTo,
@@ -64,7 +64,7 @@ impl Queries {
         let needs = match who {
             ReplicateTo::All => {
                 // The view may still contain a member that is Down.
-                let others = roles.view().filter(|member| members.live_roster_peers().contains(member));
+                let others = view.members().filter(|member| members.live_roster_peers().contains(member));
                 RequiredAcks::Members { waits_for: others.collect(), gone: Vec::new() }
             }
             ReplicateTo::Count(count) => RequiredAcks::Count(count),
@@ -245,16 +245,16 @@ mod tests {
     /// The write that a caller waits for may have any of the new numbers.
     #[test]
     fn callers_wait_for_writes_repeated_under_a_new_replica_id() {
-        let EngineParts { mut cx, members, roles, .. } = engine_parts();
+        let EngineParts { mut cx, members, view, .. } = engine_parts();
         let mut queries = Queries::default();
         for key in [b"a", b"b", b"c"] {
             cx.store.put(NOW, &TableName::new("cars").unwrap(), key, b"").unwrap();
         }
-        queries.add_replication_waiter(&mut cx, &members, &roles, RequestId(1), 1, ReplicateTo::All);
+        queries.add_replication_waiter(&mut cx, &members, &view, RequestId(1), 1, ReplicateTo::All);
         cx.store.take_new_id(NOW, OUTSIDER, 0);
         cx.own_id = OUTSIDER;
         queries.on_replica_id_changed(&cx);
-        queries.add_replication_waiter(&mut cx, &members, &roles, RequestId(2), 1, ReplicateTo::All);
+        queries.add_replication_waiter(&mut cx, &members, &view, RequestId(2), 1, ReplicateTo::All);
         let until = queries.replicated.waiters.iter().map(|waiter| waiter.until);
         assert_eq!(until.collect::<Vec<_>>(), [3, 3]);
     }

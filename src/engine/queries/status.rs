@@ -4,9 +4,9 @@ use crate::engine::admission::NameOwnership;
 use crate::engine::api::status::Uncompared;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
-use crate::engine::scheduling::RoleManager;
+use crate::engine::scheduling::{ClusterState, RoleManager, RoleReporter};
 use crate::engine::transport::Transport;
-use crate::engine::{Liveness, Member, Phase, Status};
+use crate::engine::{Features, Liveness, Member, Phase, Status};
 use crate::membership::{self, Identity};
 use crate::time::WallTime;
 
@@ -17,7 +17,10 @@ pub(in crate::engine) fn build_status(
     transport: &Transport,
     names: &NameOwnership,
     roles: &RoleManager,
+    reporter: &RoleReporter,
+    cluster: ClusterState<'_>,
 ) -> Status {
+    let ClusterState { system, view, voters } = cluster;
     let input = roles.assignment_input();
     let own = members.swim.identity();
     let myself = Member {
@@ -25,11 +28,11 @@ pub(in crate::engine) fn build_status(
         replica: own.replica,
         address: own.address,
         liveness: Liveness::Alive,
-        in_view: roles.is_in_view(own.replica),
-        stalled: roles.system.is_member_app_stalled(own.replica),
-        leaving: roles.system.is_member_leaving(own.replica),
-        non_voting: !roles.is_voter(own.replica),
-        hung: roles.system.is_member_app_hung(own.replica),
+        in_view: view.contains(own.replica),
+        stalled: system.is_member_app_stalled(own.replica),
+        leaving: system.is_member_leaving(own.replica),
+        non_voting: !voters.is_voter(own.replica),
+        hung: system.is_member_app_hung(own.replica),
         since: WallTime::from_millis(cx.now.wall_ms),
     };
     // Down members are shown until they are evicted. Of two nodes
@@ -47,11 +50,11 @@ pub(in crate::engine) fn build_status(
             membership::SwimState::Suspect => Liveness::Suspect,
             membership::SwimState::Down => Liveness::Down,
         },
-        in_view: roles.is_in_view(identity.replica),
-        stalled: roles.system.is_member_app_stalled(identity.replica),
-        leaving: roles.system.is_member_leaving(identity.replica),
-        non_voting: !roles.is_voter(identity.replica),
-        hung: roles.system.is_member_app_hung(identity.replica),
+        in_view: view.contains(identity.replica),
+        stalled: system.is_member_app_stalled(identity.replica),
+        leaving: system.is_member_leaving(identity.replica),
+        non_voting: !voters.is_voter(identity.replica),
+        hung: system.is_member_app_hung(identity.replica),
         since: WallTime::from_millis(cx.now.wall_ms),
     });
     let mut all: Vec<Member> = others.chain([myself]).collect();
@@ -65,6 +68,7 @@ pub(in crate::engine) fn build_status(
     } else {
         Phase::Standalone
     };
+    let plain_readers = view.features().iter().filter(|(_, features)| !features.contains(Features::MARKED_MESSAGES));
     Status {
         node: own.node.clone(),
         replica: own.replica,
@@ -72,18 +76,18 @@ pub(in crate::engine) fn build_status(
         members: all,
         fingerprint: input.fingerprint.to_string(),
         agreed: roles.is_converged(),
-        roles: roles.statuses().to_vec(),
+        roles: reporter.statuses().to_vec(),
         name_taken_by: names.name_taken_by(cx).map(|identity| identity.address),
         unconfirmed: cx.founding.is_unconfirmed,
         aliases: transport.member_aliases(members).collect(),
-        member_sets: Uncompared(input.member_sets),
+        member_sets: Uncompared(voters.member_sets()),
         readmissions: Uncompared(members.roster.get(own.replica).map_or(0, |entry| entry.length / 2)),
         resumed_at: Uncompared(cx.status.resumed_at),
-        plain_readers: Uncompared(input.plain_readers.clone()),
-        member_features: Uncompared(input.member_features.clone()),
+        plain_readers: Uncompared(plain_readers.map(|(member, _)| *member).collect()),
+        member_features: Uncompared(view.features().to_vec()),
         queue_hosts: Uncompared(input.queue_hosts.clone()),
-        missing_voters: Uncompared(input.missing_voters.clone()),
-        may_stop_for_minority: Uncompared(roles.may_stop_for_minority()),
-        awaited_disks: Uncompared(roles.awaited_disks()),
+        missing_voters: Uncompared(voters.missing().to_vec()),
+        may_stop_for_minority: Uncompared(roles.may_stop_for_minority(voters)),
+        awaited_disks: Uncompared(voters.awaited_disks()),
     }
 }

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use crate::engine::context::Context;
-use crate::engine::scheduling::RoleManager;
+use crate::engine::scheduling::View;
 use crate::engine::sync::Replication;
 use crate::id::ReplicaId;
 use crate::time::{Instant, Stamp};
@@ -28,19 +28,13 @@ pub(super) struct WriteBarrier {
 
 impl WriteBarrier {
     /// Call this with each round of questions. Returns whether a caller that waits `since` then needs promises.
-    pub(super) fn is_needed(
-        &mut self,
-        cx: &Context,
-        roles: &RoleManager,
-        replication: &Replication,
-        since: Instant,
-    ) -> bool {
+    pub(super) fn is_needed(&mut self, cx: &Context, view: &View, replication: &Replication, since: Instant) -> bool {
         let now = cx.now.instant;
         let own = cx.store.digest();
         if std::mem::replace(&mut self.context, own.context) != own.context {
             self.written_at = now;
         }
-        for member in other_members(cx, roles) {
+        for member in other_members(cx, view) {
             let answer = replication.peers.get(member).and_then(|peer| peer.last_answer.as_ref());
             if answer.is_some_and(|(_, last)| last.digest.context == own.context && last.digest != own) {
                 self.rows_differed_at = now;
@@ -51,22 +45,17 @@ impl WriteBarrier {
         if !is_needed {
             self.pending = None;
         } else if self.pending.is_none() {
-            self.pending = highest_promise(cx, roles, replication).filter(|(asked, _)| *asked >= since);
+            self.pending = highest_promise(cx, view, replication).filter(|(asked, _)| *asked >= since);
         }
         is_needed
     }
 
     /// If the barrier is passed: the time before which all writes have reached all members.
-    pub(super) fn take_passed(
-        &mut self,
-        cx: &Context,
-        roles: &RoleManager,
-        replication: &Replication,
-    ) -> Option<Instant> {
+    pub(super) fn take_passed(&mut self, cx: &Context, view: &View, replication: &Replication) -> Option<Instant> {
         let (asked, barrier) = self.pending?;
         // Equality is not enough: a member whose promises are frozen repeats an old one.
         let is_passed = cx.store.stable_time_of_present() > Some(barrier);
-        if !is_passed || other_members(cx, roles).any(|member| replication.awaits_bucket_repair(member)) {
+        if !is_passed || other_members(cx, view).any(|member| replication.awaits_bucket_repair(member)) {
             return None;
         }
         self.pending = None;
@@ -74,14 +63,14 @@ impl WriteBarrier {
     }
 }
 
-fn other_members(cx: &Context, roles: &RoleManager) -> impl Iterator<Item = ReplicaId> {
-    roles.view().filter(|member| *member != cx.own_id)
+fn other_members(cx: &Context, view: &View) -> impl Iterator<Item = ReplicaId> {
+    view.members().filter(|member| *member != cx.own_id)
 }
 
-fn highest_promise(cx: &Context, roles: &RoleManager, replication: &Replication) -> Option<(Instant, Stamp)> {
+fn highest_promise(cx: &Context, view: &View, replication: &Replication) -> Option<(Instant, Stamp)> {
     let mut first_asked = cx.now.instant;
     let mut highest = cx.store.report(cx.now).clock;
-    for member in other_members(cx, roles) {
+    for member in other_members(cx, view) {
         let (asked, promise) = replication.peers.get(member)?.last_promise?;
         first_asked = first_asked.min(asked);
         highest = highest.max(promise);

@@ -11,7 +11,7 @@ use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::net_context::NetContext;
 use crate::engine::protocol::message::{Ages, DatagramMessage, MAX_AGES_PER_DATAGRAM};
-use crate::engine::scheduling::RoleManager;
+use crate::engine::scheduling::{SystemTables, Voters};
 use crate::engine::sync::Replication;
 use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};
@@ -29,12 +29,12 @@ pub(super) struct AgesQuery {
 
 impl Replication {
     /// Asks the oldest member, until one has answered. Call this once a second.
-    pub(in crate::engine) fn request_ages(&mut self, net: &mut NetContext<'_>, roles: &RoleManager) {
+    pub(in crate::engine) fn request_ages(&mut self, net: &mut NetContext<'_>, system: &SystemTables) {
         if self.ages_query.is_answered || !net.cx.config.features.contains(Features::AGES) {
             return;
         }
         let mut peers: Vec<_> = net.members.live_roster_peers().iter().copied().collect();
-        peers.retain(|peer| roles.system.protocol_features_of(*peer).contains(Features::AGES));
+        peers.retain(|peer| system.protocol_features_of(*peer).contains(Features::AGES));
         if peers.is_empty() {
             return;
         }
@@ -43,26 +43,20 @@ impl Replication {
         self.ages_query.sent += 1;
     }
 
-    pub(in crate::engine) fn on_ages_query(&self, net: &mut NetContext<'_>, roles: &RoleManager, sender: ReplicaId) {
+    pub(in crate::engine) fn on_ages_query(&self, net: &mut NetContext<'_>, voters: &Voters, sender: ReplicaId) {
         let now = net.cx.now.instant;
         let silent = net.members.silent_since.keys().map(|member| (*member, net.members.silence_of(*member, now)));
         let silent = oldest(silent.collect(), MAX_AGES_PER_DATAGRAM);
         let ages = Ages {
             evicted: oldest(self.roster_pruner.eviction_ages(now), MAX_AGES_PER_DATAGRAM - silent.len()),
             silent,
-            majority: roles.majority_age(now),
+            majority: voters.majority_age(now),
             removal_notes: net.cx.store.removal_notes_span(net.cx.now),
         };
         net.send_to_member(sender, &DatagramMessage::Ages(Box::new(ages)));
     }
 
-    pub(in crate::engine) fn on_ages(
-        &mut self,
-        cx: &Context,
-        members: &mut Members,
-        roles: &mut RoleManager,
-        ages: &Ages,
-    ) {
+    pub(in crate::engine) fn on_ages(&mut self, cx: &Context, members: &mut Members, voters: &mut Voters, ages: &Ages) {
         if self.ages_query.sent == 0 || std::mem::replace(&mut self.ages_query.is_answered, true) {
             return;
         }
@@ -75,14 +69,14 @@ impl Replication {
         let now = cx.now.instant;
         for (member, age) in &ages.silent {
             if members.swim.last_heard_from(*member).is_none() {
-                members.inherited_silences.insert(*member, Stopwatch::resume(now, *age));
+                members.inherit_silence(*member, Stopwatch::resume(now, *age));
             }
         }
         for (replica, age) in &ages.evicted {
             self.roster_pruner.inherit_eviction_age(*replica, Stopwatch::resume(now, *age));
         }
         if let Some(age) = ages.majority {
-            roles.inherit_majority_age(now, age);
+            voters.inherit_majority_age(now, age);
         }
     }
 }

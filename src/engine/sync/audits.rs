@@ -16,7 +16,7 @@ use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::net_context::NetContext;
 use crate::engine::protocol::message::StreamPurpose;
-use crate::engine::scheduling::RoleManager;
+use crate::engine::scheduling::SystemTables;
 use crate::engine::sync::Replication;
 use crate::engine::transport::stream_table::{PullMode, Stream};
 use crate::engine::{Event, Features};
@@ -158,7 +158,7 @@ impl Audits {
 
 impl Replication {
     /// Requests the next audit, if one is due. Call this once a second.
-    pub(in crate::engine) fn request_audit(&mut self, net: &mut NetContext<'_>, roles: &RoleManager) {
+    pub(in crate::engine) fn request_audit(&mut self, net: &mut NetContext<'_>, system: &SystemTables) {
         let now = net.cx.now.instant;
         self.audits.peers.retain(|peer, _| net.members.live_roster_peers().contains(peer));
         let is_enabled = net.cx.config.features.contains(Features::AUDITS) && !is_broken(Rule::NoAudits);
@@ -170,7 +170,7 @@ impl Replication {
             stream.mode == PullMode::Audit || stream.slow_frame_at.is_some_and(|at| now.since(at) < AUDIT_INTERVAL)
         };
         let is_free = |peer| !net.streams.open.values().any(|stream| stream.peer == Some(peer) && is_busy(stream));
-        let has_feature = |peer| roles.system.protocol_features_of(peer).contains(Features::AUDITS);
+        let has_feature = |peer| system.protocol_features_of(peer).contains(Features::AUDITS);
         if let Some(peer) = self.audits.second_round.take_if(|peer| is_free(*peer))
             && self.audits.peers.contains_key(&peer)
         {

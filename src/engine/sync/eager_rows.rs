@@ -6,7 +6,7 @@ use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::net_context::NetContext;
 use crate::engine::protocol::message::{DatagramMessage, kind};
-use crate::engine::scheduling::RoleManager;
+use crate::engine::scheduling::{SystemTables, View};
 use crate::engine::sync::Replication;
 use crate::engine::sync::hubs::reaches_all_directly;
 use crate::engine::timers::EngineTimer;
@@ -48,12 +48,17 @@ impl Default for RowPackingByteLimits {
 
 impl Replication {
     /// Sends the rows that were written on this node since the last call. Returns whether there were any.
-    pub(in crate::engine) fn drain_outbox(&mut self, net: &mut NetContext<'_>, roles: &mut RoleManager) -> bool {
+    pub(in crate::engine) fn drain_outbox(
+        &mut self,
+        net: &mut NetContext<'_>,
+        system: &mut SystemTables,
+        view: &View,
+    ) -> bool {
         let mut moved = false;
         while self.pushing.can_drain_outbox(net.cx.now.instant) {
             let outbox = net.cx.store.take_outbox(OUTBOX_DRAIN_BATCH_ROWS);
             if outbox.overflowed {
-                roles.invalidate_system_tables();
+                system.invalidate_all();
                 self.speed_up_digests(net.cx);
             }
             if outbox.rows.is_empty() {
@@ -63,13 +68,13 @@ impl Replication {
                 break;
             }
             moved = true;
-            roles.on_rows_changed(net.cx, &outbox.rows);
+            system.on_rows_changed(net.cx, &outbox.rows, view.member_set());
             self.speed_up_digests_if_rows_changed(net.cx, &outbox.rows);
             let rows = self.send_reports_to_hubs(net, outbox.rows);
             let rows = self.send_unforwarded_rows_to_all(net, rows);
             if !rows.is_empty() {
                 self.send_own_rows(net, &rows, &outbox.groups);
-                self.send_placement_rows_past_pushes(net, roles, &rows);
+                self.send_placement_rows_past_pushes(net, system, &rows);
                 self.sent.push(net.cx.now.instant, rows, outbox.groups);
             }
         }
@@ -81,7 +86,8 @@ impl Replication {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        roles: &mut RoleManager,
+        system: &mut SystemTables,
+        view: &View,
         sender: ReplicaId,
         body: &[u8],
     ) -> Result<(), Malformed> {
@@ -94,7 +100,7 @@ impl Replication {
             }
             return Ok(());
         }
-        self.decode_and_merge_eager(cx, members, roles, body)?;
+        self.decode_and_merge_eager(cx, members, system, view, body)?;
         self.peers.record_eager_rows(cx.now.instant, sender, cx.store.base_of(sender));
         Ok(())
     }
@@ -105,7 +111,8 @@ impl Replication {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        roles: &mut RoleManager,
+        system: &mut SystemTables,
+        view: &View,
         body: &[u8],
     ) -> Result<(), Malformed> {
         let mut rows = replication::RowDecoder::new(body);
@@ -115,7 +122,7 @@ impl Replication {
             if some.is_empty() {
                 return Ok(());
             }
-            self.merge_eager_rows(cx, members, roles, some);
+            self.merge_eager_rows(cx, members, system, view, some);
         }
     }
 
@@ -124,12 +131,13 @@ impl Replication {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        roles: &mut RoleManager,
+        system: &mut SystemTables,
+        view: &View,
         rows: Vec<Row>,
     ) {
         let rows = self.buffer_rows_of_unadmitted_owners(cx, members, rows);
         let mut merged = cx.store.merge_eager(cx.now, rows);
-        self.on_rows_merged(cx, members, roles, &merged);
+        self.on_rows_merged(cx, members, system, view, &merged);
         if members.uses_direct_broadcast() {
             return;
         }

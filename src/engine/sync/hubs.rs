@@ -18,7 +18,7 @@ use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::net_context::NetContext;
 use crate::engine::protocol::message::{MEMBERS_TABLE, PLACEMENT_AGREEMENT_TABLE, SCHEMAS_TABLE, kind};
-use crate::engine::scheduling::RoleManager;
+use crate::engine::scheduling::{SystemTables, View};
 use crate::engine::sync::Replication;
 use crate::engine::timers::EngineTimer;
 use crate::id::ReplicaId;
@@ -110,19 +110,20 @@ impl Replication {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        roles: &mut RoleManager,
+        system: &mut SystemTables,
+        view: &View,
         sender: ReplicaId,
         body: &[u8],
     ) -> Result<(), Malformed> {
         if !cx.has_joined_or_founded_cluster() || !members.roster.is_admitted(sender) {
-            return self.on_eager_rows(cx, members, roles, sender, body);
+            return self.on_eager_rows(cx, members, system, view, sender, body);
         }
         let mut rows = replication::unpack_rows(body)?;
         let came = rows.len();
         rows.retain(|row| is_report(row) && row.owner() == Some(sender));
         cx.stats.rows_refused += (came - rows.len()) as u64;
         let merged = cx.store.merge_eager(cx.now, rows);
-        self.on_rows_merged(cx, members, roles, &merged);
+        self.on_rows_merged(cx, members, system, view, &merged);
         self.queue_reports(cx, members, merged.new_rows);
         Ok(())
     }

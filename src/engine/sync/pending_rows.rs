@@ -21,7 +21,7 @@ use std::time::Duration;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::net_context::NetContext;
-use crate::engine::scheduling::RoleManager;
+use crate::engine::scheduling::{SystemTables, View};
 use crate::engine::sync::Replication;
 use crate::id::ReplicaId;
 use crate::membership::SwimState;
@@ -150,7 +150,8 @@ impl Replication {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        roles: &mut RoleManager,
+        system: &mut SystemTables,
+        view: &View,
         admitted: &[ReplicaId],
     ) {
         // A change of the roster during the first pull may name this node, too.
@@ -159,7 +160,7 @@ impl Replication {
         }
         for replica in admitted {
             if let Some(rows) = self.pending.take_for_admitted_replica(*replica) {
-                self.merge_eager_rows(cx, members, roles, rows);
+                self.merge_eager_rows(cx, members, system, view, rows);
             }
         }
     }

@@ -17,12 +17,11 @@ use crate::engine::StreamId;
 use crate::engine::context::Context;
 use crate::engine::net_context::NetContext;
 use crate::engine::protocol::message::{StreamPurpose, kind};
-use crate::engine::scheduling::RoleManager;
+use crate::engine::scheduling::{SystemTables, View};
 use crate::engine::sync::Replication;
 use crate::engine::sync::eager_rows::RowPackingByteLimits;
 use crate::engine::timers::EngineTimer;
-use crate::engine::transport::stream_table::StreamPhase;
-use crate::engine::transport::stream_table::StreamTable;
+use crate::engine::transport::stream_table::{StreamPhase, StreamTable};
 use crate::id::ReplicaId;
 use crate::replication::{self, EAGER_DATAGRAM_RATE, MAX_PUSHERS_IN_REPAIR_REQUEST, PushBacklog, PushCursor};
 use crate::store::{Row, RowGroups};
@@ -179,13 +178,13 @@ impl Replication {
     pub(super) fn send_placement_rows_past_pushes(
         &mut self,
         net: &mut NetContext<'_>,
-        roles: &RoleManager,
+        system: &SystemTables,
         rows: &[Row],
     ) {
         if !self.pushing.dense {
             return;
         }
-        let tables = &roles.system.tables;
+        let tables = system.names();
         let is_urgent =
             |row: &&Row| row.table.is_reserved() && tables.contains(&row.table) && row.table != tables.signals;
         let urgent: Vec<Row> = rows.iter().filter(is_urgent).cloned().collect();
@@ -299,7 +298,8 @@ impl Replication {
     pub(in crate::engine) fn on_pushed_rows(
         &mut self,
         net: &mut NetContext<'_>,
-        roles: &mut RoleManager,
+        system: &mut SystemTables,
+        view: &View,
         stream: StreamId,
         body: &[u8],
     ) -> Result<(), Malformed> {
@@ -309,7 +309,7 @@ impl Replication {
             net.streams.close(net.cx, stream);
             return Ok(());
         }
-        self.decode_and_merge_eager(net.cx, net.members, roles, body)
+        self.decode_and_merge_eager(net.cx, net.members, system, view, body)
     }
 
     /// The authors whose missing writes are about to arrive, over push streams or in datagrams. No responder reads its

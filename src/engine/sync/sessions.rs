@@ -12,7 +12,7 @@ use crate::engine::net_context::NetContext;
 use crate::engine::protocol::message::{
     DatagramMessage, PullRequesterState, StreamMessage, StreamPurpose, encode_message_frame, kind,
 };
-use crate::engine::scheduling::RoleManager;
+use crate::engine::scheduling::{SystemTables, View};
 use crate::engine::sync::Replication;
 use crate::engine::sync::eager_rows::EAGER_ROW_MERGE_BATCH;
 use crate::engine::sync::peers::CompletePull;
@@ -97,7 +97,8 @@ impl Replication {
     pub(in crate::engine) fn on_session_rows(
         &mut self,
         net: &mut NetContext<'_>,
-        roles: &mut RoleManager,
+        system: &mut SystemTables,
+        view: &View,
         stream: StreamId,
         body: &[u8],
         disk: Option<&Restore>,
@@ -111,14 +112,15 @@ impl Replication {
             if let Some(disk) = disk {
                 disk.deduplicate(&mut some);
             }
-            self.merge_session_rows(net, roles, stream, some)?;
+            self.merge_session_rows(net, system, view, stream, some)?;
         }
     }
 
     fn merge_session_rows(
         &mut self,
         net: &mut NetContext<'_>,
-        roles: &mut RoleManager,
+        system: &mut SystemTables,
+        view: &View,
         stream: StreamId,
         mut rows: Vec<Row>,
     ) -> Result<(), Malformed> {
@@ -133,7 +135,7 @@ impl Replication {
         }
         let merged = if pull.bucket_repair_guard.is_some() {
             // A row may win although its dot was known. `merged.news` does not contain it then.
-            roles.on_rows_changed(net.cx, &rows);
+            system.on_rows_changed(net.cx, &rows, view.member_set());
             net.cx.store.merge_buckets(net.cx.now, rows)
         } else if state.purpose == StreamPurpose::Join {
             net.cx.store.merge_first_pull(net.cx.now, rows)
@@ -146,7 +148,7 @@ impl Replication {
         pull.repaired += merged.repaired;
         pull.has_duplicate_id |= merged.has_duplicate_id;
         pull.refused += merged.refused as u64;
-        self.on_rows_merged(net.cx, net.members, roles, &merged);
+        self.on_rows_merged(net.cx, net.members, system, view, &merged);
         Ok(())
     }
 
@@ -196,7 +198,8 @@ impl Replication {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        roles: &mut RoleManager,
+        system: &mut SystemTables,
+        view: &View,
         merged: &MergeOutcome,
     ) {
         cx.stats.rows_refused += merged.refused as u64;
@@ -206,9 +209,9 @@ impl Replication {
         }
         self.speed_up_digests_if_rows_changed(cx, &merged.new_rows);
         self.note_restored_disks(cx, &merged.new_rows);
-        roles.on_rows_changed(cx, &merged.new_rows);
+        system.on_rows_changed(cx, &merged.new_rows, view.member_set());
         if merged.resurrected > 0 {
-            roles.invalidate_system_tables();
+            system.invalidate_all();
         }
         if let Some((replica, ahead)) = merged.furthest_ahead {
             self.report_clock_ahead(cx, replica, ahead);

@@ -3,13 +3,14 @@
 use super::*;
 use crate::engine::protocol::features::PROTOCOL_FEATURES_ROW_KEY;
 use crate::engine::protocol::message::{MEMBERS_TABLE, MemberInfo};
+use crate::engine::scheduling::parts;
 use crate::store::encode_owner_row_key;
 
 fn ready_larry() -> Engine {
     let mut larry = engine(true);
     larry.members.swim.apply_records(NOW.instant, vec![alive_record(gary())]);
     larry.on_members_changed([PEER]);
-    larry.roles.reconcile(&mut larry.cx, &mut larry.members);
+    larry.roles.reconcile(&mut larry.cx, &mut larry.members, parts!(larry));
     larry
 }
 
@@ -19,7 +20,7 @@ fn receive(larry: &mut Engine, seq: u64, mut row: Row) {
     row.entry.stamp = Stamp::from_millis(NOW.wall_ms + seq);
     row.entry.rank_time = row.entry.stamp;
     assert_eq!(larry.cx.store.merge(NOW, vec![row.clone()]).refused, 0);
-    larry.roles.on_rows_changed(&mut larry.cx, &[row]);
+    larry.system.on_rows_changed(&mut larry.cx, &[row], larry.view.member_set());
 }
 
 fn member_row(name: &[u8], value: &impl serde::Serialize) -> Row {
@@ -29,7 +30,7 @@ fn member_row(name: &[u8], value: &impl serde::Serialize) -> Row {
 }
 
 fn declare_gary(larry: &mut Engine, seq: u64) {
-    let info = MemberInfo { node: gary().node, ..larry.roles.member_info(OWN).unwrap().clone() };
+    let info = MemberInfo { node: gary().node, ..larry.system.member_info(OWN).unwrap().clone() };
     receive(larry, seq, member_row(b"", &info));
 }
 
@@ -44,14 +45,14 @@ pub(in crate::engine) fn engine_with_gary_in_view() -> Engine {
 /// Checks the view after a housekeeping, and again after all rows were read anew.
 #[track_caller]
 fn assert_gary_in_view(larry: &mut Engine, expected: bool) {
-    let Engine { cx, members, roles, .. } = larry;
-    roles.maintain_absent_nodes(cx, members, || true);
-    assert!(roles.system.matches_store(&cx.store));
-    roles.reconcile(cx, members);
-    assert_eq!(roles.is_in_view(PEER), expected);
-    roles.invalidate_system_tables();
-    roles.reconcile(cx, members);
-    assert_eq!(roles.is_in_view(PEER), expected);
+    let Engine { cx, members, system, view, voters, roles, .. } = larry;
+    voters.maintain_absent_nodes(cx, members, system, view, roles.assignment_input(), || true);
+    assert!(system.matches_store(&cx.store));
+    roles.reconcile(cx, members, parts!(larry));
+    assert_eq!(larry.view.contains(PEER), expected);
+    larry.system.invalidate_all();
+    roles.reconcile(cx, members, parts!(larry));
+    assert_eq!(larry.view.contains(PEER), expected);
 }
 
 #[test]
@@ -82,7 +83,7 @@ fn a_readmitted_node_rewrites_its_features_before_its_declaration() {
     let eviction = larry.members.eviction_delta(OWN).unwrap();
     larry.merge_roster_if_new(Some(PEER), &eviction);
     assert_eq!(larry.status().readmissions.0, 1);
-    let table = larry.cx.store.table(&larry.roles.system.tables.members);
+    let table = larry.cx.store.table(&larry.system.names().members);
     let features = table.record(&encode_owner_row_key(OWN, PROTOCOL_FEATURES_ROW_KEY)).unwrap().dot();
     assert!(writes_before < features.seq);
     assert!(features.seq < larry.cx.dot_of_declaration(OWN).unwrap().seq);
@@ -90,12 +91,12 @@ fn a_readmitted_node_rewrites_its_features_before_its_declaration() {
 
 #[test]
 fn rows_of_an_interrupted_join_are_not_kept_decoded() {
-    let info = MemberInfo { node: gary().node, ..ready_larry().roles.member_info(OWN).unwrap().clone() };
+    let info = MemberInfo { node: gary().node, ..ready_larry().system.member_info(OWN).unwrap().clone() };
     let larry = &mut engine(false);
     receive(larry, 1, member_row(b"", &info));
-    larry.roles.refresh_system_tables(&larry.cx);
-    assert!(larry.roles.member_info(PEER).is_some());
+    larry.system.refresh(&larry.cx);
+    assert!(larry.system.member_info(PEER).is_some());
     larry.cx.store.start_over();
-    larry.roles.refresh_system_tables(&larry.cx);
-    assert!(larry.roles.member_info(PEER).is_none());
+    larry.system.refresh(&larry.cx);
+    assert!(larry.system.member_info(PEER).is_none());
 }

@@ -25,8 +25,7 @@ fn reports_go_to_two_hubs_and_other_rows_to_all_members() {
     let mut engine = engine_with_members(40, true);
     engine.members.remove_hub(OWN);
     let hubs: Vec<_> = engine.members.hubs().iter().map(|hub| engine.members.address_of(*hub).unwrap()).collect();
-    let agree = engine.roles.system.tables.agreement.clone();
-    engine.roles.write_own_system_row(&mut engine.cx, agree, &[], b"another fingerprint");
+    engine.system.write_own_row(&mut engine.cx, SystemTable::Agreement, &[], Some(b"another fingerprint"));
     assert_eq!(sent_row_datagrams(&mut engine, 920), hubs.iter().map(|hub| (kind::REPORTS, *hub)).collect::<Vec<_>>());
     engine.cx.store.put(at(940), &TableName::new("cars").unwrap(), b"key", b"value").unwrap();
     assert_eq!(sent_row_datagrams(&mut engine, 940).len(), 40);
@@ -54,7 +53,7 @@ fn a_hub_passes_on_only_new_reports_that_their_author_sent() {
 }
 
 fn write_own_row(engine: &mut Engine, table: &str) {
-    engine.roles.write_own_system_row(&mut engine.cx, TableName::new(table).unwrap(), b"test", b"value");
+    engine.cx.store.put_own(engine.cx.now, &TableName::new(table).unwrap(), b"test", b"value").unwrap();
 }
 
 /// A member of a large cluster that is no hub, with or without a join burst.

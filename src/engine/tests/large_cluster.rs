@@ -77,7 +77,7 @@ fn a_suspicion_recomputes_neither_members_nor_roles() {
         engine.members.swim.apply_records(at(900).instant, vec![record(ReplicaId(1_000), 0, state)]);
         engine.handle(at(900), Input::StoreChanged);
         assert!(engine.cx.status.dirty, "the status shows {state:?}");
-        assert_eq!([engine.members.stale, engine.roles.has_unprocessed_changes()], [recomputes; 2], "{state:?}");
+        assert_eq!([engine.members.stale, engine.system.has_unprocessed_changes()], [recomputes; 2], "{state:?}");
     }
 }
 
@@ -190,7 +190,13 @@ fn rows_of_unknown_and_evicted_nodes_are_not_kept() {
     deliver_newcomer_row(&mut engine);
     assert_eq!(engine.cx.stats.outside_roster, 2);
     engine.members.roster.readmit(OUTSIDER);
-    engine.replication.merge_rows_of_newly_admitted(&mut engine.cx, &engine.members, &mut engine.roles, &[OUTSIDER]);
+    engine.replication.merge_rows_of_newly_admitted(
+        &mut engine.cx,
+        &engine.members,
+        &mut engine.system,
+        &engine.view,
+        &[OUTSIDER],
+    );
     assert!(!engine.cx.store.knows(dot));
 }
 

@@ -168,7 +168,12 @@ fn a_very_large_cluster_publishes_no_load_during_a_burst_or_while_it_disagrees()
             member.cx.now = at(ms);
             member.cx.coalescer.on_urgent_change(NOW.instant);
             member.cx.coalescer.on_members_joined(at(ms).instant, joins);
-            member.roles.publish_load_signals(&mut member.cx, &member.members);
+            member.local.publish_load_signals(
+                &mut member.cx,
+                &member.members,
+                &mut member.system,
+                member.roles.agreement(),
+            );
             !member.cx.store.owner_rows(&TableName::new("@signals").unwrap()).is_empty()
         };
         assert_eq!(publish(1_000, 0), is_published, "{members} members that disagree");
@@ -211,7 +216,12 @@ fn a_very_large_cluster_publishes_no_load_while_declarations_may_follow_a_burst(
     begin_burst(&mut member, 20_000);
     for (ms, is_published) in [(1_000, false), (24_000, false), (25_000, true)] {
         skip_to(&mut member, ms);
-        member.roles.publish_load_signals(&mut member.cx, &member.members);
+        member.local.publish_load_signals(
+            &mut member.cx,
+            &member.members,
+            &mut member.system,
+            member.roles.agreement(),
+        );
         let loads = member.cx.store.owner_rows(&TableName::new("@signals").unwrap());
         assert_eq!(!loads.is_empty(), is_published, "at {ms} ms");
     }
@@ -369,13 +379,13 @@ fn a_large_cluster_repeats_a_ping_only_after_the_probe_timeout() {
 
 /// Lists each member of the roster as alive, and merges a declaration of it.
 fn declare_all_members(member: &mut Engine) {
-    let own = member.roles.system.members()[&OWN].clone();
+    let own = member.system.members()[&OWN].clone();
     let others = other_members(MEMBERS).map(|(replica, number)| identity(replica, number));
     for node in others.chain([0, 1, 2].map(newcomer)).chain([gary()]) {
         let mut row = row("@members", node.replica, &encode_owner_row_key(node.replica, b""));
         row.entry.value = Some(wire::encode(&MemberInfo { node: node.node.clone(), ..own.clone() })[..].into());
         let merged = member.cx.store.merge_eager(member.cx.now, vec![row]);
-        member.replication.on_rows_merged(&mut member.cx, &member.members, &mut member.roles, &merged);
+        member.replication.on_rows_merged(&mut member.cx, &member.members, &mut member.system, &member.view, &merged);
         member.members.swim.apply_records(member.cx.now.instant, vec![alive_record(node)]);
     }
 }
@@ -389,7 +399,7 @@ fn after_a_burst_reports_wait_for_missing_declarations_unless_a_role_waits() {
         let mut member = engine_with_members(MEMBERS, true);
         if has_waiting_role {
             member.cx.config.kinds.insert("keeper".to_owned());
-            member.roles.publish_member_info(&mut member.cx, &member.members);
+            member.local.publish_member_info(&mut member.cx, &member.members, &mut member.system);
             let spec = Box::new(crate::RoleSpec::new("keeper"));
             member.handle(at(900), Input::Command(Command::AddRole { request: RequestId(1), spec }));
         }
@@ -398,8 +408,8 @@ fn after_a_burst_reports_wait_for_missing_declarations_unless_a_role_waits() {
         if are_declared {
             declare_all_members(&mut member);
         }
-        let table = member.roles.system.tables.agreement.clone();
-        member.roles.write_own_system_row(&mut member.cx, table.clone(), &[], b"an outdated fingerprint");
+        let table = member.system.names().agreement.clone();
+        member.system.write_own_row(&mut member.cx, SystemTable::Agreement, &[], Some(b"an outdated fingerprint"));
         let key = encode_owner_row_key(OWN, b"");
         let before = member.cx.store.get(&table, &key);
         let reported_at = (1_010..3_000).step_by(10).find(|ms| {

@@ -34,7 +34,9 @@ use super::messaging::Messaging;
 use super::protocol::message::{
     DatagramMessage, DigestMessage, PullRequesterState, StreamMessage, StreamPurpose, encode_message_frame, kind,
 };
-use super::scheduling::RoleManager;
+use super::scheduling::{
+    LocalMember, RoleManager, RoleRegistry, RoleReporter, SystemTable, SystemTables, View, Voters,
+};
 use super::sync::Replication;
 use super::transport::Transport;
 use super::transport::stream_table::{Stream, StreamPhase, StreamTable};
@@ -102,6 +104,12 @@ pub(super) struct EngineParts {
     pub(super) members: Members,
     pub(super) transport: Transport,
     pub(super) streams: StreamTable,
+    pub(super) system: SystemTables,
+    pub(super) view: View,
+    pub(super) voters: Voters,
+    pub(super) local: LocalMember,
+    pub(super) registry: RoleRegistry,
+    pub(super) reporter: RoleReporter,
     pub(super) roles: RoleManager,
     pub(super) replication: Replication,
     pub(super) messaging: Messaging,
@@ -113,6 +121,7 @@ pub(super) fn engine_parts() -> EngineParts {
     let mut members = Members::new(&config);
     members.swim.apply_records(NOW.instant, vec![alive_record(gary())]);
     let replication = Replication::new(NOW.instant, &config);
+    let registry = RoleRegistry::new(&config);
     let roles = RoleManager::new(&config);
     let cx = Context::new(NOW, config, store());
     cx.store.open();
@@ -129,6 +138,12 @@ pub(super) fn engine_parts() -> EngineParts {
         names: NameOwnership::default(),
         cx,
         members,
+        system: SystemTables::new(),
+        view: View::default(),
+        voters: Voters::default(),
+        local: LocalMember::default(),
+        registry,
+        reporter: RoleReporter::default(),
         roles,
         replication,
     }

@@ -144,8 +144,8 @@ fn rows_are_expected_while_the_datagrams_of_their_author_leave_no_hole() {
         let now = Now { instant: NOW.instant + Duration::from_millis(at_ms), ..NOW };
         engine.handle(now, Input::StoreChanged);
         let body = crate::replication::pack_rows_unbounded(&[numbered_write(PEER, seq)], Vec::new());
-        let Engine { replication, cx, members, roles, streams, .. } = &mut engine;
-        replication.on_eager_rows(cx, members, roles, PEER, &body).unwrap();
+        let Engine { replication, cx, members, system, view, streams, .. } = &mut engine;
+        replication.on_eager_rows(cx, members, system, view, PEER, &body).unwrap();
         assert_eq!(replication.actively_pushing_authors(cx, streams) == [PEER], is_expected, "at {at_ms} ms");
     }
 }

@@ -8,7 +8,7 @@ use super::knowledge::{absent_writes, first_pause, is_superseded};
 use crate::engine::net_context::NetContext;
 use crate::engine::protocol::message::DatagramMessage;
 use crate::engine::protocol::witness::{GuardedReply, WitnessAnswer, WitnessQuery};
-use crate::engine::scheduling::RoleManager;
+use crate::engine::scheduling::ClusterState;
 use crate::engine::sync::Replication;
 use crate::engine::{MessageEvent, Output};
 use crate::id::ReplicaId;
@@ -88,20 +88,20 @@ impl HeldQueries {
     pub(super) fn answer(
         &mut self,
         net: &mut NetContext<'_>,
-        roles: &RoleManager,
+        cluster: ClusterState<'_>,
         replication: &mut Replication,
         readiness: Readiness,
         confirmed: &mut ConfirmedWrites,
     ) {
         self.0.retain(|held| {
             if is_broken(Rule::GuardedReplyBeforeCopy) {
-                held.release_replies(net, &held.superseded_terms(roles));
+                held.release_replies(net, &held.superseded_terms(cluster));
             }
-            let is_refused = held.query.absent.is_none() && confirmed.refuses(net.cx, roles, held.query.id.asker);
-            if is_refused || !held.can_be_answered(net, roles, readiness) {
+            let is_refused = held.query.absent.is_none() && confirmed.refuses(net.cx, cluster, held.query.id.asker);
+            if is_refused || !held.can_be_answered(net, cluster, readiness) {
                 return net.cx.now.instant.since(held.since) < MAX_HOLD_TIME;
             }
-            held.answer(net, roles, replication);
+            held.answer(net, cluster, replication);
             if held.query.absent.is_none() {
                 confirmed.note(net, held.query.id.asker, held.query.writes);
             }
@@ -115,7 +115,7 @@ impl HeldQuery {
         self.query.absent.is_some() && !self.query.terms.is_empty()
     }
 
-    fn can_be_answered(&self, net: &NetContext<'_>, roles: &RoleManager, readiness: Readiness) -> bool {
+    fn can_be_answered(&self, net: &NetContext<'_>, cluster: ClusterState<'_>, readiness: Readiness) -> bool {
         let query = &self.query;
         if !net.cx.is_ready() || net.cx.has_announced_own_departure() {
             return false;
@@ -128,22 +128,22 @@ impl HeldQuery {
             return holds_writes && (readiness.has_caught_up || is_broken(Rule::NewWitnessConfirms));
         }
         let waits_for_disk = readiness.lacks_listing || (self.is_takeover() && readiness.awaits_disks);
-        (holds_writes || self.holds_promised_rows(roles) || is_broken(Rule::ReportBeforePromise)) && !waits_for_disk
+        (holds_writes || self.holds_promised_rows(cluster) || is_broken(Rule::ReportBeforePromise)) && !waits_for_disk
     }
 
     /// Of the asker's writes, a report needs only the rows of its tokens, and that of its disk. The others may take
     /// long over a thin link.
-    fn holds_promised_rows(&self, roles: &RoleManager) -> bool {
-        let tokens = roles.system.stored_fencing_tokens();
-        let mut disks = roles.system.listed_disks().values();
+    fn holds_promised_rows(&self, cluster: ClusterState<'_>) -> bool {
+        let tokens = cluster.system.stored_fencing_tokens();
+        let mut disks = cluster.system.listed_disks().values();
         self.query.terms.iter().all(|term| tokens.contains(&term.role, term.token))
-            && (roles.disks.own_directory.is_none() || disks.any(|disk| disk.writer == self.query.id.asker))
+            && (!cluster.voters.disks().is_own_disk_listable() || disks.any(|disk| disk.writer == self.query.id.asker))
     }
 
-    fn superseded_terms(&self, roles: &RoleManager) -> Vec<u8> {
+    fn superseded_terms(&self, cluster: ClusterState<'_>) -> Vec<u8> {
         let mut superseded = Vec::new();
         for (position, term) in (0..=u8::MAX).zip(&self.query.terms) {
-            if is_superseded(roles, term) {
+            if is_superseded(cluster, term) {
                 superseded.push(position);
             }
         }
@@ -159,11 +159,11 @@ impl HeldQuery {
         }
     }
 
-    fn answer(&self, net: &mut NetContext<'_>, roles: &RoleManager, replication: &mut Replication) {
+    fn answer(&self, net: &mut NetContext<'_>, cluster: ClusterState<'_>, replication: &mut Replication) {
         let query = &self.query;
-        let superseded = self.superseded_terms(roles);
+        let superseded = self.superseded_terms(cluster);
         self.release_replies(net, &superseded);
-        let absent = query.absent.map(|_| absent_writes(net.cx, roles));
+        let absent = query.absent.map(|_| absent_writes(net.cx, cluster));
         if let (Some(ours), Some(theirs)) = (absent, query.absent)
             && ours.view == theirs.view
             && ours.hash != theirs.hash

@@ -10,7 +10,7 @@ use crate::engine::context::Context;
 use crate::engine::net_context::NetContext;
 use crate::engine::protocol::message::DatagramMessage;
 use crate::engine::protocol::witness::{QueryId, WitnessQuery};
-use crate::engine::scheduling::RoleManager;
+use crate::engine::scheduling::ClusterState;
 use crate::id::ReplicaId;
 use crate::time::Instant;
 use crate::util::sorted_map::SortedMap;
@@ -43,8 +43,8 @@ impl ConfirmedWrites {
     }
 
     /// Whether this node leaves further copies of this author to the members that stay. Else it would never be done.
-    pub(super) fn refuses(&self, cx: &Context, roles: &RoleManager, author: ReplicaId) -> bool {
-        self.ask_at.is_some() && recipients(cx, roles, author).next().is_some()
+    pub(super) fn refuses(&self, cx: &Context, cluster: ClusterState<'_>, author: ReplicaId) -> bool {
+        self.ask_at.is_some() && recipients(cx, cluster, author).next().is_some()
     }
 
     pub(super) fn authors(&self) -> impl Iterator<Item = ReplicaId> {
@@ -58,14 +58,14 @@ impl ConfirmedWrites {
     }
 
     /// Asks, if that is due. Returns whether nothing is left that a staying member could take.
-    pub(super) fn hand_over(&mut self, net: &mut NetContext<'_>, roles: &RoleManager) -> bool {
+    pub(super) fn hand_over(&mut self, net: &mut NetContext<'_>, cluster: ClusterState<'_>) -> bool {
         let now = net.cx.now.instant;
         // The writes of an author that the context has forgotten were on all members.
         self.by_author.retain(|author, writes| net.cx.store.base_of(*author) >= *writes);
         if self.ask_at.is_none_or(|at| at <= now) {
             self.ask_at = Some(now + first_pause(net.cx));
             for (&author, &writes) in &self.by_author {
-                let mut recipients: Vec<_> = recipients(net.cx, roles, author).collect();
+                let mut recipients: Vec<_> = recipients(net.cx, cluster, author).collect();
                 recipients.shuffle(&mut net.cx.random);
                 for witness in recipients.into_iter().take(RECIPIENTS_PER_QUERY) {
                     let id = QueryId { asker: author, witness, number: HANDOVER_BIT | writes };
@@ -74,11 +74,11 @@ impl ConfirmedWrites {
                 }
             }
         }
-        self.by_author.keys().all(|author| recipients(net.cx, roles, *author).next().is_none())
+        self.by_author.keys().all(|author| recipients(net.cx, cluster, *author).next().is_none())
     }
 }
 
-fn recipients(cx: &Context, roles: &RoleManager, author: ReplicaId) -> impl Iterator<Item = ReplicaId> {
-    let others = roles.view().filter(move |member| *member != cx.own_id && *member != author);
-    others.filter(|member| is_witness(roles, *member) && !roles.system.is_member_leaving(*member))
+fn recipients(cx: &Context, cluster: ClusterState<'_>, author: ReplicaId) -> impl Iterator<Item = ReplicaId> {
+    let others = cluster.view.members().filter(move |member| *member != cx.own_id && *member != author);
+    others.filter(move |member| is_witness(cluster, *member) && !cluster.system.is_member_leaving(*member))
 }

@@ -4,24 +4,24 @@ use std::time::Duration;
 
 use crate::engine::context::Context;
 use crate::engine::protocol::witness::AbsentWrites;
-use crate::engine::scheduling::RoleManager;
+use crate::engine::scheduling::ClusterState;
 use crate::engine::{Features, Term};
 use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};
 
 /// Whether a member is in the view, and answers as a witness.
-pub(super) fn is_witness(roles: &RoleManager, member: ReplicaId) -> bool {
-    roles.is_in_view(member) && roles.system.protocol_features_of(member).contains(Features::WITNESS)
+pub(super) fn is_witness(cluster: ClusterState<'_>, member: ReplicaId) -> bool {
+    cluster.view.contains(member) && cluster.system.protocol_features_of(member).contains(Features::WITNESS)
 }
 
 /// Whether this node knows a higher token of the role.
-pub(super) fn is_superseded(roles: &RoleManager, term: &Term) -> bool {
-    roles.system.seen_fencing_tokens().highest(&term.role) > Some(term.token) && !is_broken(Rule::WitnessNeverRefuses)
+pub(super) fn is_superseded(cluster: ClusterState<'_>, term: &Term) -> bool {
+    cluster.system.seen_fencing_tokens().highest(&term.role) > Some(term.token) && !is_broken(Rule::WitnessNeverRefuses)
 }
 
-pub(super) fn absent_writes(cx: &Context, roles: &RoleManager) -> AbsentWrites {
-    let input = roles.assignment_input();
-    AbsentWrites { view: input.member_sets.view, hash: cx.store.hash_of_absent_writes(&input.in_view) }
+pub(super) fn absent_writes(cx: &Context, cluster: ClusterState<'_>) -> AbsentWrites {
+    let hash = cx.store.hash_of_absent_writes(cluster.view.member_set());
+    AbsentWrites { view: cluster.voters.member_sets().view, hash }
 }
 
 /// The time after which a query or its rows count as lost: 10 ms in the preset `lan`.

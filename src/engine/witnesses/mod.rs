@@ -47,13 +47,12 @@ use crate::engine::context::Context;
 use crate::engine::net_context::NetContext;
 use crate::engine::protocol::message::DatagramMessage;
 use crate::engine::protocol::witness::{GuardedReply, WitnessAnswer, WitnessQuery};
-use crate::engine::scheduling::RoleManager;
+use crate::engine::scheduling::{ClusterState, SystemTables, View, Voters};
 use crate::engine::sync::Replication;
 use crate::engine::sync::peers::PeerSyncStates;
 use crate::engine::timers::EngineTimer;
 use crate::engine::{AppMessage, Features, PendingReply, Quorum, RequestId, Term, WitnessGoal};
 use crate::id::ReplicaId;
-use crate::roles::has_shards;
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
 
@@ -75,6 +74,24 @@ pub(in crate::engine) struct Witnesses {
     awaited_addresses: AwaitedAddresses,
     listing: ListingWait,
     past_context: PastContextWait,
+}
+
+/// What the roles of this node need from a poll.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::engine) struct RoleNeeds {
+    /// Whether a start waits for the writes of a host outside the view.
+    pub(in crate::engine) awaits_absent_writes: bool,
+    /// Whether any role is a shard of an entity type.
+    pub(in crate::engine) has_shards: bool,
+}
+
+/// The result of a poll.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::engine) struct WitnessProgress {
+    /// Whether this node now holds all that the members of the view hold of the others.
+    pub(in crate::engine) has_fetched: bool,
+    /// Whether the other parts have new work.
+    pub(in crate::engine) has_new_work: bool,
 }
 
 impl Witnesses {
@@ -122,8 +139,8 @@ impl Witnesses {
     }
 
     /// For a leave. Returns whether staying members hold what this node has confirmed, as far as there are any.
-    pub(in crate::engine) fn hand_over(&mut self, net: &mut NetContext<'_>, roles: &RoleManager) -> bool {
-        self.confirmed.hand_over(net, roles)
+    pub(in crate::engine) fn hand_over(&mut self, net: &mut NetContext<'_>, cluster: ClusterState<'_>) -> bool {
+        self.confirmed.hand_over(net, cluster)
     }
 
     /// The authors of the confirmed writes that no other witness has taken.
@@ -203,64 +220,62 @@ impl Witnesses {
         round.record(net.cx.now.instant, &answer);
     }
 
-    /// Answers, asks and decides what is due. Returns whether the other parts have new work.
+    /// Answers, asks and decides what is due.
     pub(in crate::engine) fn poll(
         &mut self,
         net: &mut NetContext<'_>,
-        roles: &mut RoleManager,
+        system: &mut SystemTables,
+        view: &View,
+        voters: &mut Voters,
         replication: &mut Replication,
-    ) -> bool {
-        let is_fetch_awaited = roles.awaits_absent_writes() || (net.cx.is_ready() && roles.disks.needs_fetch());
-        let is_catch_up_due = self.is_catch_up_due(net, roles);
+        needs: RoleNeeds,
+    ) -> WitnessProgress {
+        let is_fetch_awaited = needs.awaits_absent_writes || (net.cx.is_ready() && voters.disks().needs_fetch());
+        let is_catch_up_due = !voters.disks().is_waiting() && self.is_catch_up_due(net, view, needs.has_shards);
         if self.rounds.is_empty() && self.held.is_empty() && !is_fetch_awaited && !is_catch_up_due {
-            return false;
+            return WitnessProgress::default();
         }
-        roles.refresh_system_tables(net.cx);
-        let awaits_list = roles.disks.is_waiting();
+        system.refresh(net.cx);
+        let awaits_list = voters.disks().is_waiting();
         let needs_fetch = is_fetch_awaited || is_catch_up_due;
         self.rounds
             .retain(|round| if round.purpose == Purpose::Fetch { needs_fetch } else { !round.requests.is_empty() });
         if needs_fetch && !self.rounds.iter().any(|round| round.purpose == Purpose::Fetch) {
             self.begin_round(net.cx, Purpose::Fetch);
         }
-        self.restart_rounds_without_listing(net.cx, roles);
-        self.note_held_takeovers(roles);
+        self.restart_rounds_without_listing(net.cx, voters);
+        self.note_held_takeovers(voters);
+        let cluster = ClusterState { system, view, voters };
         let has_takeover = self.rounds.iter().any(Round::is_takeover) || self.held.has_query_for_takeover();
         let awaits_comparison = has_takeover
             && !is_broken(Rule::TakeoverBeforeIslandsCompared)
             && replication.compare_rows_with_members(net);
         let awaits_context = has_takeover && self.past_context.poll(net.cx);
-        let awaits_disks =
-            self.awaited_addresses.poll(net, roles) || awaits_list || awaits_comparison || awaits_context;
-        let has_fetched = self.decide_rounds(net.cx, roles, &replication.peers, awaits_disks);
+        let awaits_disks = self.awaited_addresses.poll(net, view) || awaits_list || awaits_comparison || awaits_context;
+        let has_fetched = self.decide_rounds(net.cx, cluster, &replication.peers, awaits_disks);
         let lacks_listing = self.held.has_query_for_report() && self.listing.poll(net.cx);
-        self.has_caught_up = self.has_caught_up || (self.held.has_query_for_copy() && self.has_fetched_view(roles));
+        self.has_caught_up = self.has_caught_up || (self.held.has_query_for_copy() && self.has_fetched_view(view));
         let readiness = Readiness { has_caught_up: self.has_caught_up, awaits_disks, lacks_listing };
-        self.held.answer(net, roles, replication, readiness, &mut self.confirmed);
-        let has_sent_rows = self.ask_due_rounds(net, roles, replication);
-        if has_fetched {
-            roles.on_absent_writes_fetched();
-            roles.on_disk_lists_fetched();
-        }
-        has_sent_rows || (has_fetched && is_fetch_awaited)
+        self.held.answer(net, cluster, replication, readiness, &mut self.confirmed);
+        let has_sent_rows = self.ask_due_rounds(net, system, view, voters, replication);
+        WitnessProgress { has_fetched, has_new_work: has_sent_rows || (has_fetched && is_fetch_awaited) }
     }
 
     /// In a small cluster with entities, a new process does not wait for the first query: that may come with a
     /// failover, when this node is far behind and the only witness.
-    fn is_catch_up_due(&self, net: &NetContext<'_>, roles: &RoleManager) -> bool {
-        if self.has_caught_up || roles.disks.is_waiting() {
+    fn is_catch_up_due(&self, net: &NetContext<'_>, view: &View, has_shards: bool) -> bool {
+        if self.has_caught_up {
             return false;
         }
-        let input = roles.assignment_input();
         let may_be_asked = net.cx.config.features.contains(Features::WITNESS)
-            && input.in_view.len() > 1
+            && view.member_set().len() > 1
             && !net.members.is_large_cluster()
-            && has_shards(&input.roles);
-        (may_be_asked || self.held.has_query_for_copy()) && !self.has_fetched_view(roles)
+            && has_shards;
+        (may_be_asked || self.held.has_query_for_copy()) && !self.has_fetched_view(view)
     }
 
-    fn has_fetched_view(&self, roles: &RoleManager) -> bool {
-        !self.fetched_view.is_empty() && roles.assignment_input().in_view.is_subset(&self.fetched_view)
+    fn has_fetched_view(&self, view: &View) -> bool {
+        !self.fetched_view.is_empty() && view.member_set().is_subset(&self.fetched_view)
     }
 
     fn begin_round(&mut self, cx: &Context, purpose: Purpose) -> &mut Round {
@@ -271,20 +286,20 @@ impl Witnesses {
     }
 
     /// The witnesses of a takeover or a fetch must hold the row of this node in the list of disks.
-    fn restart_rounds_without_listing(&mut self, cx: &Context, roles: &RoleManager) {
+    fn restart_rounds_without_listing(&mut self, cx: &Context, voters: &Voters) {
         for round in &mut self.rounds {
-            if !round.is_copy() && round.writes < roles.disks.writes_until_listed {
+            if !round.is_copy() && round.writes < voters.disks().writes_until_listed() {
                 self.last_number += 1;
                 round.restart(cx, self.last_number);
             }
         }
     }
 
-    /// Tells the roles what the wait for the listed disks holds up.
-    fn note_held_takeovers(&self, roles: &mut RoleManager) {
-        let is_held = self.rounds.iter().any(|round| round.is_takeover() && round.awaits_listed_disks(roles));
-        if is_held || (roles.disks.is_waiting() && self.held.has_query_for_takeover()) {
-            roles.disks.on_takeover_held();
+    /// Tells the `Voters` what the wait for the listed disks holds up.
+    fn note_held_takeovers(&self, voters: &mut Voters) {
+        let is_held = self.rounds.iter().any(|round| round.is_takeover() && round.awaits_listed_disks(voters));
+        if is_held || (voters.disks().is_waiting() && self.held.has_query_for_takeover()) {
+            voters.disks_mut().on_takeover_held();
         }
     }
 
@@ -292,24 +307,24 @@ impl Witnesses {
     fn decide_rounds(
         &mut self,
         cx: &mut Context,
-        roles: &mut RoleManager,
+        cluster: ClusterState<'_>,
         peers: &PeerSyncStates,
         awaits_disks: bool,
     ) -> bool {
         let mut has_fetched = false;
-        let awaits_list = roles.disks.is_waiting();
+        let awaits_list = cluster.voters.disks().is_waiting();
         self.rounds.retain_mut(|round| {
-            if (awaits_disks && round.is_takeover()) || round.awaits_listed_disks(roles) {
+            if (awaits_disks && round.is_takeover()) || round.awaits_listed_disks(cluster.voters) {
                 return true;
             }
-            let Some(verdict) = round.verdict(cx, roles, peers) else { return true };
+            let Some(verdict) = round.verdict(cx, cluster, peers) else { return true };
             has_fetched |= !round.is_copy();
-            round.reply_to_superseded(cx, roles);
+            round.reply_to_superseded(cx, cluster);
             round.requests.finish(cx, verdict, &mut self.confirmed_replies);
             false
         });
         if has_fetched && !awaits_list {
-            self.fetched_view.clone_from(&roles.assignment_input().in_view);
+            self.fetched_view.clone_from(cluster.view.member_set());
         }
         has_fetched
     }
@@ -319,7 +334,9 @@ impl Witnesses {
     fn ask_due_rounds(
         &mut self,
         net: &mut NetContext<'_>,
-        roles: &mut RoleManager,
+        system: &mut SystemTables,
+        view: &View,
+        voters: &Voters,
         replication: &mut Replication,
     ) -> bool {
         let now = net.cx.now.instant;
@@ -334,10 +351,10 @@ impl Witnesses {
             if round.ask_at <= now {
                 // The witnesses wait for these rows.
                 replication.pushing.end_batch(now);
-                has_sent_rows |= replication.drain_outbox(net, roles);
-                round.ask(net, roles, replication, self.quickest);
+                has_sent_rows |= replication.drain_outbox(net, system, view);
+                round.ask(net, ClusterState { system, view, voters }, replication, self.quickest);
             }
-            round.begin_postponed_pulls(net, roles, replication);
+            round.begin_postponed_pulls(net, ClusterState { system, view, voters }, replication);
             net.cx.timers.set_if_earlier(EngineTimer::Witnesses, round.ask_at);
         }
         has_sent_rows

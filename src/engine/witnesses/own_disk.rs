@@ -7,7 +7,7 @@ use super::knowledge::first_pause;
 use crate::engine::Event;
 use crate::engine::context::Context;
 use crate::engine::net_context::NetContext;
-use crate::engine::scheduling::RoleManager;
+use crate::engine::scheduling::View;
 use crate::engine::timers::EngineTimer;
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
@@ -64,10 +64,10 @@ impl AwaitedAddresses {
     }
 
     /// Returns whether the wait goes on.
-    pub(super) fn poll(&mut self, net: &NetContext<'_>, roles: &RoleManager) -> bool {
+    pub(super) fn poll(&mut self, net: &NetContext<'_>, view: &View) -> bool {
         let is_awaited = |address: &SocketAddr| {
             net.cx.now.instant < self.until
-                && !roles.view().any(|member| net.members.address_of(member) == Some(*address))
+                && !view.members().any(|member| net.members.address_of(member) == Some(*address))
         };
         self.addresses.retain(is_awaited);
         !self.addresses.is_empty()

@@ -8,7 +8,7 @@ use crate::engine::context::Context;
 use crate::engine::net_context::NetContext;
 use crate::engine::protocol::message::DatagramMessage;
 use crate::engine::protocol::witness::{AbsentWrites, QueryId, WitnessAnswer, WitnessQuery};
-use crate::engine::scheduling::RoleManager;
+use crate::engine::scheduling::{ClusterState, Voters};
 use crate::engine::sync::Replication;
 use crate::engine::sync::peers::PeerSyncStates;
 use crate::engine::{Features, Quorum, Verdict, WitnessGoal};
@@ -78,13 +78,13 @@ impl Round {
         matches!(self.purpose, Purpose::Terms(WitnessGoal::Takeover, _))
     }
 
-    pub(super) fn awaits_listed_disks(&self, roles: &RoleManager) -> bool {
+    pub(super) fn awaits_listed_disks(&self, voters: &Voters) -> bool {
         match self.purpose {
             Purpose::Fetch => false,
             Purpose::Terms(WitnessGoal::Takeover, Quorum::Majority | Quorum::MajorityAndOne) => {
-                roles.disks.is_majority_waiting()
+                voters.disks().is_majority_waiting()
             }
-            Purpose::Terms(..) => roles.disks.is_waiting(),
+            Purpose::Terms(..) => voters.disks().is_waiting(),
         }
     }
 
@@ -120,19 +120,19 @@ impl Round {
         self.answers.insert(answer.id.witness, received);
     }
 
-    pub(super) fn verdict(&self, cx: &Context, roles: &RoleManager, peers: &PeerSyncStates) -> Option<Verdict> {
-        let sets = roles.assignment_input().member_sets;
+    pub(super) fn verdict(&self, cx: &Context, cluster: ClusterState<'_>, peers: &PeerSyncStates) -> Option<Verdict> {
+        let sets = cluster.voters.member_sets();
         let Purpose::Terms(goal, quorum) = self.purpose else {
-            return self.has_fetched(cx, roles, peers).then_some(Verdict::Granted(sets.view));
+            return self.has_fetched(cx, cluster, peers).then_some(Verdict::Granted(sets.view));
         };
         let members = sets.of(quorum);
         let is_granted = match goal {
             WitnessGoal::Copy(asked) if asked != members => return Some(Verdict::MembersChanged(members)),
-            WitnessGoal::Copy(_) => self.has_quorum(roles, quorum, |_| true) || is_broken(Rule::AnswerBeforeCopy),
-            WitnessGoal::Takeover if !self.has_fetched(cx, roles, peers) => false,
-            WitnessGoal::Takeover if self.has_copied_absent_writes(cx, roles, quorum) => true,
+            WitnessGoal::Copy(_) => self.has_quorum(cluster, quorum, |_| true) || is_broken(Rule::AnswerBeforeCopy),
+            WitnessGoal::Takeover if !self.has_fetched(cx, cluster, peers) => false,
+            WitnessGoal::Takeover if self.has_copied_absent_writes(cx, cluster, quorum) => true,
             WitnessGoal::Takeover => {
-                let goes_on = self.asks >= ASKS_BEFORE_GRANT_WITHOUT_COPY && self.has_quorum(roles, quorum, |_| true);
+                let goes_on = self.asks >= ASKS_BEFORE_GRANT_WITHOUT_COPY && self.has_quorum(cluster, quorum, |_| true);
                 return goes_on.then_some(Verdict::GrantedWithoutCopy(members));
             }
         };
@@ -140,23 +140,23 @@ impl Round {
     }
 
     /// A read shows the last version of the previous host without a save, so a quorum must hold that version too.
-    fn has_copied_absent_writes(&self, cx: &Context, roles: &RoleManager, quorum: Quorum) -> bool {
-        let ours = absent_writes(cx, roles);
-        self.has_quorum(roles, quorum, |answer| answer.absent == Some(ours) || is_broken(Rule::TakeoverWithoutCopy))
+    fn has_copied_absent_writes(&self, cx: &Context, cluster: ClusterState<'_>, quorum: Quorum) -> bool {
+        let ours = absent_writes(cx, cluster);
+        self.has_quorum(cluster, quorum, |answer| answer.absent == Some(ours) || is_broken(Rule::TakeoverWithoutCopy))
     }
 
-    fn has_quorum(&self, roles: &RoleManager, quorum: Quorum, counts: impl Fn(&ReceivedAnswer) -> bool) -> bool {
-        let needed = needed_answers(roles, quorum);
-        self.answers.iter().filter(|(member, answer)| may_confirm(roles, quorum, **member) && counts(answer)).count()
+    fn has_quorum(&self, cluster: ClusterState<'_>, quorum: Quorum, counts: impl Fn(&ReceivedAnswer) -> bool) -> bool {
+        let needed = needed_answers(cluster, quorum);
+        self.answers.iter().filter(|(member, answer)| may_confirm(cluster, quorum, **member) && counts(answer)).count()
             >= needed
     }
 
-    fn has_fetched(&self, cx: &Context, roles: &RoleManager, peers: &PeerSyncStates) -> bool {
-        if !other_witnesses(cx, roles).all(|witness| self.answers.contains_key(&witness)) {
+    fn has_fetched(&self, cx: &Context, cluster: ClusterState<'_>, peers: &PeerSyncStates) -> bool {
+        if !other_witnesses(cx, cluster).all(|witness| self.answers.contains_key(&witness)) {
             return false;
         }
-        let ours = absent_writes(cx, roles);
-        other_witnesses(cx, roles).all(|witness| self.holds_writes_of(cx, roles, peers, witness, ours))
+        let ours = absent_writes(cx, cluster);
+        other_witnesses(cx, cluster).all(|witness| self.holds_writes_of(cx, cluster, peers, witness, ours))
     }
 
     /// Whether this node holds all that a witness held when it answered. A hash cannot tell less from more, so it takes
@@ -164,7 +164,7 @@ impl Round {
     fn holds_writes_of(
         &self,
         cx: &Context,
-        roles: &RoleManager,
+        cluster: ClusterState<'_>,
         peers: &PeerSyncStates,
         witness: ReplicaId,
         ours: AbsentWrites,
@@ -173,7 +173,7 @@ impl Round {
         let last_pull = peers.get(witness).and_then(|peer| peer.last_pull.as_ref());
         let has_pulled = last_pull.is_some_and(|pull| {
             let is_after_answer = pull.requested_at > answer.received_at || is_broken(Rule::EarlierPullCounts);
-            is_after_answer && pull.left_out.iter().all(|author| roles.is_in_view(*author))
+            is_after_answer && pull.left_out.iter().all(|author| cluster.view.contains(*author))
         });
         let holds_absent_writes =
             answer.absent.is_some_and(|theirs| theirs.view == ours.view && (theirs.hash == ours.hash || has_pulled));
@@ -184,26 +184,26 @@ impl Round {
     pub(super) fn ask(
         &mut self,
         net: &mut NetContext<'_>,
-        roles: &RoleManager,
+        cluster: ClusterState<'_>,
         replication: &mut Replication,
         quickest: Option<ReplicaId>,
     ) {
         if !is_broken(Rule::ReplacedHostGuardsReply) {
-            self.reply_to_superseded(net.cx, roles);
+            self.reply_to_superseded(net.cx, cluster);
         }
-        let mut witnesses: Vec<_> = other_witnesses(net.cx, roles).collect();
+        let mut witnesses: Vec<_> = other_witnesses(net.cx, cluster).collect();
         if let Purpose::Terms(WitnessGoal::Copy(_), quorum) = self.purpose {
-            witnesses.retain(|witness| may_confirm(roles, quorum, *witness));
+            witnesses.retain(|witness| may_confirm(cluster, quorum, *witness));
         }
-        let absent = (!self.is_copy()).then(|| absent_writes(net.cx, roles));
+        let absent = (!self.is_copy()).then(|| absent_writes(net.cx, cluster));
         let needs_one = matches!(self.purpose, Purpose::Terms(_, Quorum::OneUnlessAlone | Quorum::One));
         let only = quickest.filter(|it| self.is_copy() && needs_one && !self.was_asked() && witnesses.contains(it));
         if !self.was_asked() {
             self.first_asked_at = net.cx.now.instant;
         }
         self.requests.unguard_replies();
-        if self.may_guard_replies(roles) {
-            witnesses.retain(|witness| !self.ask_with_replies(net, roles, *witness));
+        if self.may_guard_replies(cluster) {
+            witnesses.retain(|witness| !self.ask_with_replies(net, cluster, *witness));
         }
         self.postponed_pulls.clear();
         let waited = net.cx.now.instant.since(self.first_asked_at);
@@ -212,7 +212,7 @@ impl Round {
             let may_be_on_its_way = self.was_asked() && !self.is_copy() && Some(waited) < round_trip;
             if let Some(answer) = self.answers.get(&witness) {
                 let Some(ours) = absent else { continue };
-                let holds_writes = self.holds_writes_of(net.cx, roles, &replication.peers, witness, ours);
+                let holds_writes = self.holds_writes_of(net.cx, cluster, &replication.peers, witness, ours);
                 if holds_writes && (answer.absent == absent || !self.is_takeover()) {
                     continue;
                 }
@@ -244,17 +244,17 @@ impl Round {
     }
 
     /// Whether the first query is due, and any one answer to it would grant the copy.
-    fn may_guard_replies(&self, roles: &RoleManager) -> bool {
+    fn may_guard_replies(&self, cluster: ClusterState<'_>) -> bool {
         let Purpose::Terms(WitnessGoal::Copy(members), quorum) = self.purpose else { return false };
         !self.was_asked()
-            && needed_answers(roles, quorum) == 1
-            && members == roles.assignment_input().member_sets.of(quorum)
-            && !self.awaits_listed_disks(roles)
+            && needed_answers(cluster, quorum) == 1
+            && members == cluster.voters.member_sets().of(quorum)
+            && !self.awaits_listed_disks(cluster.voters)
     }
 
     /// Returns whether this witness has made calls whose replies it can guard, and was asked.
-    fn ask_with_replies(&mut self, net: &mut NetContext<'_>, roles: &RoleManager, witness: ReplicaId) -> bool {
-        let features = roles.system.protocol_features_of(witness).intersection(net.cx.config.features);
+    fn ask_with_replies(&mut self, net: &mut NetContext<'_>, cluster: ClusterState<'_>, witness: ReplicaId) -> bool {
+        let features = cluster.system.protocol_features_of(witness).intersection(net.cx.config.features);
         if !features.contains(Features::GUARDED_REPLIES) {
             return false;
         }
@@ -271,43 +271,49 @@ impl Round {
     pub(super) fn begin_postponed_pulls(
         &mut self,
         net: &mut NetContext<'_>,
-        roles: &RoleManager,
+        cluster: ClusterState<'_>,
         replication: &mut Replication,
     ) {
         for witness in std::mem::take(&mut self.postponed_pulls) {
             if !replication.scheduler.can_pull_from(witness) {
                 self.postponed_pulls.push(witness);
-            } else if !self.holds_writes_of(net.cx, roles, &replication.peers, witness, absent_writes(net.cx, roles)) {
+            } else if !self.holds_writes_of(
+                net.cx,
+                cluster,
+                &replication.peers,
+                witness,
+                absent_writes(net.cx, cluster),
+            ) {
                 replication.pull_from(net, witness, RepairKind::Rows);
             }
         }
     }
 
     /// This node is a witness of its own terms.
-    pub(super) fn reply_to_superseded(&mut self, cx: &mut Context, roles: &RoleManager) {
-        self.requests.supersede(cx, |_, term| is_superseded(roles, term));
+    pub(super) fn reply_to_superseded(&mut self, cx: &mut Context, cluster: ClusterState<'_>) {
+        self.requests.supersede(cx, |_, term| is_superseded(cluster, term));
     }
 }
 
 /// A takeover asks all witnesses, but only voters make a majority.
-fn may_confirm(roles: &RoleManager, quorum: Quorum, member: ReplicaId) -> bool {
-    is_witness(roles, member) && (roles.is_voter(member) || matches!(quorum, Quorum::OneUnlessAlone | Quorum::One))
+fn may_confirm(cluster: ClusterState<'_>, quorum: Quorum, member: ReplicaId) -> bool {
+    is_witness(cluster, member)
+        && (cluster.voters.is_voter(member) || matches!(quorum, Quorum::OneUnlessAlone | Quorum::One))
 }
 
-fn needed_answers(roles: &RoleManager, quorum: Quorum) -> usize {
-    let input = roles.assignment_input();
-    let other_voters = input.electorate.quorum() - 1;
+fn needed_answers(cluster: ClusterState<'_>, quorum: Quorum) -> usize {
+    let other_voters = cluster.voters.electorate().quorum() - 1;
     match quorum {
-        Quorum::OneUnlessAlone => usize::from(input.in_view.len() > 1),
+        Quorum::OneUnlessAlone => usize::from(cluster.view.member_set().len() > 1),
         Quorum::One => 1,
         Quorum::Majority => other_voters,
         Quorum::MajorityAndOne => other_voters.max(1),
     }
 }
 
-fn other_witnesses(cx: &Context, roles: &RoleManager) -> impl Iterator<Item = ReplicaId> {
+fn other_witnesses(cx: &Context, cluster: ClusterState<'_>) -> impl Iterator<Item = ReplicaId> {
     let own = cx.own_id;
-    roles.view().filter(move |member| *member != own && is_witness(roles, *member))
+    cluster.view.members().filter(move |member| *member != own && is_witness(cluster, *member))
 }
 
 #[cfg(test)]
@@ -316,6 +322,7 @@ mod tests {
 
     use super::*;
     use crate::engine::net_context::net;
+    use crate::engine::scheduling::cluster_state;
     use crate::engine::sync::peers::CompletePull;
     use crate::engine::tests::{EngineParts, NOW, OWN, PEER, engine_parts, engine_with_gary_in_view};
     use crate::engine::{Engine, Output};
@@ -323,9 +330,10 @@ mod tests {
 
     #[test]
     fn a_pull_counts_only_if_it_follows_the_answer_for_this_view_and_leaves_out_no_absent_author() {
-        let EngineParts { cx, roles, mut replication, .. } = engine_parts();
+        let EngineParts { cx, system, view, voters, mut replication, .. } = engine_parts();
+        let cluster = ClusterState { system: &system, view: &view, voters: &voters };
         let at = |seconds| NOW.instant + Duration::from_secs(seconds);
-        let ours = absent_writes(&cx, &roles);
+        let ours = absent_writes(&cx, cluster);
         let answer = |view: MemberSetId| WitnessAnswer {
             id: QueryId { asker: OWN, witness: PEER, number: 1 },
             superseded: Vec::new(),
@@ -339,23 +347,23 @@ mod tests {
         replication.peers.record_digest_request(at(0), PEER);
         for (requested, left_out, counts) in [(2, vec![], false), (4, vec![ReplicaId(77)], false), (4, vec![], true)] {
             replication.peers.record_pull(PEER, CompletePull { requested_at: at(requested), left_out });
-            assert_eq!(round.holds_writes_of(&cx, &roles, &replication.peers, PEER, ours), counts, "{requested}");
+            assert_eq!(round.holds_writes_of(&cx, cluster, &replication.peers, PEER, ours), counts, "{requested}");
         }
     }
 
     #[test]
     fn a_fetch_pulls_as_soon_as_an_earlier_pull_has_ended() {
         let mut larry = engine_with_gary_in_view();
-        let ours = absent_writes(&larry.cx, &larry.roles);
+        let ours = absent_writes(&larry.cx, cluster_state!(larry));
         let mut round = Round::new(&larry.cx, 1, Purpose::Fetch);
         larry.replication.pull_from(net!(larry), PEER, RepairKind::Rows);
         let id = QueryId { asker: OWN, witness: PEER, number: 1 };
         let absent = Some(AbsentWrites { view: ours.view, hash: !ours.hash });
         round.record(NOW.instant, &WitnessAnswer { id, superseded: Vec::new(), writes: 0, absent });
-        round.ask(net!(larry), &larry.roles, &mut larry.replication, None);
+        round.ask(net!(larry), cluster_state!(larry), &mut larry.replication, None);
         let mut count_new_pulls = |larry: &mut Engine| {
             larry.cx.take_outputs();
-            round.begin_postponed_pulls(net!(larry), &larry.roles, &mut larry.replication);
+            round.begin_postponed_pulls(net!(larry), cluster_state!(larry), &mut larry.replication);
             larry.cx.take_outputs().iter().filter(|output| matches!(output, Output::Connect { .. })).count()
         };
         assert_eq!(count_new_pulls(&mut larry), 0);

@@ -1,7 +1,7 @@
 //! Which spec of a role is effective, and what is reported about it.
 
 use super::*;
-use crate::engine::tests::{EngineParts, NOW, PEER, engine, engine_parts};
+use crate::engine::tests::{NOW, PEER, engine, engine_parts};
 use crate::engine::{Command, Engine, EvictionReason, Input, Output, Reply, RequestId};
 use crate::time::Stamp;
 
@@ -19,9 +19,13 @@ fn row(rank: RoleSpecPrecedence, spec: Option<RoleSpec>) -> RoleSpecRows {
     rows
 }
 
+fn registry_with(spec: RoleSpec) -> RoleRegistry {
+    RoleRegistry::new(&EngineConfig { roles: vec![spec], ..engine_parts().cx.config })
+}
+
 #[test]
 fn each_change_is_found_once() {
-    let mut registry = DeclaredRoles::new(&[gate_spec(1, 1)]);
+    let mut registry = registry_with(gate_spec(1, 1));
     assert_eq!(registry.find_differences(&RoleSpecRows::default(), &AffectedRoles::All), [], "it was not written yet");
     assert_eq!(
         registry.find_differences(&row((1, RoleOrigin::Configuration), Some(gate_spec(1, 1))), &AffectedRoles::All),
@@ -42,7 +46,7 @@ fn each_change_is_found_once() {
 #[test]
 fn a_removal_is_reported_once_and_ends_the_declaration() {
     for seen in [true, false] {
-        let mut registry = DeclaredRoles::new(&[gate_spec(1, 7)]);
+        let mut registry = registry_with(gate_spec(1, 7));
         if seen {
             registry.find_differences(&row((7, RoleOrigin::Configuration), Some(gate_spec(1, 7))), &AffectedRoles::All);
         }
@@ -79,30 +83,40 @@ fn expected_change(outranked: Option<(Option<RoleSpec>, u64, RoleOrigin)>) -> Re
 #[test]
 fn a_change_returns_what_it_outranked_and_is_idempotent() {
     let mut engine = engine(true);
-    assert_eq!(engine.roles.add_role(&mut engine.cx, gate_spec(1, 1)), expected_change(None));
-    assert_eq!(engine.roles.add_role(&mut engine.cx, gate_spec(1, 1)), Ok(RoleChange::default()));
+    assert_eq!(engine.registry.add_role(&mut engine.cx, &mut engine.system, gate_spec(1, 1)), expected_change(None));
     assert_eq!(
-        engine.roles.add_role(&mut engine.cx, gate_spec(2, 1)),
+        engine.registry.add_role(&mut engine.cx, &mut engine.system, gate_spec(1, 1)),
+        Ok(RoleChange::default())
+    );
+    assert_eq!(
+        engine.registry.add_role(&mut engine.cx, &mut engine.system, gate_spec(2, 1)),
         expected_change(Some((Some(gate_spec(1, 1)), 1, RUN_TIME)))
     );
     let older = Denial::OlderRole { role: "gate".to_owned(), revision: 0, standing: 1 };
-    assert_eq!(engine.roles.add_role(&mut engine.cx, gate_spec(3, 0)), Err(older.clone()));
+    assert_eq!(engine.registry.add_role(&mut engine.cx, &mut engine.system, gate_spec(3, 0)), Err(older.clone()));
     let zero = RoleSpecError::CountZero { role: "gate".to_owned() };
-    assert_eq!(engine.roles.add_role(&mut engine.cx, gate_spec(0, 1)), Err(Denial::Role(zero)));
+    assert_eq!(engine.registry.add_role(&mut engine.cx, &mut engine.system, gate_spec(0, 1)), Err(Denial::Role(zero)));
     engine.handle(NOW, Input::StoreChanged);
     assert_eq!(effective_specs(&engine), [gate_spec(2, 1)]);
     assert_eq!(
-        engine.roles.remove_role(&mut engine.cx, "gate"),
+        engine.registry.remove_role(&mut engine.cx, &mut engine.system, "gate", false),
         expected_change(Some((Some(gate_spec(2, 1)), 1, RUN_TIME)))
     );
     for unknown in ["gate", "", "lamp"] {
-        assert_eq!(engine.roles.remove_role(&mut engine.cx, unknown), Ok(RoleChange::default()));
+        assert_eq!(
+            engine.registry.remove_role(&mut engine.cx, &mut engine.system, unknown, false),
+            Ok(RoleChange::default())
+        );
     }
     engine.handle(NOW, Input::StoreChanged);
     assert_eq!(effective_specs(&engine), []);
-    assert_eq!(engine.roles.add_role(&mut engine.cx, gate_spec(3, 0)), Err(older), "below the removal");
     assert_eq!(
-        engine.roles.add_role(&mut engine.cx, gate_spec(3, 1)),
+        engine.registry.add_role(&mut engine.cx, &mut engine.system, gate_spec(3, 0)),
+        Err(older),
+        "below the removal"
+    );
+    assert_eq!(
+        engine.registry.add_role(&mut engine.cx, &mut engine.system, gate_spec(3, 1)),
         expected_change(Some((None, 1, RUN_TIME))),
         "a removed role is added again"
     );
@@ -112,22 +126,32 @@ fn a_change_returns_what_it_outranked_and_is_idempotent() {
 fn a_duration_below_a_millisecond_makes_no_difference() {
     let mut engine = engine(true);
     let fine = gate_spec(1, 1).stop_grace(std::time::Duration::from_micros(1_500));
-    assert_eq!(engine.roles.add_role(&mut engine.cx, fine.clone()), expected_change(None));
-    assert_eq!(engine.roles.add_role(&mut engine.cx, fine), Ok(RoleChange::default()));
+    assert_eq!(engine.registry.add_role(&mut engine.cx, &mut engine.system, fine.clone()), expected_change(None));
+    assert_eq!(engine.registry.add_role(&mut engine.cx, &mut engine.system, fine), Ok(RoleChange::default()));
 }
 
 #[test]
 fn a_configured_role_added_at_run_time_outranks_configurations() {
     let mut engine = engine(true);
-    engine.roles.write_role_row(&mut engine.cx, "gate", (1, RoleOrigin::Configuration), Some(gate_spec(1, 1)), true);
+    write_role_row(
+        &mut engine.cx,
+        &mut engine.system,
+        "gate",
+        (1, RoleOrigin::Configuration),
+        Some(gate_spec(1, 1)),
+        true,
+    );
     let outranked = Some(Outranked { spec: Some(gate_spec(1, 1)), revision: 1, origin: RoleOrigin::Configuration });
-    assert_eq!(engine.roles.add_role(&mut engine.cx, gate_spec(1, 1)), Ok(RoleChange { changed: false, outranked }));
-    engine.roles.registry = DeclaredRoles::new(&[gate_spec(2, 1)]);
-    engine.roles.publish_configured_roles(&mut engine.cx);
+    assert_eq!(
+        engine.registry.add_role(&mut engine.cx, &mut engine.system, gate_spec(1, 1)),
+        Ok(RoleChange { changed: false, outranked })
+    );
+    engine.registry = registry_with(gate_spec(2, 1));
+    engine.registry.publish_configured_roles(&mut engine.cx, &mut engine.system);
     engine.handle(NOW, Input::StoreChanged);
     assert_eq!(effective_specs(&engine), [gate_spec(1, 1)]);
-    engine.roles.registry = DeclaredRoles::new(&[gate_spec(2, 2)]);
-    engine.roles.publish_configured_roles(&mut engine.cx);
+    engine.registry = registry_with(gate_spec(2, 2));
+    engine.registry.publish_configured_roles(&mut engine.cx, &mut engine.system);
     engine.handle(NOW, Input::StoreChanged);
     assert_eq!(effective_specs(&engine), [gate_spec(2, 2)]);
 }
@@ -147,8 +171,11 @@ fn a_command_is_answered_in_the_turn_that_updates_the_status() {
 #[test]
 fn a_joining_or_leaving_node_changes_no_roles() {
     let mut joining = engine(false);
-    assert_eq!(joining.roles.add_role(&mut joining.cx, gate_spec(1, 0)), Err(Denial::NotReady));
-    assert_eq!(joining.roles.remove_role(&mut joining.cx, "gate"), Err(Denial::NotReady));
+    assert_eq!(joining.registry.add_role(&mut joining.cx, &mut joining.system, gate_spec(1, 0)), Err(Denial::NotReady));
+    assert_eq!(
+        joining.registry.remove_role(&mut joining.cx, &mut joining.system, "gate", false),
+        Err(Denial::NotReady)
+    );
     let mut leaving = engine(true);
     leaving.handle(
         NOW,
@@ -159,18 +186,18 @@ fn a_joining_or_leaving_node_changes_no_roles() {
             deadline_ms: None,
         }),
     );
-    assert_eq!(leaving.roles.add_role(&mut leaving.cx, gate_spec(1, 0)), Err(Denial::Leaving));
+    assert_eq!(leaving.registry.add_role(&mut leaving.cx, &mut leaving.system, gate_spec(1, 0)), Err(Denial::Leaving));
 }
 
 #[test]
 fn a_lower_revision_never_stands_and_a_new_spec_is_reported() {
     let mut engine = engine(true);
-    engine.roles.add_role(&mut engine.cx, gate_spec(1, 1)).unwrap();
+    engine.registry.add_role(&mut engine.cx, &mut engine.system, gate_spec(1, 1)).unwrap();
     engine.handle(NOW, Input::StoreChanged);
     drain_events(&mut engine);
     // As another node would that does not know the effective row.
     let put = |engine: &mut Engine, spec: RoleSpec| {
-        engine.roles.write_role_row(&mut engine.cx, "gate", (spec.revision, RUN_TIME), Some(spec), false);
+        write_role_row(&mut engine.cx, &mut engine.system, "gate", (spec.revision, RUN_TIME), Some(spec), false);
         engine.handle(NOW, Input::StoreChanged);
         drain_events(engine)
             .into_iter()
@@ -195,11 +222,11 @@ fn outranked_rows_are_removed_once_all_members_agree() {
         if !is_one_away {
             engine.evict_from_roster(PEER, EvictionReason::Forgotten);
         }
-        let rows = |engine: &Engine| engine.cx.store.table(engine.roles.roles_table()).snapshot().iter().count();
+        let rows = |engine: &Engine| engine.cx.store.table(&engine.system.names().roles).snapshot().iter().count();
         for revision in 0..3 {
-            engine.roles.add_role(&mut engine.cx, gate_spec(1, revision)).unwrap();
+            engine.registry.add_role(&mut engine.cx, &mut engine.system, gate_spec(1, revision)).unwrap();
         }
-        engine.roles.remove_role(&mut engine.cx, "gate").unwrap();
+        engine.registry.remove_role(&mut engine.cx, &mut engine.system, "gate", false).unwrap();
         assert_eq!(rows(&engine), 3, "of the last revision the removal took the place of the spec");
         let mut now = NOW;
         for _ in 0..500 {
@@ -209,7 +236,7 @@ fn outranked_rows_are_removed_once_all_members_agree() {
         }
         assert!(engine.roles.is_converged());
         assert_eq!(rows(&engine), left, "the removal stays");
-        let standing = engine.roles.system.role_rows().effective_row("gate");
+        let standing = engine.system.role_rows().effective_row("gate");
         assert!(standing.is_some_and(|(rank, row)| rank.0 == 2 && row.spec.is_none()));
     }
 }
@@ -228,14 +255,17 @@ fn differences_are_described_in_words() {
 #[cfg(feature = "slow-tests")]
 #[test]
 fn only_the_first_roles_by_name_count_if_there_are_too_many() {
-    let EngineParts { mut cx, mut members, mut roles, .. } = engine_parts();
+    use crate::engine::scheduling::parts;
+
+    let mut larry = engine_parts();
     let name = |number: usize| format!("role-{number:05}");
     let mut write = |numbers: std::ops::Range<usize>, stands: bool| {
         for role in numbers.map(name) {
-            assert!(roles.write_role_row(&mut cx, &role, (0, RUN_TIME), stands.then(|| RoleSpec::new(&role)), false));
+            let spec = stands.then(|| RoleSpec::new(&role));
+            assert!(write_role_row(&mut larry.cx, &mut larry.system, &role, (0, RUN_TIME), spec, false));
         }
-        roles.update_assignment_input(&mut cx, &mut members, false);
-        let counting = &roles.input.roles;
+        larry.roles.update_assignment_input(&mut larry.cx, &mut larry.members, parts!(larry), false);
+        let counting = &larry.roles.assignment_input().roles;
         (counting.len(), counting[0].name.clone(), counting[counting.len() - 1].name.clone())
     };
     let most = RoleSpec::MAX_ROLES;
