@@ -52,6 +52,12 @@ impl VoterLedger {
             {
                 self.strike_process(*replica);
             }
+            // The eviction need not be followed by an agreed status: another voter may have just fallen silent.
+            Output::Event(Event::Evicted { replica, why: EvictionReason::DownTooLong | EvictionReason::Quota })
+                if self.minority_of(process, engine).is_none() =>
+            {
+                self.strike_process(*replica);
+            }
             Output::StartRole(start) if start.spec.partition == PartitionPolicy::Majority => {
                 self.check_start(now, process, engine, &start.spec.name);
             }
@@ -79,7 +85,9 @@ impl VoterLedger {
         let has_majority = 2 * present.len() > known.len();
         let evicted: Vec<NodeId> = known.iter().filter(|node| has_majority && is_evicted(node)).cloned().collect();
         self.known.insert(status.replica, known);
-        evicted.iter().for_each(|node| self.strike(node));
+        for node in &evicted {
+            self.strike(node);
+        }
     }
 
     fn check_start(&mut self, now: Duration, process: ReplicaId, engine: &Engine, role: &str) {
@@ -87,15 +95,19 @@ impl VoterLedger {
         if engine.assignment().1.is_blocked_by_partition_policy(role) {
             return;
         }
+        if let Some(minority) = self.minority_of(process, engine) {
+            self.first_start_without_majority
+                .get_or_insert(format!("at {now:?}, {process} started {role:?} with {minority}"));
+        }
+    }
+
+    /// Describes the view of a process, if it has at most half of the voters that the process knows.
+    fn minority_of(&self, process: ReplicaId, engine: &Engine) -> Option<String> {
         let voters = engine.placement_input().candidates.iter().filter(|candidate| candidate.is_voter);
         let present: BTreeSet<&NodeId> = voters.map(|candidate| &candidate.node).collect();
         let mut known = present.clone();
         known.extend(self.known.get(&process).into_iter().flatten());
-        if 2 * present.len() <= known.len() {
-            self.first_start_without_majority.get_or_insert_with(|| {
-                format!("at {now:?}, {process} started {role:?} with only {present:?} of the voters {known:?}")
-            });
-        }
+        (2 * present.len() <= known.len()).then(|| format!("only {present:?} of the voters {known:?}"))
     }
 
     fn strike_process(&mut self, process: ReplicaId) {
