@@ -1,5 +1,6 @@
 //! Suggestions for a wrong line of a configuration.
 
+use super::source::variable_table::toml_keys_only_of_settings;
 use crate::util::suggest::closest_name;
 use crate::util::text::BOM;
 
@@ -8,17 +9,16 @@ pub(super) fn toml_error_hint(key: &str, message: &str) -> String {
     if let Some((_, names)) = message.split_once("unknown field `") {
         // The message names the unknown field first, then the known ones.
         let mut names = names.split('`').step_by(2);
-        if message.contains("`cluster`") && ["data_dir", "adopt_stale", "detach", "commit_interval"].contains(&key) {
+        let is_top_level = message.contains("`cluster`");
+        if is_top_level && ["data_dir", "adopt_stale", "detach", "commit_interval"].contains(&key) {
             return "\nmove this key into the `[storage]` table".to_owned();
         }
-        let meant = names.next().and_then(|unknown| {
-            closest_name(
-                unknown,
-                names.chain(
-                    ["declarative_roles", "founding", "storage"].into_iter().filter(|_| message.contains("`cluster`")),
-                ),
-            )
-        });
+        let unknown = names.next();
+        let mut known: Vec<_> = names.collect();
+        for key in toml_keys_only_of_settings().filter(|_| is_top_level) {
+            known.push(key);
+        }
+        let meant = unknown.and_then(|unknown| closest_name(unknown, known));
         return meant.map_or_else(String::new, |meant| format!("\ndid you mean `{meant}`?"));
     }
     match key {

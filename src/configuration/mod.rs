@@ -32,4 +32,6 @@ pub use security::SecurityConfig;
 pub(crate) use security::read_key_file;
 pub use settings::Settings;
 pub(crate) use settings::{check_commit_interval, check_founding_config};
+#[cfg(feature = "config")]
+pub use source::variable_table::variables_by_toml_key;
 pub use timing::TimingConfig;

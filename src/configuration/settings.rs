@@ -13,7 +13,8 @@ use crate::wire::MAX_MEMBERS;
 
 /// All settings of a node. New settings are added here, because a new field of [`Config`] would break programs.
 ///
-/// In a file, the keys of [`Config`] and `declarative_roles` stand at the top level. Each other field is a table.
+/// In a file, the keys of [`Config`] stand at the top level, beside the other fields. `founding` and `storage` are
+/// tables.
 ///
 /// ```
 /// use unisono::{Cluster, Config, config::Settings};

@@ -7,25 +7,24 @@
 mod document;
 mod substitution;
 mod unknown_variables;
+pub(super) mod variable_table;
 mod variables;
 
 use std::ffi::OsStr;
 use std::path::Path;
 
-use serde::de::Deserialize;
-use toml::de::ValueDeserializer;
+use toml::Spanned;
+use toml::de::DeTable;
 
 use super::error::{ConfigError, MAX_TOML_BYTES};
 use super::node_config::Config;
 use super::settings::Settings;
 use crate::util::text::{InvalidText, read_text_file};
-use document::{deserialize_toml_table, parse_toml_table, toml_error, warn_of_missing_units};
+use document::{deserialize_toml_table, parse_toml_table, warn_of_missing_units};
 use substitution::substitute_variables;
 use unknown_variables::warn_of_unknown_variables;
+use variable_table::toml_keys_only_of_settings;
 use variables::{apply_to_config, apply_to_settings, read_env_variables};
-
-/// The keys that only [`Settings`] has.
-const SETTINGS_TOML_KEYS: [&str; 3] = ["declarative_roles", "founding", "storage"];
 
 impl Config {
     /// Reads a configuration from a TOML text.
@@ -60,7 +59,7 @@ impl Config {
     /// `loader` is the method of [`Settings`] that the caller needs if the text has one of its keys.
     fn from_toml(text: &str, loader: &'static str) -> Result<Self, ConfigError> {
         let table = parse_toml_table(text)?;
-        if let Some(key) = SETTINGS_TOML_KEYS.into_iter().find(|key| table.get_ref().contains_key(*key)) {
+        if let Some(key) = toml_keys_only_of_settings().find(|key| table.get_ref().contains_key(*key)) {
             return Err(ConfigError::NeedsSettings { key: key.to_owned(), loader });
         }
         deserialize_toml_table(text, table).inspect(|config| warn_of_missing_units(text, config))
@@ -142,20 +141,14 @@ impl Settings {
     /// # Ok::<(), unisono::error::ConfigError>(())
     /// ```
     pub fn from_toml_str(text: &str) -> Result<Self, ConfigError> {
-        // Read as one flattened struct, an error would not name its line.
-        let mut table = parse_toml_table(text)?;
-        let [declarative, founding, storage] =
-            SETTINGS_TOML_KEYS.map(|key| table.get_mut().remove(key).map(ValueDeserializer::from));
-        let declarative = declarative.map(bool::deserialize).transpose().map_err(|error| toml_error(text, error))?;
-        let founding = founding.map(Deserialize::deserialize).transpose().map_err(|error| toml_error(text, error))?;
-        let storage = storage.map(Deserialize::deserialize).transpose().map_err(|error| toml_error(text, error))?;
-        let config = deserialize_toml_table(text, table)?;
-        let settings = Self {
-            config,
-            declarative_roles: declarative.unwrap_or_default(),
-            founding: founding.unwrap_or_default(),
-            storage: storage.unwrap_or_default(),
-        };
+        // An error in a flattened field would not name its line, so `Config` is read apart.
+        let mut of_config = parse_toml_table(text)?;
+        let mut of_settings = Spanned::new(of_config.span(), DeTable::new());
+        for key in toml_keys_only_of_settings() {
+            of_settings.get_mut().extend(of_config.get_mut().remove_entry(key));
+        }
+        let mut settings: Self = deserialize_toml_table(text, of_settings)?;
+        settings.config = deserialize_toml_table(text, of_config)?;
         warn_of_missing_units(text, &settings);
         Ok(settings)
     }
@@ -168,8 +161,8 @@ impl Settings {
     /// Applies the environment variables of [`Config::with_env`], and those for [`founding`](Self::founding):
     /// `UNISONO_FOUNDING_WAIT`, `_FOUNDING_WAIT_FOR_DISKS`, `_FOUNDING_JOIN_ONLY`, `_FOUNDING_NON_VOTING`,
     /// `_FOUNDING_MIN_NODES` and `_FOUNDING_CONFIRM_ALONE`; and for [`storage`](Self::storage):
-    /// `UNISONO_STORAGE_DATA_DIR`, `_STORAGE_COMMIT_INTERVAL`, `_STORAGE_ADOPT_STALE` and `_STORAGE_DETACH`; and
-    /// `UNISONO_DECLARATIVE_ROLES`.
+    /// `UNISONO_STORAGE_DATA_DIR`, `_STORAGE_COMMIT_INTERVAL`, `_STORAGE_ADOPT_STALE` and `_STORAGE_DETACH`. Each
+    /// other field has its own name in capitals, such as `UNISONO_DECLARATIVE_ROLES`.
     pub fn with_env<N, V>(mut self, variables: impl IntoIterator<Item = (N, V)>) -> Result<Self, ConfigError>
     where
         N: AsRef<OsStr>,

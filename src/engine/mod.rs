@@ -53,6 +53,7 @@ pub(crate) use api::app_message::REPLY_SEND_TIMEOUT;
 pub use api::app_message::{AppMessage, Arrived, MAX_APP_MESSAGE, MessageEvent, Unsent};
 pub use api::blocker::{Blocker, MemberLag, NotReady, RoleLag};
 pub use api::cast_drops::{CastDropReason, CastDrops};
+pub(crate) use api::config::EngineSettings;
 pub use api::config::{EngineConfig, Timing};
 pub use api::disk::{DiskInput, DiskSummary, SetAsideReason};
 pub use api::event::Event;

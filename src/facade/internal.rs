@@ -6,6 +6,11 @@
 // What `signals!` expands to, in every build.
 pub use pastey::paste;
 
+#[cfg(feature = "config")]
+pub mod configuration {
+    pub use crate::configuration::variables_by_toml_key;
+}
+
 pub mod signals {
     pub use crate::signals::*;
 }

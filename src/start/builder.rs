@@ -31,7 +31,6 @@ use crate::configuration::{Config, MonitorConfig, Preset, Settings, TimingConfig
 use crate::discovery::Strategy;
 use crate::engine::FoundingConfig;
 use crate::patterns::server::{DistrServer, role_message_source_factory, run_server_as_role};
-use crate::persistence::StorageConfig;
 use crate::roles::{Balance, RoleSpec};
 use crate::seal::{Key, Mode};
 
@@ -62,11 +61,8 @@ use crate::seal::{Key, Mode};
 #[derive(Default)]
 #[must_use = "a builder does nothing before `start`"]
 pub struct Builder {
-    config: Config,
-    declarative_roles: bool,
-    founding: FoundingConfig,
+    settings: Settings,
     spin: Duration,
-    storage: StorageConfig,
     factories: RoleFactories,
     strategies: Vec<Box<dyn Strategy>>,
     #[cfg(feature = "testkit")]
@@ -83,124 +79,125 @@ impl Cluster {
 impl Builder {
     /// Replaces all settings made so far, but not the role factories and strategies. Keys, their mode and the data
     /// directory stay unless `settings` has its own, so that the order of calls cannot leave a node unprotected.
-    pub fn settings(self, settings: Settings) -> Self {
-        let Settings { config, declarative_roles, founding, mut storage } = settings;
-        storage.data_dir = storage.data_dir.or_else(|| self.storage.data_dir.clone());
-        Self { declarative_roles, storage, ..self.config(config).founding(founding) }
+    pub fn settings(mut self, settings: Settings) -> Self {
+        let Settings { config: before, storage: former_storage, .. } = std::mem::replace(&mut self.settings, settings);
+        self.settings.config.security.fill_unset_from(before.security);
+        self.settings.storage.data_dir = self.settings.storage.data_dir.take().or(former_storage.data_dir);
+        self
     }
 
     /// When this node founds a cluster if it finds none, see [`FoundingConfig`].
     pub fn founding(mut self, founding: FoundingConfig) -> Self {
-        self.founding = founding;
+        self.settings.founding = founding;
         self
     }
 
     /// As [`Builder::settings`], for the settings in a [`Config`]. The others stay as they are.
     pub fn config(mut self, config: Config) -> Self {
-        let before = std::mem::replace(&mut self.config, config).security;
-        self.config.security.fill_unset_from(before);
+        let before = std::mem::replace(&mut self.settings.config, config).security;
+        self.settings.config.security.fill_unset_from(before);
         self
     }
 
     /// One more key, less preferred than those before it. See [`security`](crate::security).
     pub fn key(mut self, key: Key) -> Self {
-        self.config.security.keys.push(key);
+        self.settings.config.security.keys.push(key);
         self
     }
 
     /// A file with the keys, see [`SecurityConfig::key_file`](crate::config::SecurityConfig::key_file).
     pub fn key_file(mut self, path: impl Into<PathBuf>) -> Self {
-        self.config.security.key_file = Some(path.into());
+        self.settings.config.security.key_file = Some(path.into());
         self
     }
 
     /// Whether the node also speaks with nodes without a key.
     pub fn key_mode(mut self, mode: Mode) -> Self {
-        self.config.security.mode = Some(mode);
+        self.settings.config.security.mode = Some(mode);
         self
     }
 
     /// The name of the cluster, see [`Config::cluster`].
     pub fn name(mut self, cluster: impl Into<String>) -> Self {
-        self.config.cluster = cluster.into();
+        self.settings.config.cluster = cluster.into();
         self
     }
 
     /// The name of this node, see [`Config::node`].
     pub fn node(mut self, node: impl ToString) -> Self {
-        self.config.node = Some(node.to_string());
+        self.settings.config.node = Some(node.to_string());
         self
     }
 
     /// The subnet, see [`Config::net`].
     pub fn net(mut self, net: impl ToString) -> Self {
-        self.config.net = net.to_string();
+        self.settings.config.net = net.to_string();
         self
     }
 
     /// The cluster port, see [`Config::port`].
     pub fn port(mut self, port: u16) -> Self {
-        self.config.port = port;
+        self.settings.config.port = port;
         self
     }
 
     /// The node's own port, see [`Config::own_port`].
     pub fn own_port(mut self, port: u16) -> Self {
-        self.config.own_port = Some(port);
+        self.settings.config.own_port = Some(port);
         self
     }
 
     /// The address to listen on, see [`Config::bind`].
     pub fn bind(mut self, host: impl ToString) -> Self {
-        self.config.bind = Some(host.to_string());
+        self.settings.config.bind = Some(host.to_string());
         self
     }
 
     /// The address at which other nodes reach this one, see [`Config::advertise`].
     pub fn advertise(mut self, address: impl ToString) -> Self {
-        self.config.advertise = Some(address.to_string());
+        self.settings.config.advertise = Some(address.to_string());
         self
     }
 
     /// The timers, by kind of network, see [`Config::preset`].
     pub fn preset(mut self, preset: Preset) -> Self {
-        self.config.preset = Some(preset);
+        self.settings.config.preset = Some(preset);
         self
     }
 
     /// Timers that differ from those of the preset, see [`Config::timing`].
     pub fn timing(mut self, timing: TimingConfig) -> Self {
-        self.config.timing = timing;
+        self.settings.config.timing = timing;
         self
     }
 
     /// One more address or host of another node, see [`Config::peers`].
     pub fn peer(mut self, host: impl ToString) -> Self {
-        self.config.peers.push(host.to_string());
+        self.settings.config.peers.push(host.to_string());
         self
     }
 
     /// Whether to look for other nodes by broadcast, see [`Config::broadcast`].
     pub fn broadcast(mut self, broadcast: bool) -> Self {
-        self.config.broadcast = broadcast;
+        self.settings.config.broadcast = broadcast;
         self
     }
 
     /// How long a role's task may take to end, see [`Config::stop_grace`].
     pub fn stop_grace(mut self, stop_grace: Duration) -> Self {
-        self.config.stop_grace = stop_grace;
+        self.settings.config.stop_grace = stop_grace;
         self
     }
 
     /// How long [`Cluster::converged`] waits, see [`Config::converge_timeout`].
     pub fn converge_timeout(mut self, timeout: Duration) -> Self {
-        self.config.converge_timeout = timeout;
+        self.settings.config.converge_timeout = timeout;
         self
     }
 
     /// How long [`Cluster::leave`] tries to hand over, see [`Config::leave_timeout`].
     pub fn leave_timeout(mut self, timeout: Duration) -> Self {
-        self.config.leave_timeout = timeout;
+        self.settings.config.leave_timeout = timeout;
         self
     }
 
@@ -217,43 +214,43 @@ impl Builder {
 
     /// Whether the node runs on a thread of its own, see [`Config::own_thread`].
     pub fn own_thread(mut self, own_thread: bool) -> Self {
-        self.config.own_thread = own_thread;
+        self.settings.config.own_thread = own_thread;
         self
     }
 
     /// How long the application may be blocked before other nodes take over its roles, see [`Config::stall_timeout`].
     pub fn stall_timeout(mut self, timeout: Duration) -> Self {
-        self.config.stall_timeout = timeout;
+        self.settings.config.stall_timeout = timeout;
         self
     }
 
     /// Whether and how the node measures its own host, see [`Config::monitor`].
     pub fn monitor(mut self, monitor: MonitorConfig) -> Self {
-        self.config.monitor = monitor;
+        self.settings.config.monitor = monitor;
         self
     }
 
     /// One more role that the cluster should keep running.
     pub fn role(mut self, spec: RoleSpec) -> Self {
-        self.config.roles.push(spec);
+        self.settings.config.roles.push(spec);
         self
     }
 
     /// Whether the configurations of the members decide which roles run, see [`Settings::declarative_roles`].
     pub fn declarative_roles(mut self, declarative: bool) -> Self {
-        self.declarative_roles = declarative;
+        self.settings.declarative_roles = declarative;
         self
     }
 
     /// Whether running roles are moved so that the nodes host similar numbers, see [`Config::balance`].
     pub fn balance(mut self, balance: Balance) -> Self {
-        self.config.balance = balance;
+        self.settings.config.balance = balance;
         self
     }
 
     /// One more label of this node, see [`Config::labels`].
     pub fn label(mut self, label: impl Into<String>, value: impl Into<String>) -> Self {
-        self.config.labels.insert(label.into(), value.into());
+        self.settings.config.labels.insert(label.into(), value.into());
         self
     }
 
@@ -364,9 +361,9 @@ impl fmt::Debug for Builder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let strategies: Vec<_> = self.strategies.iter().map(|strategy| strategy.name()).collect();
         f.debug_struct("Builder")
-            .field("config", &self.config)
-            .field("founding", &self.founding)
-            .field("storage", &self.storage)
+            .field("config", &self.settings.config)
+            .field("founding", &self.settings.founding)
+            .field("storage", &self.settings.storage)
             .field("kinds", &self.factories)
             .field("strategies", &strategies)
             .finish()

@@ -6,7 +6,6 @@
 //!                                           └─▶ handle        ─▶ Cluster, once the node runs
 //! ```
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -24,40 +23,23 @@ use crate::cluster::messaging::{LocalNodeView, MessageRouter};
 use crate::cluster::node::{ClusterHandleTimeouts, Node, NodeConstructorArgs};
 use crate::cluster::role::{CallHandlerFactories, RoleFactories, StartHook};
 use crate::cluster::table::TableContext;
-use crate::configuration::{Config, MonitorConfig, ValidatedConfig};
+use crate::configuration::{Config, MonitorConfig, Settings, ValidatedConfig};
 use crate::driver::{BindConfig, Clock, Driver, RoleRunner, WatchSender};
-use crate::engine::{EngineConfig, FoundingConfig, LookupProgress, Timing};
+use crate::engine::{EngineConfig, EngineSettings, LookupProgress};
 use crate::id::NodeId;
 use crate::membership::Identity;
 use crate::recording::{RecorderConfig, RecordingWriter, file};
-use crate::roles::{Balance, RoleSpec};
 use crate::seal::KeySet;
 use crate::signals::GaugeBoard;
 use crate::store::Store;
 
 /// A checked set-up of a node.
 pub(crate) struct NodeStartupPlan {
-    /// The name of the cluster.
-    pub(crate) cluster: String,
+    pub(crate) engine: EngineSettings,
     /// The name of the node, if one was given.
     pub(crate) node: Option<NodeId>,
-    /// Its timers.
-    pub(crate) timing: Timing,
-    /// When it founds a cluster.
-    pub(crate) founding: FoundingConfig,
     /// The progress of its lookups at the start; `None` if it does not wait for discovery.
     pub(crate) lookups: Option<LookupProgress>,
-    /// The kinds of roles that it can build.
-    pub(crate) kinds: BTreeSet<String>,
-    /// Its entity types that wait for the disk.
-    pub(crate) disk_types: BTreeSet<String>,
-    /// Its labels.
-    pub(crate) labels: BTreeMap<String, String>,
-    /// Whether running roles are moved for balance.
-    pub(crate) balance: Balance,
-    /// The roles that it asks for.
-    pub(crate) roles: Vec<RoleSpec>,
-    pub(crate) declarative_roles: bool,
     /// Builds the tasks of its roles. The tasks wait for the handle.
     pub(crate) runner: Box<dyn RoleRunner>,
     /// The stop grace of tasks whose role sets none.
@@ -105,38 +87,41 @@ pub(crate) trait SimulatedNodeStarter: Send {
 }
 
 impl NodeStartupPlan {
-    pub(crate) fn new(config: &Config, settings: &ValidatedConfig, mut factories: RoleFactories) -> Self {
+    pub(crate) fn new(settings: &Settings, validated: &ValidatedConfig, mut factories: RoleFactories) -> Self {
+        let config = &settings.config;
         let handlers = std::mem::take(&mut factories.handlers);
         let on_start = std::mem::take(&mut factories.on_start);
         let has_data_dir = factories.has_data_dir;
         let made = WatchSender::new(None);
         let timeouts = ClusterHandleTimeouts {
-            converge: settings.converge_timeout,
-            leave: settings.leave_timeout,
-            stop_grace: settings.stop_grace,
+            converge: validated.converge_timeout,
+            leave: validated.leave_timeout,
+            stop_grace: validated.stop_grace,
         };
-        let (keys, key_file) = (watch::Sender::new(settings.keys.clone()), config.security.key_file.clone());
+        let (keys, key_file) = (watch::Sender::new(validated.keys.clone()), config.security.key_file.clone());
         Self {
-            cluster: config.cluster.clone(),
-            node: settings.node.clone(),
-            timing: settings.timing.clone(),
-            founding: FoundingConfig::default(),
-            declarative_roles: false,
+            engine: EngineSettings {
+                cluster: config.cluster.clone(),
+                timing: validated.timing.clone(),
+                kinds: factories.kinds(),
+                labels: config.labels.clone(),
+                balance: config.balance,
+                roles: config.roles.iter().chain(&factories.shards).cloned().collect(),
+                founding: settings.founding.clone(),
+                disk_types: factories.disk_types.clone(),
+                declarative_roles: settings.declarative_roles,
+            },
+            node: validated.node.clone(),
             lookups: None,
-            kinds: factories.kinds(),
-            disk_types: factories.disk_types.clone(),
-            labels: config.labels.clone(),
-            balance: config.balance,
-            roles: config.roles.iter().chain(&factories.shards).cloned().collect(),
             runner: Box::new(factories.into_runner(made.subscribe())),
-            stop_grace: settings.stop_grace,
+            stop_grace: validated.stop_grace,
             #[cfg(feature = "testkit")]
-            stall_timeout: settings.stall_timeout,
+            stall_timeout: validated.stall_timeout,
             #[cfg(feature = "storage")]
             volume: None,
             handle: ClusterHandleParts {
                 timeouts,
-                monitor: settings.monitor,
+                monitor: validated.monitor,
                 handlers,
                 on_start,
                 has_data_dir,
@@ -161,17 +146,7 @@ impl NodeStartupPlan {
     }
 
     pub(crate) fn engine_config(&self, identity: Identity, seed: u64) -> EngineConfig {
-        EngineConfig {
-            kinds: self.kinds.clone(),
-            disk_types: self.disk_types.clone(),
-            labels: self.labels.clone(),
-            balance: self.balance,
-            roles: self.roles.clone(),
-            declarative_roles: self.declarative_roles,
-            founding: self.founding.clone(),
-            lookups: self.lookups.clone(),
-            ..EngineConfig::new(&self.cluster, identity, self.timing.clone(), seed)
-        }
+        EngineConfig { lookups: self.lookups.clone(), ..self.engine.clone().into_config(identity, seed) }
     }
 }
 
@@ -231,6 +206,6 @@ impl ClusterHandleParts {
 
 impl fmt::Debug for NodeStartupPlan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Plan").field("cluster", &self.cluster).field("node", &self.node).finish_non_exhaustive()
+        f.debug_struct("Plan").field("cluster", &self.engine.cluster).field("node", &self.node).finish_non_exhaustive()
     }
 }

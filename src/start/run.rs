@@ -17,7 +17,7 @@ use crate::cluster::load::task;
 use crate::discovery::{Strategy, own_address};
 use crate::driver::panic_guard::catch_future_panic;
 use crate::driver::{self, AppRuntime, BindConfig, BoundSockets, Clock, DriverConfig, NodeThread, clock};
-use crate::engine::Engine;
+use crate::engine::{Engine, EngineSettings};
 use crate::membership::Identity;
 use crate::recording::{EngineWithRecorder, Recorder};
 use crate::signals::GaugeBoard;
@@ -72,7 +72,7 @@ pub(super) fn start_node(
     let now = clock.now();
     #[cfg(feature = "storage")]
     let replica = plan.volume.as_ref().map_or(replica, |volume| volume.replica_id(replica, now));
-    let replica = replica.marked(plan.founding.non_voting);
+    let replica = replica.marked(plan.engine.founding.non_voting);
     let address = bound.advertised_address();
     let node = plan.node.clone().unwrap_or_else(|| default_node_name(address));
     plan.create_recording_file(&node)?;
@@ -89,11 +89,11 @@ pub(super) fn start_node(
     let recorder = Recorder::start(plan.handle.recording_writer.clone(), &engine);
     #[cfg(feature = "storage")]
     let writer = plan.volume.take().map(|volume| {
-        let (inputs, writer) = super::storage::attach_volume(volume, (&plan.cluster, &node), &store);
+        let (inputs, writer) = super::storage::attach_volume(volume, (&plan.engine.cluster, &node), &store);
         inputs.for_each(|input| recorder.run_and_record_input(&mut engine, now, input));
         writer
     });
-    let NodeStartupPlan { cluster, runner, stop_grace, handle, .. } = plan;
+    let NodeStartupPlan { engine: EngineSettings { cluster, .. }, runner, stop_grace, handle, .. } = plan;
     let runtime = home.0.as_ref().map(|(_, thread)| thread.runtime().clone());
     let entered = runtime.as_ref().map(Handle::enter);
     let driver = bound.start_driver(DriverConfig {

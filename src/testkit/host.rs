@@ -14,7 +14,7 @@ use super::hosted_app::SimulatedHostApp;
 use super::lookup::{SeedLookupState, SimulatedSeedLookup};
 use crate::discovery::BeaconTimer;
 use crate::engine::{
-    Engine, EngineConfig, EngineEncryptionLayer, Event, Features, FoundingConfig, Input, Status, Timing,
+    Engine, EngineConfig, EngineEncryptionLayer, EngineSettings, Event, Features, Input, Status, Timing,
 };
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::Identity;
@@ -38,13 +38,8 @@ pub struct NodeIndex(pub(super) usize);
 /// The configuration of a simulated node.
 #[derive(Clone, Debug)]
 pub struct NodeOptions {
-    pub(super) cluster: String,
+    pub(super) engine: EngineSettings,
     pub(super) node: NodeId,
-    pub(super) timing: Timing,
-    pub(super) kinds: BTreeSet<String>,
-    pub(super) labels: BTreeMap<String, String>,
-    pub(super) balance: Balance,
-    pub(super) roles: Vec<RoleSpec>,
     pub(super) skew_ms: i64,
     pub(super) tombstone_quota: u64,
     pub(super) departed_authors: usize,
@@ -55,9 +50,6 @@ pub struct NodeOptions {
     pub(super) packing: (usize, usize),
     pub(super) habits: Habits,
     pub(super) keys: KeySet,
-    pub(super) founding: FoundingConfig,
-    pub(super) disk_types: BTreeSet<String>,
-    pub(super) declarative_roles: bool,
     pub(super) lookup: Option<SimulatedSeedLookup>,
     /// The replica id of the next process, instead of a random one.
     pub(super) next_replica: Option<ReplicaId>,
@@ -72,13 +64,8 @@ impl NodeOptions {
     pub fn named(name: &str) -> Self {
         let node = NodeId::new(name).expect("the name of a simulated node is well formed");
         Self {
-            cluster: "simulated".to_owned(),
+            engine: EngineSettings::new("simulated".to_owned(), Timing::lan()),
             node,
-            timing: Timing::lan(),
-            kinds: BTreeSet::new(),
-            labels: BTreeMap::new(),
-            balance: Balance::default(),
-            roles: Vec::new(),
             skew_ms: 0,
             tombstone_quota: EngineConfig::TOMBSTONE_QUOTA,
             departed_authors: EngineConfig::DEPARTED_AUTHORS,
@@ -88,9 +75,6 @@ impl NodeOptions {
             packing: (usize::MAX, usize::MAX),
             habits: Habits::default(),
             keys: KeySet::empty("simulated"),
-            founding: FoundingConfig::default(),
-            disk_types: BTreeSet::new(),
-            declarative_roles: false,
             lookup: None,
             next_replica: None,
         }
@@ -100,7 +84,7 @@ impl NodeOptions {
     /// default all nodes are in the same cluster.
     #[must_use]
     pub fn cluster(mut self, name: &str) -> Self {
-        name.clone_into(&mut self.cluster);
+        name.clone_into(&mut self.engine.cluster);
         self.keys = self.keys.with_cluster(name);
         self
     }
@@ -113,7 +97,7 @@ impl NodeOptions {
     /// If there are more than four keys, or two with one id.
     #[must_use]
     pub fn keys(mut self, keys: &[Key], mode: Mode) -> Self {
-        self.keys = KeySet::empty(&self.cluster).with_mode(mode);
+        self.keys = KeySet::empty(&self.engine.cluster).with_mode(mode);
         if !keys.is_empty() {
             self.keys = self.keys.with_keys(keys.to_vec()).expect("the keys of a simulated node are valid");
         }
@@ -123,16 +107,16 @@ impl NodeOptions {
     /// Sets the intervals and timeouts of this node.
     #[must_use]
     pub fn timing(mut self, timing: Timing) -> Self {
-        self.timing = timing;
+        self.engine.timing = timing;
         self
     }
 
     /// Requests a role, and lets this node build its kind. Replaces an earlier request with the same role name.
     #[must_use]
     pub fn role(mut self, spec: RoleSpec) -> Self {
-        self.kinds.insert(spec.kind.clone());
-        self.roles.retain(|role| role.name != spec.name);
-        self.roles.push(spec);
+        self.engine.kinds.insert(spec.kind.clone());
+        self.engine.roles.retain(|role| role.name != spec.name);
+        self.engine.roles.push(spec);
         self
     }
 
@@ -140,8 +124,8 @@ impl NodeOptions {
     #[must_use]
     pub fn roles(mut self, specs: impl IntoIterator<Item = RoleSpec>) -> Self {
         for spec in specs {
-            self.kinds.insert(spec.kind.clone());
-            self.roles.push(spec);
+            self.engine.kinds.insert(spec.kind.clone());
+            self.engine.roles.push(spec);
         }
         self
     }
@@ -149,14 +133,14 @@ impl NodeOptions {
     /// Sets whether running roles move for balance.
     #[must_use]
     pub fn balance(mut self, balance: Balance) -> Self {
-        self.balance = balance;
+        self.engine.balance = balance;
         self
     }
 
     /// Gives this node a label.
     #[must_use]
     pub fn label(mut self, label: &str, value: &str) -> Self {
-        self.labels.insert(label.to_owned(), value.to_owned());
+        self.engine.labels.insert(label.to_owned(), value.to_owned());
         self
     }
 
@@ -364,26 +348,19 @@ impl SimulatedHost {
         self.generation += 1;
         let replica = self.options.next_replica.take().unwrap_or(replica);
         let is_marked = self.options.features.contains(Features::NON_VOTER_IDS);
-        let replica = if is_marked { replica.marked(self.options.founding.non_voting) } else { replica };
+        let replica = if is_marked { replica.marked(self.options.engine.founding.non_voting) } else { replica };
         let replica = if is_broken(Rule::ReuseId) && self.generation > 1 { self.store.replica() } else { replica };
         self.store = Arc::new(Store::new(StoreConfig::new(replica, seed)));
         let identity =
             Identity { address: self.address, node: self.options.node.clone(), replica, boot: now.wall_ms, renewal: 0 };
         let config = EngineConfig {
-            kinds: self.options.kinds.clone(),
-            labels: self.options.labels.clone(),
-            balance: self.options.balance,
-            roles: self.options.roles.clone(),
-            founding: self.options.founding.clone(),
-            disk_types: self.options.disk_types.clone(),
-            declarative_roles: self.options.declarative_roles,
             lookups: self.options.lookup.as_ref().map(SimulatedSeedLookup::initial_progress),
             tombstone_quota: self.options.tombstone_quota,
             eager_to_all: self.options.eager_to_all,
             departed_authors: self.options.departed_authors,
             protocol: self.options.protocol,
             features: self.options.features,
-            ..EngineConfig::new(&self.options.cluster, identity, self.options.timing.clone(), seed)
+            ..self.options.engine.clone().into_config(identity, seed)
         };
         let mut engine = Engine::new(now, config.clone(), self.store.clone());
         engine.set_packing(self.options.packing.0, self.options.packing.1);

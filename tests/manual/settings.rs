@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 use unisono::RoleSpec;
 use unisono::config::Settings;
+use unisono::internal::configuration::variables_by_toml_key;
 
 use crate::generated::check_page;
 use crate::items::ITEMS;
@@ -34,21 +35,9 @@ const TABLES: [(&str, &str, &str); 10] = [
 const DISCOVERY_FILE: &str = "src/configuration/discovery.rs";
 const COLUMNS: &str = "| Setting | Default | Meaning |\n|---|---|---|\n";
 
-/// The variable of each setting, from the arms that assign to it.
+/// The variable of each setting. Of two, the later one counts.
 fn variables() -> BTreeMap<String, String> {
-    let mut variables = BTreeMap::new();
-    let mut arm = "";
-    let code = source::read("src/configuration/source/variables.rs");
-    for line in code.lines().map(str::trim) {
-        if line.starts_with('"') {
-            arm = line.split('"').nth(1).unwrap();
-        }
-        let Some((before, _)) = line.split_once(" = ") else { continue };
-        if let Some(("config" | "settings", setting)) = before.rsplit(' ').next().unwrap().split_once('.') {
-            variables.insert(setting.to_owned(), format!("UNISONO_{arm}"));
-        }
-    }
-    variables
+    variables_by_toml_key().map(|(key, name)| (key.to_owned(), format!("UNISONO_{name}"))).collect()
 }
 
 /// Takes the variables that it shows.

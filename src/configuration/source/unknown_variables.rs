@@ -1,19 +1,11 @@
 //! The warning about a `UNISONO_*` variable that is no setting.
 
 use super::document::ENV_PREFIX;
+use super::variable_table::{VARIABLES, VARIABLES_OF_TOOLS};
 use crate::configuration::node_config::Config;
 use crate::util::log::log;
 use crate::util::suggest::closest_name;
 use crate::util::text::{Escaped, excerpt};
-
-/// All variables, without their prefix.
-const KNOWN: &str = "\
-    ADVERTISE AT BALANCE BIND BROADCAST CLUSTER CONVERGE_TIMEOUT DECLARATIVE_ROLES DISCOVERY \
-    FOUNDING_CONFIRM_ALONE FOUNDING_JOIN_ONLY FOUNDING_MIN_NODES FOUNDING_NON_VOTING FOUNDING_WAIT \
-    FOUNDING_WAIT_FOR_DISKS KEY KEYS KEY_FILE KEY_MODE LABELS LEAVE_TIMEOUT METRICS_TOKEN MONITOR \
-    MONITOR_CPU_WEIGHT MONITOR_HISTORY MONITOR_INTERVAL MONITOR_MEMORY_WEIGHT NET NODE OWN_PORT OWN_THREAD PEERS \
-    PORT PRESET RECORD RECORD_HASH_VALUES RECORD_MAX_BYTES ROLES STALL_TIMEOUT STOP_GRACE STORAGE_ADOPT_STALE \
-    STORAGE_COMMIT_INTERVAL STORAGE_DATA_DIR STORAGE_DETACH STORY_DIR TIMING TOKEN";
 
 /// Call this when all variables are applied.
 pub(super) fn warn_of_unknown_variables(keys: &[String], config: &Config) {
@@ -35,9 +27,10 @@ fn warning(key: &str, has_key: bool) -> String {
 /// Only some variables begin with the name of their table, so users add one or leave it out.
 fn intended(key: &str) -> Option<&'static str> {
     let key = key.strip_prefix("SECURITY_").unwrap_or(key);
-    let known = KNOWN.split(' ');
+    let mut known: Vec<_> = VARIABLES.iter().map(|variable| variable.name).chain(VARIABLES_OF_TOOLS).collect();
+    known.sort_unstable();
     let lacks_table = |name: &&str| name.split_once('_').is_some_and(|(_, rest)| rest == key);
-    known.clone().find(lacks_table).or_else(|| closest_name(key, known))
+    known.iter().copied().find(lacks_table).or_else(|| closest_name(key, known))
 }
 
 #[cfg(test)]
@@ -56,13 +49,5 @@ mod tests {
                 .ends_with("no cluster key is configured; did you mean UNISONO_KEY_FILE?")
         );
         assert!(warning("SECURITY_KEY_FILE", true).ends_with("is ignored; did you mean UNISONO_KEY_FILE?"));
-    }
-
-    #[test]
-    fn all_variables_are_known() {
-        let arms = include_str!("variables.rs").lines().filter_map(|line| line.strip_prefix("        \""));
-        for (key, _) in arms.filter_map(|arm| arm.split_once('"')) {
-            assert!(KNOWN.split(' ').any(|known| known == key), "{key}");
-        }
     }
 }

@@ -1,4 +1,4 @@
-//! The `UNISONO_*` variables: which setting each one is, and how its value may be spelt.
+//! Reads the `UNISONO_*` variables of the [table](super::variable_table), however their values are spelt.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -11,14 +11,15 @@ use serde::de::DeserializeOwned;
 use super::document::{
     ENV_PREFIX, deserialize_toml_table, parse_toml_table, warn_of_missing_unit, warn_of_missing_units,
 };
+use super::variable_table::{Apply, VARIABLES, VARIABLES_OF_TOOLS};
 use crate::configuration::error::ConfigError;
-use crate::configuration::node_config::{Config, Preset, fill_default_role_kinds};
+use crate::configuration::node_config::{Config, Preset};
 use crate::configuration::security::redact_secret_keys;
 use crate::configuration::settings::Settings;
-use crate::seal::{KeySet, Mode};
+use crate::seal::{Key, KeySet, Mode};
 use crate::time::span;
 use crate::util::log::log;
-use crate::util::text::{BOM, Escaped, excerpt, split_list, strip_quotes};
+use crate::util::text::{BOM, Escaped, excerpt, strip_quotes};
 
 /// A variable that has the prefix.
 pub(super) struct EnvVariable<'a> {
@@ -28,7 +29,7 @@ pub(super) struct EnvVariable<'a> {
     /// The value without the white space around it.
     raw: &'a str,
     /// The value without quotes around it either. The env files of Docker and the lists of Compose pass them on.
-    value: &'a str,
+    pub(super) value: &'a str,
 }
 
 /// Calls `set` with each variable that has the prefix and is not empty.
@@ -61,21 +62,10 @@ pub(super) fn apply_to_settings(
     variable: &EnvVariable<'_>,
     unknown: &mut Vec<String>,
 ) -> Result<(), ConfigError> {
-    match variable.key {
-        "DECLARATIVE_ROLES" => settings.declarative_roles = variable.boolean()?,
-        "FOUNDING_WAIT" => settings.founding.wait = variable.duration()?,
-        "FOUNDING_WAIT_FOR_DISKS" => settings.founding.wait_for_disks = variable.duration()?,
-        "FOUNDING_JOIN_ONLY" => settings.founding.join_only = variable.boolean()?,
-        "FOUNDING_NON_VOTING" => settings.founding.non_voting = variable.boolean()?,
-        "FOUNDING_MIN_NODES" => settings.founding.min_nodes = variable.parse("a number of nodes")?,
-        "FOUNDING_CONFIRM_ALONE" => settings.founding.confirm_alone = variable.boolean()?,
-        "STORAGE_DATA_DIR" => settings.storage.data_dir = Some(variable.value.into()),
-        "STORAGE_COMMIT_INTERVAL" => settings.storage.commit_interval = variable.duration()?,
-        "STORAGE_DETACH" => settings.storage.detach = variable.boolean()?,
-        "STORAGE_ADOPT_STALE" => settings.storage.adopt_stale = variable.boolean()?,
-        _ => apply_to_config(&mut settings.config, variable, unknown)?,
+    match variable.find_in_table() {
+        Some(Apply::ToSettings(apply)) => apply(settings, variable),
+        _ => apply_to_config(&mut settings.config, variable, unknown),
     }
-    Ok(())
 }
 
 pub(super) fn apply_to_config(
@@ -84,72 +74,35 @@ pub(super) fn apply_to_config(
     unknown: &mut Vec<String>,
 ) -> Result<(), ConfigError> {
     let EnvVariable { name, key, value, .. } = *variable;
-    match key {
-        "CLUSTER" => config.cluster = variable.verbatim(),
-        "NODE" => config.node = Some(variable.verbatim()),
-        "NET" => config.net = split_list(value).collect::<Vec<_>>().join(", "),
-        "PORT" | "OWN_PORT" if variable.is_service_link() => log!(
+    match variable.find_in_table() {
+        Some(_) if variable.is_service_link() => log!(
             warn,
             "{}={:?} is ignored: Kubernetes injects this variable for a Service with a matching name; set the \
              variable to a port number, or set enableServiceLinks to false",
             Escaped(name),
             excerpt(value)
         ),
-        "PORT" => config.port = variable.parse("a port")?,
-        "OWN_PORT" => config.own_port = Some(variable.parse("a port")?),
-        "BIND" => config.bind = Some(value.to_owned()),
-        "ADVERTISE" => config.advertise = Some(value.to_owned()),
-        "PRESET" => config.preset = Some(variable.parse("`local`, `lan` or `wan`")?),
-        "BALANCE" => config.balance = variable.parse("`rendezvous`, `even`, `sticky` or `off`")?,
-        "PEERS" => config.peers = split_list(value).map(str::to_owned).collect(),
-        "ROLES" => config.roles = fill_default_role_kinds(variable.toml()?),
-        "DISCOVERY" => config.discovery = variable.toml()?,
-        "TIMING" => config.timing = variable.toml()?,
-        "LABELS" => config.labels = variable.labels()?,
-        "BROADCAST" => config.broadcast = variable.boolean()?,
-        "STOP_GRACE" => config.stop_grace = variable.duration()?,
-        "CONVERGE_TIMEOUT" => config.converge_timeout = variable.duration()?,
-        "LEAVE_TIMEOUT" => config.leave_timeout = variable.duration()?,
-        "OWN_THREAD" => config.own_thread = variable.boolean()?,
-        "STALL_TIMEOUT" => config.stall_timeout = variable.duration()?,
-        "MONITOR" => config.monitor.enabled = variable.boolean()?,
-        "MONITOR_INTERVAL" => config.monitor.interval = variable.duration()?,
-        "MONITOR_HISTORY" => config.monitor.history = variable.parse("a number of samples")?,
-        "MONITOR_CPU_WEIGHT" => config.monitor.cpu_weight = variable.weight()?,
-        "MONITOR_MEMORY_WEIGHT" => config.monitor.memory_weight = variable.weight()?,
-        "KEYS" | "KEY" => {
-            let field = if key == "KEY" { "UNISONO_KEY" } else { "UNISONO_KEYS" };
-            config.security.keys = KeySet::parse(value).map_err(|why| ConfigError::Key { field, why })?;
-        }
-        "RECORD" => config.recorder.file = Some(value.into()),
-        "RECORD_MAX_BYTES" => config.recorder.max_bytes = variable.parse("a number of bytes")?,
-        "RECORD_HASH_VALUES" => config.recorder.hash_values = variable.boolean()?,
-        "STORY_DIR" => config.recorder.story_dir = Some(value.into()),
-        "KEY_FILE" => config.security.key_file = Some(value.into()),
-        "KEY_MODE" => config.security.mode = Some(variable.parse("`require` or `prefer`")?),
-        "DECLARATIVE_ROLES"
-        | "FOUNDING_WAIT"
-        | "FOUNDING_WAIT_FOR_DISKS"
-        | "FOUNDING_JOIN_ONLY"
-        | "FOUNDING_NON_VOTING"
-        | "FOUNDING_MIN_NODES"
-        | "FOUNDING_CONFIRM_ALONE"
-        | "STORAGE_DATA_DIR"
-        | "STORAGE_DETACH"
-        | "STORAGE_COMMIT_INTERVAL"
-        | "STORAGE_ADOPT_STALE" => {
+        Some(Apply::ToConfig(apply)) => apply(config, variable)?,
+        Some(Apply::ToSettings(_)) => {
             return Err(ConfigError::NeedsSettings { key: name.to_owned(), loader: "with_env" });
         }
-        // These are for the command `unisono`, and for the inspector.
-        "AT" | "TOKEN" | "METRICS_TOKEN" => {}
+        None if VARIABLES_OF_TOOLS.contains(&key) => {}
         // Kubernetes sets these for a service named `unisono` or `unisono-web`.
-        _ if name.contains("_SERVICE_") || name.contains("_PORT_") || variable.is_service_link() => {}
-        _ => unknown.push(key.to_owned()),
+        None if name.contains("_SERVICE_") || name.contains("_PORT_") || variable.is_service_link() => {}
+        None => unknown.push(key.to_owned()),
     }
     Ok(())
 }
 
 impl EnvVariable<'_> {
+    fn find_in_table(&self) -> Option<&'static Apply> {
+        VARIABLES.iter().find(|variable| variable.name == self.key).map(|variable| &variable.apply)
+    }
+
+    pub(super) fn keys(&self, field: &'static str) -> Result<Vec<Key>, ConfigError> {
+        KeySet::parse(self.value).map_err(|why| ConfigError::Key { field, why })
+    }
+
     /// Kubernetes sets `<SERVICE>_PORT=tcp://10.0.0.1:4870` in every container of the namespace of a service.
     fn is_service_link(&self) -> bool {
         self.name.ends_with("_PORT") && ["tcp://", "udp://", "sctp://"].iter().any(|it| self.value.starts_with(it))
@@ -160,7 +113,7 @@ impl EnvVariable<'_> {
     }
 
     /// A name, with its quotes: without them, the node would not be in the cluster of nodes that keep them.
-    fn verbatim(&self) -> String {
+    pub(super) fn verbatim(&self) -> String {
         if self.raw != self.value || self.has_comment() {
             let (name, raw) = (self.name, excerpt(self.raw));
             log!(
@@ -173,11 +126,11 @@ impl EnvVariable<'_> {
     }
 
     /// A number, or a word in any case.
-    fn parse<T: FromStr>(&self, wanted: &'static str) -> Result<T, ConfigError> {
+    pub(super) fn parse<T: FromStr>(&self, wanted: &'static str) -> Result<T, ConfigError> {
         self.value.to_ascii_lowercase().parse().map_err(|_| self.error(wanted))
     }
 
-    fn boolean(&self) -> Result<bool, ConfigError> {
+    pub(super) fn boolean(&self) -> Result<bool, ConfigError> {
         match self.value.to_ascii_lowercase().as_str() {
             "true" | "yes" | "on" | "1" => Ok(true),
             "false" | "no" | "off" | "0" => Ok(false),
@@ -185,7 +138,7 @@ impl EnvVariable<'_> {
         }
     }
 
-    fn weight(&self) -> Result<f64, ConfigError> {
+    pub(super) fn weight(&self) -> Result<f64, ConfigError> {
         self.value
             .parse()
             .ok()
@@ -193,7 +146,7 @@ impl EnvVariable<'_> {
             .ok_or_else(|| self.error("a number such as 0.5"))
     }
 
-    fn duration(&self) -> Result<Duration, ConfigError> {
+    pub(super) fn duration(&self) -> Result<Duration, ConfigError> {
         if let Ok(millis) = self.value.parse() {
             warn_of_missing_unit(self.name, millis);
         }
@@ -201,7 +154,7 @@ impl EnvVariable<'_> {
     }
 
     /// Labels, as in `zone=a,disk=ssd`. Only commas separate them, because a value may hold spaces.
-    fn labels(&self) -> Result<BTreeMap<String, String>, ConfigError> {
+    pub(super) fn labels(&self) -> Result<BTreeMap<String, String>, ConfigError> {
         let wrong = || self.error("a list of labels such as `zone=a,disk=ssd`, with each name used once");
         let mut labels = BTreeMap::new();
         for part in self.value.split(',').map(str::trim).filter(|part| !part.is_empty()) {
@@ -219,7 +172,7 @@ impl EnvVariable<'_> {
     }
 
     /// A value that is written as in TOML.
-    fn toml<T: Serialize + DeserializeOwned>(&self) -> Result<T, ConfigError> {
+    pub(super) fn toml<T: Serialize + DeserializeOwned>(&self) -> Result<T, ConfigError> {
         let text = format!("{} = {}", self.name, self.value);
         let wrong = |message| ConfigError::Toml { key: self.name.to_owned(), message };
         let read = parse_toml_table(&text).and_then(|table| deserialize_toml_table(&text, table));

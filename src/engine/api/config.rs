@@ -71,6 +71,62 @@ pub struct EngineConfig {
     pub(crate) declarative_roles: bool,
 }
 
+/// What the settings of a node decide about its engine. Real and simulated nodes get their [`EngineConfig`] from it,
+/// and its fields mean the same.
+#[derive(Clone, Debug)]
+pub(crate) struct EngineSettings {
+    pub(crate) cluster: String,
+    pub(crate) timing: Timing,
+    pub(crate) kinds: BTreeSet<String>,
+    pub(crate) labels: BTreeMap<String, String>,
+    pub(crate) balance: Balance,
+    pub(crate) roles: Vec<RoleSpec>,
+    pub(crate) founding: FoundingConfig,
+    pub(crate) disk_types: BTreeSet<String>,
+    pub(crate) declarative_roles: bool,
+}
+
+impl EngineSettings {
+    /// With the defaults for all else.
+    pub(crate) fn new(cluster: String, timing: Timing) -> Self {
+        Self {
+            cluster,
+            timing,
+            kinds: BTreeSet::new(),
+            labels: BTreeMap::new(),
+            balance: Balance::default(),
+            roles: Vec::new(),
+            founding: FoundingConfig::default(),
+            disk_types: BTreeSet::new(),
+            declarative_roles: false,
+        }
+    }
+
+    pub(crate) fn into_config(self, identity: membership::Identity, seed: u64) -> EngineConfig {
+        // Without `..`, so that a new setting cannot be left out.
+        let Self { cluster, timing, kinds, labels, balance, roles, founding, disk_types, declarative_roles } = self;
+        EngineConfig {
+            cluster,
+            identity,
+            timing,
+            kinds,
+            labels,
+            balance,
+            roles,
+            tombstone_quota: EngineConfig::TOMBSTONE_QUOTA,
+            departed_authors: EngineConfig::DEPARTED_AUTHORS,
+            eager_to_all: EngineConfig::EAGER_TO_ALL,
+            protocol: Versions::OURS,
+            seed,
+            features: Features::OURS,
+            founding,
+            lookups: None,
+            disk_types,
+            declarative_roles,
+        }
+    }
+}
+
 impl EngineConfig {
     /// The default of [`tombstone_quota`](Self::tombstone_quota): about 50 MB.
     #[doc(hidden)]
@@ -87,25 +143,7 @@ impl EngineConfig {
     /// A configuration without roles, kinds and labels, and with the defaults for all else.
     #[doc(hidden)]
     pub fn new(cluster: impl Into<String>, identity: membership::Identity, timing: Timing, seed: u64) -> Self {
-        Self {
-            cluster: cluster.into(),
-            identity,
-            timing,
-            kinds: BTreeSet::new(),
-            labels: BTreeMap::new(),
-            balance: Balance::default(),
-            roles: Vec::new(),
-            tombstone_quota: Self::TOMBSTONE_QUOTA,
-            departed_authors: Self::DEPARTED_AUTHORS,
-            eager_to_all: Self::EAGER_TO_ALL,
-            protocol: Versions::OURS,
-            seed,
-            features: Features::OURS,
-            founding: FoundingConfig::default(),
-            lookups: None,
-            disk_types: BTreeSet::new(),
-            declarative_roles: false,
-        }
+        EngineSettings::new(cluster.into(), timing).into_config(identity, seed)
     }
 
     /// The roles of the configuration: those without the shards of entities.

@@ -1,7 +1,7 @@
 //! [`View`]: the members that take part in placement, as of the last `RoleManager::update_candidates`.
 //!
-//! 1. **A member is in the view** if it has a `MemberInfo` in the `SystemTables`, is admitted to the roster, has not said
-//!    goodbye, and is not Down. This node needs only its `MemberInfo`.
+//! 1. **A member is in the view** if it has a `MemberInfo` in the `SystemTables`, is admitted to the roster, has not
+//!    said goodbye, and is not Down. This node needs only its `MemberInfo`.
 //! 2. **The order is by node name**, so all members with the same view agree on which one `is_first`.
 //! 3. **The view changes only in `publish`**, which emits `Joined`, `Rejoined`, `Stalled` and `Resumed`.
 //!

@@ -111,7 +111,7 @@ impl Config {
             scans_local_ports: strategies.iter().any(|strategy| strategy.name() == "local"),
         };
         let ambiguity = bound.ambiguous_address().map(doctor::ambiguous_address_finding);
-        let plan = NodeStartupPlan::new(self, &settings, RoleFactories::default());
+        let plan = NodeStartupPlan::new(&self.clone().into(), &settings, RoleFactories::default());
         let store = Arc::new(Store::new(StoreConfig::new(replica, hash_seed)));
         let identity = Identity { address, node: own.node.clone(), replica, boot: clock.now().wall_ms, renewal: 0 };
         let driver = bound.start_driver(DriverConfig {
@@ -122,7 +122,7 @@ impl Config {
             )),
             store,
             clock,
-            cluster: plan.cluster,
+            cluster: plan.engine.cluster,
             keys: plan.handle.keys.subscribe(),
             strategies,
             replica,

@@ -30,35 +30,35 @@ impl Builder {
         tokio::runtime::Handle::try_current().map_err(|_| StartError::NoRuntime)?;
         // tokio panics if the runtime has no timers.
         catch_panic(|| drop(tokio::time::sleep(Duration::ZERO))).map_err(|_| StartError::NoRuntime)?;
-        self.factories.has_data_dir = self.storage.data_dir.is_some();
+        self.factories.has_data_dir = self.settings.storage.data_dir.is_some();
         #[cfg(feature = "testkit")]
         if self.host.is_some() {
             return self.start_simulated();
         }
-        let settings = self.config.to_validated()?;
-        check_founding_config(&self.founding)?;
+        let validated = self.settings.config.to_validated()?;
+        check_founding_config(&self.settings.founding)?;
         self.check_role_factories()?;
-        self.config.check_ports(&self.strategies)?;
-        check_commit_interval(&self.storage)?;
-        self.storage.check()?;
+        self.settings.config.check_ports(&self.strategies)?;
+        check_commit_interval(&self.settings.storage)?;
+        self.settings.storage.check()?;
         let draw = StartupRandomSeeds::new()?;
-        let config = settings.bind_config(&self.config);
-        let home = NodeRuntime::choose(self.config.own_thread, self.spin, settings.stall_timeout).await?;
+        let bind = validated.bind_config(&self.settings.config);
+        let home = NodeRuntime::choose(self.settings.config.own_thread, self.spin, validated.stall_timeout).await?;
         // Before the ports are bound: other nodes would take a silent port for a node that hangs.
         #[cfg(feature = "storage")]
-        let volume = crate::start::storage::open_data_dir(&self.storage, &self.config.cluster).await?;
-        let bound = home.bind(config).await?;
-        let Self { config, declarative_roles, founding, factories, mut strategies, .. } = self;
+        let volume =
+            crate::start::storage::open_data_dir(&self.settings.storage, &self.settings.config.cluster).await?;
+        let bound = home.bind(bind).await?;
+        let Self { factories, mut strategies, .. } = self;
+        let config = &self.settings.config;
         let starts_at_once = strategies.is_empty() && config.can_found_cluster_immediately();
         strategies.extend(config.strategies()?);
         let lookups = (!starts_at_once).then(|| initial_lookup_progress(&strategies));
         let plan = NodeStartupPlan {
-            declarative_roles,
-            founding,
             lookups,
             #[cfg(feature = "storage")]
             volume,
-            ..NodeStartupPlan::new(&config, &settings, factories)
+            ..NodeStartupPlan::new(&self.settings, &validated, factories)
         };
         start_node(
             plan,
@@ -80,16 +80,16 @@ impl Builder {
         if let Some(error) = self.factories.handlers.first_error.as_ref().or(self.factories.entity_error.as_ref()) {
             return Err(error.clone());
         }
-        let lacks_disk = !self.factories.has_data_dir && !self.founding.non_voting;
+        let lacks_disk = !self.factories.has_data_dir && !self.settings.founding.non_voting;
         if let Some(entity) = self.factories.disk_types.first().filter(|_| lacks_disk) {
             let why = "this entity type or queue uses `wait_for_disk`, but this node has no data directory; set \
                        `data_dir`, or set `founding.non_voting` on a node without a disk, such as a web node";
             return Err(ConfigError::Entity { entity: entity.clone(), why: why.to_owned() });
         }
         if !self.factories.shards.is_empty() {
-            RoleSpec::validate_all(&[&self.config.roles[..], &self.factories.shards[..]].concat())?;
+            RoleSpec::validate_all(&[&self.settings.config.roles[..], &self.factories.shards[..]].concat())?;
         }
-        for role in self.config.roles.iter().filter(|role| !self.factories.has_kind(&role.kind)) {
+        for role in self.settings.config.roles.iter().filter(|role| !self.factories.has_kind(&role.kind)) {
             log!(
                 info,
                 role = role.name,
@@ -104,7 +104,8 @@ impl Builder {
     #[cfg(feature = "testkit")]
     pub(crate) fn only_on_loopback(mut self, peers: &[std::net::SocketAddr]) -> Self {
         let peers = peers.iter().map(ToString::to_string).collect();
-        self.config = Config { peers, own_port: None, advertise: None, discovery: Vec::new(), ..self.config };
+        self.settings.config =
+            Config { peers, own_port: None, advertise: None, discovery: Vec::new(), ..self.settings.config };
         self.strategies.clear();
         self.net("127.0.0.0/8").bind("127.0.0.1").port(0)
     }
@@ -114,24 +115,20 @@ impl Builder {
     pub(crate) fn on_simulated_host(host: Box<dyn SimulatedNodeStarter>) -> Self {
         // Not a loopback network, so that the timers are those of `lan` unless others are set.
         let config = Config { net: "10.0.0.0/8".to_owned(), ..Config::default() };
-        Self { config, host: Some(host), ..Self::default() }
+        Self { settings: config.into(), host: Some(host), ..Self::default() }
     }
 
     #[cfg(feature = "testkit")]
     fn start_simulated(mut self) -> Result<Cluster, StartError> {
         let host = self.host.take().expect("asked for only where there is a host");
-        self.config.node = Some(host.node().to_owned());
-        let settings = self.config.to_validated()?;
-        check_founding_config(&self.founding)?;
+        self.settings.config.node = Some(host.node().to_owned());
+        let validated = self.settings.config.to_validated()?;
+        check_founding_config(&self.settings.founding)?;
         self.check_role_factories()?;
-        check_commit_interval(&self.storage)?;
-        self.storage.check()?;
-        let plan = NodeStartupPlan {
-            declarative_roles: self.declarative_roles,
-            founding: self.founding,
-            ..NodeStartupPlan::new(&self.config, &settings, self.factories)
-        };
-        let cluster = host.start(plan, &self.storage)?;
+        check_commit_interval(&self.settings.storage)?;
+        self.settings.storage.check()?;
+        let plan = NodeStartupPlan::new(&self.settings, &validated, self.factories);
+        let cluster = host.start(plan, &self.settings.storage)?;
         cluster.node.is_simulated.store(true, std::sync::atomic::Ordering::Relaxed);
         Ok(cluster)
     }

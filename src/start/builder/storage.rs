@@ -10,7 +10,7 @@ impl Builder {
     /// [`storage`](crate::storage). Needs the feature `storage`.
     #[doc(alias("persistence", "storage_dir"))]
     pub fn data_dir(mut self, path: impl Into<PathBuf>) -> Self {
-        self.storage.data_dir = Some(path.into());
+        self.settings.storage.data_dir = Some(path.into());
         self
     }
 
@@ -18,21 +18,21 @@ impl Builder {
     /// [`StorageConfig::commit_interval`](crate::storage::StorageConfig::commit_interval).
     #[doc(alias("everysec", "group_commit", "fsync_interval"))]
     pub fn commit_interval(mut self, interval: Duration) -> Self {
-        self.storage.commit_interval = interval;
+        self.settings.storage.commit_interval = interval;
         self
     }
 
     /// Whether to use a stale data directory, see
     /// [`StorageConfig::adopt_stale`](crate::storage::StorageConfig::adopt_stale).
     pub fn adopt_stale(mut self, adopt: bool) -> Self {
-        self.storage.adopt_stale = adopt;
+        self.settings.storage.adopt_stale = adopt;
         self
     }
 
     /// Whether to start a copy of a data directory apart from its cluster, see
     /// [`StorageConfig::detach`](crate::storage::StorageConfig::detach).
     pub fn detach(mut self, detach: bool) -> Self {
-        self.storage.detach = detach;
+        self.settings.storage.detach = detach;
         self
     }
 }

@@ -93,5 +93,5 @@ fn settings_of_the_builder_are_those_of_the_configuration() {
         stall_timeout: Duration::from_secs(4),
         monitor: MonitorConfig::OFF,
     };
-    assert_eq!(builder.config, expected);
+    assert_eq!(builder.settings.config, expected);
 }

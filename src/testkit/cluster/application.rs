@@ -62,7 +62,8 @@ impl TestClusterApp {
         let board = Arc::<GaugeBoard>::default();
         engine.set_board(Arc::clone(&board));
         host.recorder = Recorder::start(handle.recording_writer.clone(), engine);
-        let (port, orders, ends) = EngineChannels::new(&host.options.cluster, Arc::new(engine.status()), clock.clone());
+        let (port, orders, ends) =
+            EngineChannels::new(&host.options.engine.cluster, Arc::new(engine.status()), clock.clone());
         let (wake, written) = mpsc::channel(1);
         // Earlier writes woke no receiver, so report them now.
         let _ = wake.try_send(());

@@ -74,7 +74,7 @@ impl TestClusterState {
                 Some(NodeSnapshot {
                     name: self.simulation.name(place.index).to_string(),
                     host: place.index.0,
-                    cluster: self.simulation.hosts[place.index.0].options.cluster.clone(),
+                    cluster: self.simulation.hosts[place.index.0].options.engine.cluster.clone(),
                     status: status.unwrap_or_else(|| Arc::new(engine.status())),
                     digest: store.digest(),
                     store,

@@ -167,16 +167,8 @@ impl TestClusterState {
         let named = NodeOptions::named(node);
         NodeOptions {
             node: named.node.clone(),
-            cluster: plan.cluster.clone(),
+            engine: plan.engine.clone(),
             keys: plan.handle.keys.borrow().clone(),
-            timing: plan.timing.clone(),
-            founding: plan.founding.clone(),
-            disk_types: plan.disk_types.clone(),
-            declarative_roles: plan.declarative_roles,
-            kinds: plan.kinds.clone(),
-            labels: plan.labels.clone(),
-            balance: plan.balance,
-            roles: plan.roles.clone(),
             skew_ms: there.map_or(first_skew.0, |place| self.simulation.hosts[place.index.0].options.skew_ms),
             ..self.engine_options.get(name).cloned().unwrap_or(named)
         }
@@ -195,7 +187,7 @@ impl TestClusterState {
         let (volume, options) = {
             let wall_ms = self.simulation.true_wall_ms().saturating_add_signed(options.skew_ms);
             let now = crate::time::Now { instant: Instant::ZERO, wall_ms };
-            let (volume, next_replica) = self.disk(name).open(&plan.cluster, storage, now)?.unzip();
+            let (volume, next_replica) = self.disk(name).open(&plan.engine.cluster, storage, now)?.unzip();
             (volume, NodeOptions { next_replica, ..options })
         };
         plan.create_recording_file(&options.node)?;
@@ -214,7 +206,7 @@ impl TestClusterState {
         let cluster = TestClusterApp::attach_to_host(host, roles, plan.stall_timeout, plan.handle, &clock);
         #[cfg(feature = "storage")]
         if let Some(volume) = volume {
-            let (inputs, writer) = attach_volume(volume, (&plan.cluster, cluster.node()), &host.store);
+            let (inputs, writer) = attach_volume(volume, (&plan.engine.cluster, cluster.node()), &host.store);
             inputs.for_each(|input| self.simulation.feed_engine(index.0, input));
             let writing = write_behind(&cluster, writer, clock);
             self.disk(name).spawn_writer(cluster.node.spawner.freezer().hold_while_frozen(writing, false));

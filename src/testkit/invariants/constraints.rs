@@ -37,7 +37,7 @@ fn check_placement_constraints(cluster: ObservedCluster<'_>, nodes: &[NodeIndex]
     for spec in oracle.input.roles {
         let running = &hosts[&spec.name];
         for node in running {
-            let labels = &cluster.simulation.node_options(*node).labels;
+            let labels = &cluster.simulation.node_options(*node).engine.labels;
             if let Some((label, value)) = spec.requires.iter().find(|(label, value)| labels.get(*label) != Some(value))
             {
                 return Err(format!(
@@ -55,8 +55,10 @@ fn check_placement_constraints(cluster: ObservedCluster<'_>, nodes: &[NodeIndex]
         // Look for an instance in a full zone that could move to a node with capacity in an emptier one.
         let zones = oracle.instances_per_zone(spec, running);
         let count_at = |node: &NodeIndex| {
-            let label =
-                spec.spread_over.as_ref().and_then(|label| cluster.simulation.node_options(*node).labels.get(label));
+            let label = spec
+                .spread_over
+                .as_ref()
+                .and_then(|label| cluster.simulation.node_options(*node).engine.labels.get(label));
             label.and_then(|zone| zones.get(zone)).copied()
         };
         let pinned =

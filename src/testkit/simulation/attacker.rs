@@ -37,7 +37,7 @@ impl Attacker {
     /// Claims to be the process of this node, and sends from its address.
     pub fn in_name_of(simulation: &Simulation, node: NodeIndex) -> Self {
         let host = &simulation.hosts[node.0];
-        let cluster = wire::cluster_name_hash(&host.options.cluster);
+        let cluster = wire::cluster_name_hash(&host.options.engine.cluster);
         Self { address: host.address, replica: host.store.replica(), cluster }
     }
 

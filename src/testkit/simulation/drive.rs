@@ -239,10 +239,10 @@ impl Simulation {
             let beacon = [&wire::begin_datagram(wire::DATAGRAM_KIND_BEACON)[..], &[0; 28]].concat();
             let bytes = wire::finish_datagram_in_version(caller.protocol.low, caller.protocol, beacon);
             Input::Datagram { from: address, bytes }
-        } else if hearer.cluster == caller.cluster {
+        } else if hearer.engine.cluster == caller.engine.cluster {
             Input::Beacon { address, replica: self.hosts[host].store.replica() }
         } else {
-            Input::ForeignBeacon { address, cluster: wire::cluster_name_hash(&caller.cluster) }
+            Input::ForeignBeacon { address, cluster: wire::cluster_name_hash(&caller.engine.cluster) }
         }
     }
 

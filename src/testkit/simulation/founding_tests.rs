@@ -15,6 +15,11 @@ fn node_with_lookup(name: &str, names: SeedLookupTargets, fails_for: Duration) -
     NodeOptions { lookup, ..NodeOptions::named(name).role(till).role(RoleSpec::new("gate")) }
 }
 
+fn with_founding(mut options: NodeOptions, founding: FoundingConfig) -> NodeOptions {
+    options.engine.founding = founding;
+    options
+}
+
 fn node_with_failing_lookup(name: &str) -> NodeOptions {
     node_with_lookup(name, SeedLookupTargets::Running, Duration::MAX)
 }
@@ -32,7 +37,7 @@ fn a_lone_unconfirmed_node_confirms_itself_only_by_its_setting() {
     for confirm_alone in [false, true] {
         let mut simulation = Simulation::new(1);
         let founding = FoundingConfig { confirm_alone, ..FoundingConfig::default() };
-        let larry = simulation.add(NodeOptions { founding, ..node_with_failing_lookup("larry") });
+        let larry = simulation.add(with_founding(node_with_failing_lookup("larry"), founding));
         let ready = simulation.run_until(6 * SECOND, |all| all.events(larry).contains(&Event::Ready)).unwrap();
         assert_eq!(ready.as_secs(), 5);
         simulation.run_for(59 * SECOND);
@@ -86,7 +91,7 @@ fn a_silent_address_is_asked_three_times_before_new_nodes_found_a_cluster() {
     let nodes = ["larry", "gary"]
         .map(|name| simulation.add(node_with_lookup(name, SeedLookupTargets::Peer(0), Duration::ZERO)));
     let took = simulation.run_until(SECOND, |all| nodes.iter().any(|node| is_confirmed(all, *node))).unwrap();
-    assert!(took >= 3 * simulation.hosts[0].options.timing.alone_after.0, "{took:?}");
+    assert!(took >= 3 * simulation.hosts[0].options.engine.timing.alone_after.0, "{took:?}");
 }
 
 /// The node that only joins has the lower id in about half of the seeds.
@@ -96,7 +101,7 @@ fn lost_packets_do_not_prolong_the_wait_for_a_node_that_only_joins() {
         let mut simulation = Simulation::new(seed);
         let _loss = simulation.network().add(NetworkRule::loss(0.1));
         let founding = FoundingConfig { join_only: true, ..FoundingConfig::default() };
-        simulation.add(NodeOptions { founding, ..NodeOptions::named("gary") });
+        simulation.add(with_founding(NodeOptions::named("gary"), founding));
         let larry = simulation.add(NodeOptions::named("larry"));
         simulation.run_until(8 * SECOND, |all| is_confirmed(all, larry)).unwrap();
     }

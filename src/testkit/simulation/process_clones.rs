@@ -67,7 +67,7 @@ impl Simulation {
         let value = Some(b"forged"[..].into());
         let entry = Entry { dot, stamp, rank_time: stamp, rank_author: replica, expires: None, value };
         let row = Row { table: table.clone(), key: key.into(), entry, replaced_seqs: Vec::new() };
-        let cluster = wire::cluster_name_hash(&self.hosts[by.0].options.cluster);
+        let cluster = wire::cluster_name_hash(&self.hosts[by.0].options.engine.cluster);
         let envelope = Envelope { kind: DATAGRAM_KIND_ROWS, cluster, sender: self.store(by).replica() };
         let bytes = wire::finish_datagram(replication::pack_rows_unbounded(&[row], envelope.begin_datagram()));
         let input = Input::Datagram { from: self.hosts[by.0].address, bytes };

@@ -58,8 +58,8 @@ impl RoleManager {
         affected
     }
 
-    /// Follows a change of the members, in four steps. Until the last one, `parts.view` is the former view: the `Voters`
-    /// compare the two, and their events precede `Event::Joined`.
+    /// Follows a change of the members, in four steps. Until the last one, `parts.view` is the former view: the
+    /// `Voters` compare the two, and their events precede `Event::Joined`.
     fn update_candidates(
         &mut self,
         cx: &mut Context,

@@ -14,8 +14,8 @@
 //! ```
 //!
 //! 1. **The assignment depends only on `input`**, which follows from replicated rows and the `View`.
-//! 2. **A role starts, stops or moves only under a permit**: [`permits`] lists them. A start also waits for the writes of
-//!    the previous host, in [`predecessors`] if that is alive, and in [`absent_hosts`] if it is not.
+//! 2. **A role starts, stops or moves only under a permit**: [`permits`] lists them. A start also waits for the writes
+//!    of the previous host, in [`predecessors`] if that is alive, and in [`absent_hosts`] if it is not.
 //! 3. **Only `AffectedRoles` are checked.** A change of the view adds those of [`view_change`], and `plan_and_report`
 //!    asserts that no other status has changed.
 //! 4. **A new fencing token is above all that this node has read**: see `observe_read_tokens`.

@@ -1,10 +1,10 @@
 //! [`RoleRegistry`]: the roles that this node declares, and its writes to the table of roles.
 //!
-//! 1. **[`role_rows`](super::system_tables::role_rows) decides which spec is effective.** The registry only writes rows,
-//!    and compares the effective ones with `declared`.
-//! 2. **A node writes its configuration when it becomes ready**, in `publish_configured_roles`, unless the effective row
-//!    outranks it. Rows of different rank do not overwrite each other, so it repeats this only after a deletion: see
-//!    [`configured_roles`].
+//! 1. **[`role_rows`](super::system_tables::role_rows) decides which spec is effective.** The registry only writes
+//!    rows, and compares the effective ones with `declared`.
+//! 2. **A node writes its configuration when it becomes ready**, in `publish_configured_roles`, unless the effective
+//!    row outranks it. Rows of different rank do not overwrite each other, so it repeats this only after a deletion:
+//!    see [`configured_roles`].
 //! 3. **`add_role` and `remove_role` write at the rank `RoleOrigin::RunTime`**, and never below the effective revision.
 //! 4. **Each difference between `declared` and the effective row is reported once.** A removed role leaves `declared`.
 //! 5. **Only the first member of the view deletes outranked rows**, in `compact_role_rows`.

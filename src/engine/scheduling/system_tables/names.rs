@@ -16,7 +16,8 @@ const ABSENT_NODES_TABLE: &str = "_absent";
 /// The value of such a row if the node has [`Features::NON_VOTERS`]. Otherwise it is empty.
 pub(in crate::engine) const KNOWS_NON_VOTERS: &[u8] = &[1];
 
-/// The name of the table of members that have [lost their vote](crate::engine::scheduling::voters). The key is the replica id.
+/// The name of the table of members that have [lost their vote](crate::engine::scheduling::voters). The key is the
+/// replica id.
 const WITHDRAWN_VOTES_TABLE: &str = "_withdrawn";
 
 /// The names of the system tables.

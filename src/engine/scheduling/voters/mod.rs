@@ -10,8 +10,8 @@
 //!    [`VotingRule`] allows that, or because its vote was withdrawn in [`moved_directories`].
 //! 2. **Eviction gives a minority no majority**: [`absent_nodes`] keeps its evicted voters counted.
 //! 3. **After a full-cluster restart, a majority needs most listed disks**: see [`disks`] and [`disk_list`].
-//! 4. **`electorate` follows only from replicated rows, the roster and the `View`**, so members that agree on these count
-//!    alike. It is as old as the `View`; `has_majority` counts again, from the present roster.
+//! 4. **`electorate` follows only from replicated rows, the roster and the `View`**, so members that agree on these
+//!    count alike. It is as old as the `View`; `has_majority` counts again, from the present roster.
 
 mod absent_nodes;
 mod disk_census;
