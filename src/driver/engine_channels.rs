@@ -273,16 +273,18 @@ impl EventEmitter {
 ///
 /// Every event passes here once, except [`Event::LookedUp`]: discovery logs lookups, also those without a node.
 fn log_event(log: &LogScope, address: Option<SocketAddr>, story: &EventLogBuffer, event: &Event) {
-    let (level, line) =
-        story.log_event(event).map_or_else(|| (Level::DEBUG, event.to_string()), |line| (event.log_level(), line));
+    let description = event.describe();
+    let (level, line) = story
+        .log_event(event)
+        .map_or_else(|| (Level::DEBUG, description.to_string()), |line| (description.level, line));
     macro_rules! write_line {
         ($level:ident) => {
             log!($level,
                 target: "unisono",
-                member = event.member().map(|(node, _)| node.as_str()),
+                member = description.member.map(|(node, _)| node.as_str()),
                 address = address.map(display),
-                role = event.role(),
-                cause = event.down_cause(),
+                role = description.role,
+                cause = down_cause(event),
                 differences = spec_differences(event),
                 "{}",
                 Escaped(&line)
@@ -296,9 +298,14 @@ fn log_event(log: &LogScope, address: Option<SocketAddr>, story: &EventLogBuffer
     });
 }
 
+/// Why a member is Down, as one word.
+fn down_cause(event: &Event) -> Option<&'static str> {
+    if let Event::Down { cause, .. } = event { Some(cause.name()) } else { None }
+}
+
 /// The address of the member that an event is about. The status knows it: a member joins the view after it was found.
 fn member_address(status: &Status, former: &[(ReplicaId, SocketAddr)], event: &Event) -> Option<SocketAddr> {
-    let replica = if matches!(event, Event::Ready) { status.replica } else { event.member()?.1 };
+    let replica = if matches!(event, Event::Ready) { status.replica } else { event.describe().member?.1 };
     let listed = status.members.iter().map(|member| (member.replica, member.address));
     listed.chain(former.iter().copied()).find(|(member, _)| *member == replica).map(|(_, address)| address)
 }

@@ -68,7 +68,7 @@ pub use api::output::{Denial, Output, Reply, Unsaved};
 pub use api::reasons::{EvictionReason, JoinObstacle, StopReason};
 pub(crate) use api::shard_events::EventLines;
 pub use api::stats::EngineStats;
-pub(crate) use api::status::{AwaitedDisks, QueueHost};
+pub(crate) use api::status::{AwaitedDisks, QueueHost, Uncompared};
 pub use api::status::{Liveness, Member, MemberKeys, Phase, RoleHost, RoleStatus, Status, Unplaced};
 pub use api::vitals::{DatagramCounts, MemberVitals, Tally, Vitals};
 pub(crate) use api::witness::MemberSets;

@@ -28,11 +28,6 @@ const ROLE_MOVE_CAUSE_WINDOW_MS: u64 = 15_000;
 /// The event logs that any panic of this process dumps.
 static LOGS_TO_DUMP_ON_PANIC: Mutex<Vec<Weak<EventLogBuffer>>> = Mutex::new(Vec::new());
 
-/// The line of an event without the remedy at its end, which is not part of the cause.
-fn without_remedy<'a>(line: &'a str, event: &Event) -> &'a str {
-    event.remedy().and_then(|remedy| line.strip_suffix(remedy.as_str())?.strip_suffix("; ")).unwrap_or(line)
-}
-
 /// The event log of one node: a ring buffer of its last entries.
 pub(crate) struct EventLogBuffer {
     node: NodeId,
@@ -62,19 +57,13 @@ impl EventLogBuffer {
     pub(crate) fn log_event(&self, event: &Event) -> Option<String> {
         self.track_problem(event);
         let now_ms = (self.wall_ms)();
-        let text = self.state.lock().ignore_poison().lines.line(now_ms, event)?;
-        let parts = match event {
-            Event::LookedUp { error: None, .. } => return Some(text),
-            Event::Evicted { .. } | Event::MachineTaken { .. } | Event::LookedUp { .. } => text.split_once(": "),
-            Event::Down { .. }
-            | Event::RoleStopped { .. }
-            | Event::RoleRemoved { .. }
-            | Event::RoleUnplaced { .. }
-            | Event::RoleGaveUp { .. }
-            | Event::KeyFileIgnored { .. } => without_remedy(&text, event).split_once(": "),
-            _ => text.split_once(", because "),
-        };
-        let (what, cause) = parts.map_or((&*text, None), |(what, cause)| (what, Some(cause)));
+        let line = self.state.lock().ignore_poison().lines.line(now_ms, event)?;
+        let text = line.to_string();
+        if matches!(event, Event::LookedUp { error: None, .. }) {
+            return Some(text);
+        }
+        let parts = line.what_and_cause();
+        let (what, cause) = parts.as_ref().map_or((&*text, None), |(what, cause)| (what, Some(&**cause)));
         match event {
             Event::RoleStarted { .. } | Event::RoleMoves { .. } => {
                 let change = self.state.lock().ignore_poison().last_change.clone();

@@ -36,7 +36,7 @@ fn the_guide_has_every_metric_of_the_alert_rules() {
 #[test]
 fn the_guide_has_exactly_the_events_that_can_be_a_warning() {
     let source = include_str!("../../src/engine/api/event_text.rs");
-    let (_, function) = source.split_once("fn text(&self)").unwrap();
+    let (_, function) = source.split_once("fn describe_with(&self").unwrap();
     let (function, _) = function.split_once("\n    }").unwrap();
     let arms = function.split("Self::").skip(1).filter(|arm| arm.contains("WARN"));
     let warnings: BTreeSet<_> = arms.map(|arm| arm.split_once(' ').unwrap().0).collect();

@@ -1,10 +1,4 @@
-//! Events as text for people.
-//!
-//! ```text
-//!   Event ─▶ EventText ─┬─ level ───▶ warn, info or debug in the log
-//!                       ├─ problem ─┬▶ "problem; remedy" in the log, and the two texts of a finding
-//!                       └─ remedy ──┘
-//! ```
+//! The level, the subject and the texts of each event.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -14,13 +8,13 @@ use tracing::Level;
 
 use super::disk::SetAsideReason;
 use super::event::Event;
+use super::event_description::EventDescription;
 use super::reasons::{EvictionReason, StopReason};
 use super::status::Unplaced;
 use crate::id::NodeId;
 use crate::membership::DownCause;
 use crate::roles::RoleOrigin;
 use crate::seal::{KeyId, Mode, NotAuthentic, RekeyReason};
-use crate::util::text::Escaped;
 
 const WARN: Level = Level::WARN;
 const INFO: Level = Level::INFO;
@@ -38,31 +32,10 @@ pub(crate) const AWAITED_DISKS_REMEDY: &str =
 const ROLE_COUNT_REMEDY: &str = "run `unisono explain ROLE` to see what the role is waiting for";
 const ROLE_SPEC_REMEDY: &str = "use the same spec on all nodes, and give a changed spec a higher `revision`";
 
-/// The log level and the texts of an event. The texts are not escaped yet.
-struct EventText {
-    level: Level,
-    problem: String,
-    remedy: Option<String>,
-}
-
-impl EventText {
-    fn new(level: Level, problem: impl Into<String>) -> Self {
-        Self { level, problem: problem.into(), remedy: None }
-    }
-
-    fn with_remedy(self, remedy: impl Into<String>) -> Self {
-        Self { remedy: Some(remedy.into()), ..self }
-    }
-}
-
 /// One line: `problem; remedy`, or only the problem if there is no remedy. Without a final period.
 impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let EventText { problem, remedy, .. } = self.text();
-        match remedy {
-            Some(remedy) => write!(f, "{}; {}", Escaped(problem), Escaped(remedy)),
-            None => write!(f, "{}", Escaped(problem)),
-        }
+        self.describe().fmt(f)
     }
 }
 
@@ -72,93 +45,105 @@ impl Event {
     /// The text is for people, and may change in any version. It is one line without a final period. Control and
     /// direction characters are escaped, as in `Display`.
     pub fn problem(&self) -> String {
-        Escaped(self.text().problem).to_string()
+        self.describe().problem()
     }
 
     /// What an operator can do about the event, or `None` if the event suggests no action.
     ///
     /// The text is formatted and escaped like the [problem](Self::problem). `Display` prints `problem; remedy`.
     pub fn remedy(&self) -> Option<String> {
-        self.text().remedy.map(|remedy| Escaped(remedy).to_string())
+        self.describe().remedy()
     }
 
-    /// The level at which the event is logged.
-    pub(crate) fn log_level(&self) -> Level {
-        self.text().level
+    pub(crate) fn describe(&self) -> EventDescription<'_> {
+        self.describe_with(|role| format!("role {role}"))
     }
 
     /// A warning needs a person, and names a remedy. What a person planned, and what the cluster repairs by itself, is
     /// information. Each warning is named in `docs/operations.md`: `tests/operations/guide.rs` reads these arms to
     /// check that.
     ///
-    /// The event log splits a line into what happened and its cause, at the first `: ` or `, because `. And
-    /// `EventLines` replaces the words `role NAME` for a shard.
-    fn text(&self) -> EventText {
+    /// `subject` gives the words for the role that the event is about.
+    pub(super) fn describe_with(&self, subject: fn(&str) -> String) -> EventDescription<'_> {
         match self {
             // Members
-            Self::Joined { node, .. } => EventText::new(INFO, format!("{node} joined")),
-            Self::Suspected { node, .. } => EventText::new(DEBUG, format!("{node} is not responding")),
-            Self::Down { node, cause, .. } => {
+            Self::Joined { node, replica, .. } => {
+                EventDescription::new(INFO, format!("{node} joined")).about_member(node, *replica)
+            }
+            Self::Suspected { node, replica, .. } => {
+                EventDescription::new(DEBUG, format!("{node} is not responding")).about_member(node, *replica)
+            }
+            Self::Down { node, cause, replica, .. } => {
                 let remedy = if matches!(cause, DownCause::Replaced) {
                     "unless the node was restarted on purpose, check why its process exited"
                 } else {
                     "restart the node or check its host and the network, and run `unisono forget NAME` only if it is \
                      permanently gone"
                 };
-                EventText::new(WARN, format!("{node} went down: {cause}")).with_remedy(remedy)
+                EventDescription::new(WARN, format!("{node} went down"))
+                    .with_cause(cause)
+                    .about_member(node, *replica)
+                    .with_remedy(remedy)
             }
-            Self::Left { node, .. } => EventText::new(INFO, format!("{node} left")),
-            Self::Rejoined { node, .. } => EventText::new(INFO, format!("{node} rejoined")),
-            Self::Stalled { node, .. } => {
+            Self::Left { node, replica, .. } => {
+                EventDescription::new(INFO, format!("{node} left")).about_member(node, *replica)
+            }
+            Self::Rejoined { node, replica, .. } => {
+                EventDescription::new(INFO, format!("{node} rejoined")).about_member(node, *replica)
+            }
+            Self::Stalled { node, replica, .. } => {
                 let remedy = "look for code that blocks the async runtime";
-                EventText::new(WARN, format!("the application on {node} is stalled")).with_remedy(remedy)
+                EventDescription::new(WARN, format!("the application on {node} is stalled"))
+                    .about_member(node, *replica)
+                    .with_remedy(remedy)
             }
-            Self::Resumed { node, .. } => {
-                EventText::new(INFO, format!("the application on {node} is responding again"))
+            Self::Resumed { node, replica, .. } => {
+                EventDescription::new(INFO, format!("the application on {node} is responding again"))
+                    .about_member(node, *replica)
             }
-            Self::Ready => EventText::new(INFO, "this node is ready"),
+            Self::Ready => EventDescription::new(INFO, "this node is ready"),
             Self::Unready { wait } => {
-                let problem = format!(
-                    "this node is flapping and accepts no roles for {wait:?}, because other members repeatedly marked \
-                     it Down"
-                );
+                let what = format!("this node is flapping and accepts no roles for {wait:?}");
                 let remedy = "check this host's load and network link";
-                EventText::new(WARN, problem).with_remedy(remedy)
+                EventDescription::new(WARN, what).because("other members repeatedly marked it Down").with_remedy(remedy)
             }
             Self::Converged { view } => {
-                EventText::new(DEBUG, format!("all members have converged: {}", format_node_name_list(view)))
+                EventDescription::new(DEBUG, format!("all members have converged: {}", format_node_name_list(view)))
             }
-            Self::BucketsRepaired { replica, rows } => {
-                EventText::new(INFO, format!("anti-entropy repair fetched {rows} missing rows from replica {replica}"))
-            }
+            Self::BucketsRepaired { replica, rows } => EventDescription::new(
+                INFO,
+                format!("anti-entropy repair fetched {rows} missing rows from replica {replica}"),
+            ),
             Self::IslandsMerged { resurrected } => {
                 let problem = format!(
                     "two parts of the cluster merged after running separately, and {resurrected} removed rows \
                      reappeared"
                 );
-                EventText::new(INFO, problem)
+                EventDescription::new(INFO, problem)
             }
             Self::TableCreatedTwice { table } => {
                 let problem = format!("two nodes both initialized table {table:?} while disconnected from each other");
                 let remedy = "check the table's rows, and set `founding.min_nodes` or `founding.join_only` so that no \
                               node bootstraps a cluster alone";
-                EventText::new(WARN, problem).with_remedy(remedy)
+                EventDescription::new(WARN, problem).with_remedy(remedy)
             }
             Self::TablesDiffer { node, lasted } => {
                 let problem =
                     format!("some rows have differed between this node and {node} for {} s", lasted.as_secs());
                 let remedy = "check that TCP is allowed in both directions, and that the link has enough bandwidth for \
                               the write rate";
-                EventText::new(WARN, problem).with_remedy(remedy)
+                EventDescription::new(WARN, problem).with_remedy(remedy)
             }
             Self::Evicted { replica, why: why @ EvictionReason::Quota } => {
                 let remedy = "restart that node before it reconnects";
-                EventText::new(WARN, format!("replica {replica} was evicted early: {why}")).with_remedy(remedy)
+                EventDescription::new(WARN, format!("replica {replica} was evicted early"))
+                    .with_cause(why)
+                    .with_remedy(remedy)
             }
             Self::Evicted { replica, why } => {
                 // `Event::Left` reports a member that left.
                 let level = if matches!(why, EvictionReason::Leaves | EvictionReason::Left) { DEBUG } else { INFO };
-                EventText::new(level, format!("replica {replica} was evicted: {why}"))
+                EventDescription::new(level, format!("replica {replica} was evicted")).with_cause(why)
             }
 
             // The start and the end of this node
@@ -173,9 +158,9 @@ impl Event {
                      that needs a majority: {why}"
                 );
                 let remedy = "fix discovery, and do not stop any other node until this node passes its readiness probe";
-                EventText::new(WARN, problem).with_remedy(remedy)
+                EventDescription::new(WARN, problem).with_remedy(remedy)
             }
-            Self::Confirmed => EventText::new(
+            Self::Confirmed => EventDescription::new(
                 INFO,
                 "this node has confirmed its cluster membership, and now passes its readiness probe",
             ),
@@ -185,26 +170,25 @@ impl Event {
                      down)"
                 );
                 let remedy = "if the cluster has other hosts, set `founding.min_nodes` to a majority of the voters";
-                EventText::new(WARN, problem).with_remedy(remedy)
+                EventDescription::new(WARN, problem).with_remedy(remedy)
             }
             Self::FoundedAfterEmptyLookup { strategy } => {
-                let problem = format!(
-                    "this node bootstrapped a new cluster, because discovery strategy {strategy} found no nodes"
-                );
+                let what = "this node bootstrapped a new cluster";
                 let remedy = "if other nodes are running, fix that strategy's settings";
-                EventText::new(WARN, problem).with_remedy(remedy)
+                EventDescription::new(WARN, what)
+                    .because(format_args!("discovery strategy {strategy} found no nodes"))
+                    .with_remedy(remedy)
             }
             Self::MachineTaken { why, left: Some(left) } => {
-                let problem = format!(
-                    "the cloud provider will reclaim this machine in {left:.0?}, so this node is leaving the cluster: \
-                     {why}"
+                let what = format!(
+                    "the cloud provider will reclaim this machine in {left:.0?}, so this node is leaving the \
+                     cluster"
                 );
-                EventText::new(INFO, problem)
+                EventDescription::new(INFO, what).with_cause(why)
             }
             Self::MachineTaken { why, .. } => {
-                let problem =
-                    format!("the cloud provider will reclaim this machine, so this node is leaving the cluster: {why}");
-                EventText::new(INFO, problem)
+                let what = "the cloud provider will reclaim this machine, so this node is leaving the cluster";
+                EventDescription::new(INFO, what).with_cause(why)
             }
             Self::RowsLost { rows } => {
                 let problem = format!(
@@ -212,15 +196,16 @@ impl Event {
                 );
                 let remedy = "write these rows again, and in future keep another member running and reachable until \
                               the node has left, or use durable tables";
-                EventText::new(WARN, problem).with_remedy(remedy)
+                EventDescription::new(WARN, problem).with_remedy(remedy)
             }
 
             // Disks
             Self::StorageFailed { why } => {
                 let remedy = "free space on that disk, or replace it";
-                EventText::new(WARN, format!("this node cannot write to its data directory: {why}")).with_remedy(remedy)
+                EventDescription::new(WARN, format!("this node cannot write to its data directory: {why}"))
+                    .with_remedy(remedy)
             }
-            Self::StorageResumed => EventText::new(INFO, "the data directory is writable and up to date again"),
+            Self::StorageResumed => EventDescription::new(INFO, "the data directory is writable and up to date again"),
             Self::StoredTypesDiffer { table, stored, ours } => {
                 let problem = format!(
                     "the rows of table {table:?} were stored as {stored:?}, but this node reads them as {ours:?}"
@@ -228,24 +213,23 @@ impl Event {
                 let remedy = "read the rows with the old types and copy them to a new table, or, if the new types read \
                               the stored bytes correctly, pass the stored type string to \
                               `TableConfig::accept_stored_types`";
-                EventText::new(WARN, problem).with_remedy(remedy)
+                EventDescription::new(WARN, problem).with_remedy(remedy)
             }
             Self::DataSetAside { path, reason } => {
-                let problem = format!("the data file was quarantined as {path:?}, because {reason}");
+                let what = format!("the data file was quarantined as {path:?}");
                 let remedy = if matches!(reason, SetAsideReason::Stale { .. }) {
                     "delete that file if no rows are missing, or run `unisono doctor` to see how to recover them"
                 } else {
                     "check the disk, and delete that file if no rows are missing"
                 };
-                EventText::new(WARN, problem).with_remedy(remedy)
+                EventDescription::new(WARN, what).because(reason).with_remedy(remedy)
             }
             Self::DirectoryCopied { node } => {
-                let problem = format!(
-                    "this node is shutting down, because it and live member {node} use copies of the same data \
-                     directory"
-                );
+                let what = "this node is shutting down";
                 let remedy = "set `storage.detach` to run the copy on its own, or join with an empty directory";
-                EventText::new(WARN, problem).with_remedy(remedy)
+                EventDescription::new(WARN, what)
+                    .because(format_args!("it and live member {node} use copies of the same data directory"))
+                    .with_remedy(remedy)
             }
             Self::DisksAwaited { nodes, within } => {
                 let (level, wait) = match within {
@@ -258,7 +242,7 @@ impl Event {
                     ),
                 };
                 let problem = format!("{wait} for the disks of {}", format_node_name_list(nodes));
-                EventText::new(level, problem).with_remedy(AWAITED_DISKS_REMEDY)
+                EventDescription::new(level, problem).with_remedy(AWAITED_DISKS_REMEDY)
             }
             Self::DisksGivenUp { nodes, waited } => {
                 let nodes = format_node_name_list(nodes);
@@ -268,7 +252,7 @@ impl Event {
                 );
                 let remedy = "expect conflicting versions of saved entities and repeated jobs if these nodes return, \
                               and raise `founding.wait_for_disks` to wait longer";
-                EventText::new(WARN, problem).with_remedy(remedy)
+                EventDescription::new(WARN, problem).with_remedy(remedy)
             }
             Self::RolesUndeclared { roles, ends } => {
                 let (level, otherwise) = if *ends {
@@ -282,13 +266,14 @@ impl Event {
                     "no member's configuration declares the role spec that is still in effect for {}{more}",
                     named.join(", ")
                 );
-                EventText::new(level, problem).with_remedy(format!("run `unisono reset-role NAME`, or {otherwise}"))
+                EventDescription::new(level, problem)
+                    .with_remedy(format!("run `unisono reset-role NAME`, or {otherwise}"))
             }
             Self::MajorityLost { nodes } => {
                 let nodes = format_node_name_list(nodes);
                 let problem =
                     format!("quorum is lost: this node's side of the cluster has no majority without {nodes}");
-                EventText::new(WARN, problem).with_remedy(AWAITED_DISKS_REMEDY)
+                EventDescription::new(WARN, problem).with_remedy(AWAITED_DISKS_REMEDY)
             }
             Self::DiskReplaced { node } => {
                 let problem = format!(
@@ -297,7 +282,7 @@ impl Event {
                 );
                 let remedy = "if its volume is not mounted, restart the node with that volume, and check for \
                               conflicting versions of saved entities";
-                EventText::new(WARN, problem).with_remedy(remedy)
+                EventDescription::new(WARN, problem).with_remedy(remedy)
             }
             Self::VotersWithoutDisk { nodes, entity } => {
                 let nodes = format_node_name_list(nodes);
@@ -306,166 +291,195 @@ impl Event {
                      diverge after a full-cluster restart"
                 );
                 let remedy = format!("set `founding.non_voting` or `storage.data_dir` on {nodes}");
-                EventText::new(WARN, problem).with_remedy(remedy)
+                EventDescription::new(WARN, problem).with_remedy(remedy)
             }
             Self::NonVotersVote { released } => {
                 let problem = "non-voting members still count as voters while any node runs a release older than 0.1.4";
-                EventText::new(WARN, problem).with_remedy(format!("upgrade {}", format_node_name_list(released)))
+                EventDescription::new(WARN, problem).with_remedy(format!("upgrade {}", format_node_name_list(released)))
             }
             Self::DiskListLags { waited } => {
                 let problem = format!(
                     "this node's disk is slow, and has not recorded a new member within {waited:?}, so a restart after \
                      a power failure would not wait for that member"
                 );
-                EventText::new(WARN, problem).with_remedy("check the disk's I/O load")
+                EventDescription::new(WARN, problem).with_remedy("check the disk's I/O load")
             }
             Self::HostDiskFails { node, entity } => {
                 let problem = format!(
                     "the disk of {node} is failing or hanging, so its shards of {entity} move to members with healthy \
                      disks"
                 );
-                EventText::new(WARN, problem).with_remedy("free space on that disk, or repair it")
+                EventDescription::new(WARN, problem).with_remedy("free space on that disk, or repair it")
             }
 
             // Time
             Self::ClockAhead { replica, ahead } => {
                 let problem = format!("the clock of replica {replica} is {ahead:.1?} ahead of cluster time");
-                EventText::new(WARN, problem).with_remedy("synchronize its host's clock with NTP")
+                EventDescription::new(WARN, problem).with_remedy("synchronize its host's clock with NTP")
             }
             Self::TimeCorrected { from, to } => {
                 let problem = format!("cluster time jumped from {from} to {to}");
-                EventText::new(WARN, problem).with_remedy("check the clocks of all hosts")
+                EventDescription::new(WARN, problem).with_remedy("check the clocks of all hosts")
             }
             Self::TimerRewound { role, name, until } => {
-                let problem = format!(
-                    "timer {name} of role {role} may repeat its ticks scheduled up to {until}, because cluster time \
-                     jumped backwards"
-                );
-                EventText::new(WARN, problem).with_remedy("check the clocks of all hosts")
+                let what = format!("timer {name} of role {role} may repeat its ticks scheduled up to {until}");
+                EventDescription::new(WARN, what)
+                    .because("cluster time jumped backwards")
+                    .with_remedy("check the clocks of all hosts")
             }
 
             // Roles
-            Self::RoleStarted { role, .. } => EventText::new(INFO, format!("role {role} started on this node")),
+            Self::RoleStarted { role, .. } => {
+                EventDescription::new(INFO, format!("{} started on this node", subject(role))).about_role(role)
+            }
             Self::RoleTokenRaised { role, token } => {
-                EventText::new(DEBUG, format!("role {role} received a higher fencing token: {token}"))
+                EventDescription::new(DEBUG, format!("{} received a higher fencing token: {token}", subject(role)))
+                    .about_role(role)
             }
-            Self::RoleMoves { role, to } => {
-                EventText::new(INFO, format!("role {role} is moving from this node to {}", format_node_name_list(to)))
-            }
-            Self::RoleStays { role } => EventText::new(
+            Self::RoleMoves { role, to } => EventDescription::new(
                 INFO,
-                format!(
-                    "role {role} stays on this node instead of moving, because a long call or a job is still running"
-                ),
-            ),
+                format!("{} is moving from this node to {}", subject(role), format_node_name_list(to)),
+            )
+            .about_role(role),
+            Self::RoleStays { role } => {
+                EventDescription::new(INFO, format!("{} stays on this node instead of moving", subject(role)))
+                    .because("a long call or a job is still running")
+                    .about_role(role)
+            }
             Self::RoleStopped { role, why } => {
-                let problem = format!("role {role} stopped on this node: {why}");
+                let what = format!("{} stopped on this node", subject(role));
                 if matches!(why, StopReason::Failed { .. }) {
-                    EventText::new(WARN, problem).with_remedy("fix the cause of this failure")
+                    EventDescription::new(WARN, what)
+                        .with_cause(why)
+                        .about_role(role)
+                        .with_remedy("fix the cause of this failure")
                 } else {
-                    EventText::new(INFO, problem)
+                    EventDescription::new(INFO, what).with_cause(why).about_role(role)
                 }
             }
             Self::RoleCleanupFailed { role, why } => {
                 let remedy = "fix the cause of this failure, and check the role's last writes";
-                EventText::new(WARN, format!("role {role} failed while it was stopping: {why}")).with_remedy(remedy)
+                EventDescription::new(WARN, format!("{} failed while it was stopping: {why}", subject(role)))
+                    .about_role(role)
+                    .with_remedy(remedy)
             }
             Self::HandoverTimedOut { role, after } => {
                 let problem = format!(
-                    "role {role} is stopping although its replacement on another node is not up after {after:.1?}"
+                    "{} is stopping although its replacement on another node is not up after {after:.1?}",
+                    subject(role)
                 );
                 let remedy =
                     "set `leave_timeout`, and any shutdown deadline, to more than twice the role's startup time";
-                EventText::new(WARN, problem).with_remedy(remedy)
+                EventDescription::new(WARN, problem).about_role(role).with_remedy(remedy)
             }
             Self::RoleAborted { role, after } => {
-                let problem =
-                    format!("role {role} was aborted on this node, because it did not stop within {after:.1?}");
+                let what = format!("{} was aborted on this node", subject(role));
                 let remedy = "make the role's task check `stopped()` more often, or raise `stop_grace` and any \
                               shutdown deadline";
-                EventText::new(WARN, problem).with_remedy(remedy)
+                EventDescription::new(WARN, what)
+                    .because(format_args!("it did not stop within {after:.1?}"))
+                    .about_role(role)
+                    .with_remedy(remedy)
             }
             Self::RoleSpecDiffers { role, standing, declared, origin } if standing.revision == declared.revision => {
                 // Of two specs with one revision, the order of arrival decides which one is in force.
                 let level = if matches!(origin, RoleOrigin::Configuration) { WARN } else { INFO };
                 let revision = declared.revision;
                 let problem = format!(
-                    "role {role} runs with a different spec than this node declares, although both have revision \
-                     {revision}"
+                    "{} runs with a different spec than this node declares, although both have revision {revision}",
+                    subject(role)
                 );
-                EventText::new(level, problem).with_remedy(ROLE_SPEC_REMEDY)
+                EventDescription::new(level, problem).about_role(role).with_remedy(ROLE_SPEC_REMEDY)
             }
             Self::RoleSpecDiffers { role, standing, declared, .. } => {
                 let problem = format!(
-                    "role {role} runs with revision {} of its spec, but this node declares revision {}",
-                    standing.revision, declared.revision
+                    "{} runs with revision {} of its spec, but this node declares revision {}",
+                    subject(role),
+                    standing.revision,
+                    declared.revision
                 );
-                EventText::new(INFO, problem).with_remedy(ROLE_SPEC_REMEDY)
+                EventDescription::new(INFO, problem).about_role(role).with_remedy(ROLE_SPEC_REMEDY)
             }
             Self::RoleRemoved { role, revision, .. } => {
-                let problem = format!(
-                    "role {role} is not running although this node declares it: it was removed at revision {revision}"
-                );
+                let what = format!("{} is not running although this node declares it", subject(role));
                 let remedy = "remove the role from the configuration, or raise its `revision` there";
-                EventText::new(WARN, problem).with_remedy(remedy)
+                EventDescription::new(WARN, what)
+                    .with_cause(format_args!("it was removed at revision {revision}"))
+                    .about_role(role)
+                    .with_remedy(remedy)
             }
             Self::BalanceDiffers { standing, declared } => {
                 let problem = format!(
                     "the cluster uses the balancing mode `{standing}`, but this node is configured with `{declared}`"
                 );
-                EventText::new(WARN, problem).with_remedy("set the same `balance` on all nodes")
+                EventDescription::new(WARN, problem).with_remedy("set the same `balance` on all nodes")
             }
             Self::RoleUnplaced { role, kind, why } => {
                 // While a cluster starts, it is smaller than the partition policy of some roles asks for.
                 let level = if matches!(why, Unplaced::Partition) { INFO } else { WARN };
-                let problem = format!("role {role} of kind {kind} cannot be placed on any node: {why}");
-                EventText::new(level, problem).with_remedy(why.remedy())
+                let what = format!("{} of kind {kind} cannot be placed on any node", subject(role));
+                EventDescription::new(level, what).with_cause(why).about_role(role).with_remedy(why.remedy())
             }
-            Self::RolePlaced { role } => EventText::new(INFO, format!("role {role} is assigned to a node again")),
+            Self::RolePlaced { role } => {
+                EventDescription::new(INFO, format!("{} is assigned to a node again", subject(role))).about_role(role)
+            }
             Self::RoleStartSlow { role, lasted } => {
-                let problem = format!("role {role} has been starting on this node for {lasted:.0?}");
-                EventText::new(WARN, problem).with_remedy("check what its task is waiting for")
+                let problem = format!("{} has been starting on this node for {lasted:.0?}", subject(role));
+                EventDescription::new(WARN, problem).about_role(role).with_remedy("check what its task is waiting for")
             }
-            Self::RoleGaveUp { role, node, why, .. } => {
-                let problem = format!("{node} gave up role {role} after too many failures: {why}");
-                EventText::new(WARN, problem).with_remedy("fix the cause of these failures")
+            Self::RoleGaveUp { role, node, why, replica, .. } => {
+                let what = format!("{node} gave up {} after too many failures", subject(role));
+                EventDescription::new(WARN, what)
+                    .with_cause(why)
+                    .about_member(node, *replica)
+                    .about_role(role)
+                    .with_remedy("fix the cause of these failures")
             }
-            Self::RoleExclusionOver { role, node, .. } => {
-                EventText::new(DEBUG, format!("{node} is eligible to run role {role} again"))
+            Self::RoleExclusionOver { role, node, replica, .. } => {
+                EventDescription::new(DEBUG, format!("{node} is eligible to run {} again", subject(role)))
+                    .about_member(node, *replica)
+                    .about_role(role)
             }
             Self::RoleOverlap { role, instances, lasted, over } => {
                 let runs = if *over { "ran" } else { "has run" };
                 let problem = format!(
-                    "role {role} {runs} {instances} instances at once for {lasted:.1?}, more than its spec allows"
+                    "{} {runs} {instances} instances at once for {lasted:.1?}, more than its spec allows",
+                    subject(role)
                 );
                 if *over {
-                    EventText::new(INFO, problem)
+                    EventDescription::new(INFO, problem).about_role(role)
                 } else {
-                    EventText::new(WARN, problem).with_remedy(ROLE_COUNT_REMEDY)
+                    EventDescription::new(WARN, problem).about_role(role).with_remedy(ROLE_COUNT_REMEDY)
                 }
             }
             Self::RoleGap { role, missing, lasted, over } => {
                 let (level, lacks) = if *over { (INFO, "was missing") } else { (WARN, "has been missing") };
                 let level = if *lasted < MIN_ROLE_GAP_FOR_INFO_LOG { DEBUG } else { level };
                 let instances = if *missing == 1 { "instance" } else { "instances" };
-                let text = EventText::new(level, format!("role {role} {lacks} {missing} {instances} for {lasted:.1?}"));
+                let text = EventDescription::new(
+                    level,
+                    format!("{} {lacks} {missing} {instances} for {lasted:.1?}", subject(role)),
+                )
+                .about_role(role);
                 if *over { text } else { text.with_remedy(ROLE_COUNT_REMEDY) }
             }
             Self::EvictedStillCount { nodes } => {
                 let nodes = format_node_name_list(nodes);
-                let problem = format!(
-                    "this node's side of the cluster has no majority, because evicted nodes still count as voters: \
-                     {nodes}"
-                );
+                let what = "this node's side of the cluster has no majority";
                 let remedy = "run `unisono forget NAME` for each one that is permanently gone";
-                EventText::new(WARN, problem).with_remedy(remedy)
+                EventDescription::new(WARN, what)
+                    .because(format_args!("evicted nodes still count as voters: {nodes}"))
+                    .with_remedy(remedy)
             }
             Self::HandoverIncomplete { role, replica, waited } => {
                 let problem = format!(
-                    "role {role} is starting after a wait of {waited:.1?}, although writes from its previous host \
-                     {replica} may be missing"
+                    "{} is starting after a wait of {waited:.1?}, although writes from its previous host \
+                     {replica} may be missing",
+                    subject(role)
                 );
-                EventText::new(WARN, problem).with_remedy("check TCP connectivity between the members")
+                EventDescription::new(WARN, problem)
+                    .about_role(role)
+                    .with_remedy("check TCP connectivity between the members")
             }
 
             // Entities and jobs
@@ -476,106 +490,113 @@ impl Event {
                 );
                 let remedy = "reapply any lost updates from that table, then remove its rows";
                 if *kept == 0 {
-                    EventText::new(INFO, problem)
+                    EventDescription::new(INFO, problem)
                 } else {
-                    EventText::new(WARN, problem).with_remedy(remedy)
+                    EventDescription::new(WARN, problem).with_remedy(remedy)
                 }
             }
             Self::EntityStartSlow { entity, lasted } => {
                 let problem = format!("an entity of type {entity} has been starting for {lasted:.0?}");
-                EventText::new(WARN, problem).with_remedy("run `unisono doctor` to see the entity's key")
+                EventDescription::new(WARN, problem).with_remedy("run `unisono doctor` to see the entity's key")
             }
             Self::EntityAborted { entity, after } => {
-                let problem =
-                    format!("an entity of type {entity} was aborted, because it did not stop within {after:.1?}");
+                let what = format!("an entity of type {entity} was aborted");
                 let remedy = "make the entity return as soon as its mailbox closes, or raise `stop_grace`";
-                EventText::new(WARN, problem).with_remedy(remedy)
+                EventDescription::new(WARN, what)
+                    .because(format_args!("it did not stop within {after:.1?}"))
+                    .with_remedy(remedy)
             }
             Self::EntityRetries { entity, why } => {
                 let problem = format!(
                     "an alarm or outbox job delivery of entity type {entity} failed and will be retried: {why}"
                 );
-                EventText::new(WARN, problem).with_remedy("fix the cause of this error")
+                EventDescription::new(WARN, problem).with_remedy("fix the cause of this error")
             }
             Self::JobFailed { queue, why } => {
                 let problem = format!("a job in queue {queue} failed permanently and was dead-lettered: {why}");
                 let remedy = "find it with `unisono jobs QUEUE`, then `retry` or `discard` it";
-                EventText::new(WARN, problem).with_remedy(remedy)
+                EventDescription::new(WARN, problem).with_remedy(remedy)
             }
             Self::JobsMayRepeat { queue } => {
                 let problem = format!("an evicted member rejoined, so finished jobs in queue {queue} may run again");
-                EventText::new(WARN, problem).with_remedy("check the effects of jobs that are not idempotent")
+                EventDescription::new(WARN, problem).with_remedy("check the effects of jobs that are not idempotent")
             }
 
             // Addresses and links
-            Self::LinkBroken { from, to, over, .. } => {
+            Self::LinkBroken { from, to, over, replica, .. } => {
                 let problem = match over {
                     Some(over) => format!("{from} and {to} cannot reach each other, so {over} relays their messages"),
                     None => format!("{from} and {to} cannot reach each other, and no member relays their messages"),
                 };
-                EventText::new(WARN, problem).with_remedy("check the firewalls and routes between the two nodes")
+                EventDescription::new(WARN, problem)
+                    .about_member(to, *replica)
+                    .with_remedy("check the firewalls and routes between the two nodes")
             }
-            Self::LinkRestored { from, to, lasted, .. } => {
-                EventText::new(INFO, format!("{from} and {to} can reach each other again after {lasted:.1?}"))
+            Self::LinkRestored { from, to, lasted, replica, .. } => {
+                EventDescription::new(INFO, format!("{from} and {to} can reach each other again after {lasted:.1?}"))
+                    .about_member(to, *replica)
             }
             Self::CastsDropped { to, why, count } => {
                 let problem =
                     format!("{count} casts (one-way messages) were dropped, the last one addressed to {to:?}: {why}");
-                EventText::new(WARN, problem).with_remedy(why.remedy())
+                EventDescription::new(WARN, problem).with_remedy(why.remedy())
             }
             Self::LookedUp { strategy, error: Some(why), .. } => {
-                EventText::new(DEBUG, format!("discovery strategy {strategy} failed: {why}"))
+                EventDescription::new(DEBUG, format!("discovery strategy {strategy} failed")).with_cause(why)
             }
-            Self::LookedUp { strategy, found, took, .. } => {
-                EventText::new(DEBUG, format!("discovery strategy {strategy} found {found} addresses in {took:.1?}"))
-            }
-            Self::OtherCluster { address, name: Some(name) } => {
-                EventText::new(INFO, format!("the node at {address} belongs to the cluster {name} and is ignored"))
-            }
+            Self::LookedUp { strategy, found, took, .. } => EventDescription::new(
+                DEBUG,
+                format!("discovery strategy {strategy} found {found} addresses in {took:.1?}"),
+            ),
+            Self::OtherCluster { address, name: Some(name) } => EventDescription::new(
+                INFO,
+                format!("the node at {address} belongs to the cluster {name} and is ignored"),
+            ),
             Self::OtherCluster { address, .. } => {
-                EventText::new(INFO, format!("the node at {address} belongs to another cluster and is ignored"))
+                EventDescription::new(INFO, format!("the node at {address} belongs to another cluster and is ignored"))
             }
             Self::Unanswered { address, answers: false } => {
                 let problem = format!("the node at {address} sends discovery beacons but does not answer");
-                EventText::new(WARN, problem).with_remedy("open its port for UDP and TCP in the firewall")
+                EventDescription::new(WARN, problem).with_remedy("open its port for UDP and TCP in the firewall")
             }
             Self::Unanswered { address, .. } => {
                 let remedy = "make sure that the network path allows UDP datagrams of 1,200 bytes";
                 let problem = format!(
                     "the node at {address} answers small datagrams only, so the network may be dropping larger ones"
                 );
-                EventText::new(WARN, problem).with_remedy(remedy)
+                EventDescription::new(WARN, problem).with_remedy(remedy)
             }
             Self::CannotJoin { address, why } => {
                 let problem = format!("the node at {address} answers, but cannot be joined: {}", why.problem());
-                EventText::new(WARN, problem).with_remedy(why.remedy())
+                EventDescription::new(WARN, problem).with_remedy(why.remedy())
             }
             Self::LoopbackOnly { peer } => {
                 let remedy = "set `net` to the subnet that the nodes share";
-                EventText::new(WARN, format!("this node listens on loopback, so it cannot reach {peer}"))
+                EventDescription::new(WARN, format!("this node listens on loopback, so it cannot reach {peer}"))
                     .with_remedy(remedy)
             }
             Self::AddressLost { address } => {
                 let problem = format!("this host lost the address {address}, on which this node listens");
-                EventText::new(WARN, problem).with_remedy("give the host an address in one of the subnets in `net`")
+                EventDescription::new(WARN, problem)
+                    .with_remedy("give the host an address in one of the subnets in `net`")
             }
             Self::AddressChanged { old, new } => {
-                EventText::new(INFO, format!("this node now listens on {new} instead of {old}"))
+                EventDescription::new(INFO, format!("this node now listens on {new} instead of {old}"))
             }
 
             // Nodes that contradict each other
             Self::NameTaken { node, address, keeps: true, .. } => {
                 let problem =
                     format!("{node} at {address} has the same name or address as this node, and is not admitted");
-                EventText::new(WARN, problem).with_remedy("give that node a unique name and address")
+                EventDescription::new(WARN, problem).with_remedy("give that node a unique name and address")
             }
             Self::NameTaken { node, address, .. } => {
                 let problem = format!("{node} at {address} has the same name or address as this node");
-                EventText::new(WARN, problem).with_remedy("give this node a unique name and address")
+                EventDescription::new(WARN, problem).with_remedy("give this node a unique name and address")
             }
             Self::ReplicaChanged { old, new } => {
                 let problem = format!("another process used the replica id {old}, so this node continues as {new}");
-                EventText::new(WARN, problem)
+                EventDescription::new(WARN, problem)
                     .with_remedy("do not clone or restore a machine while a node is running on it")
             }
             Self::EntityShardsDiffer { entity, standing, declared } => {
@@ -584,38 +605,40 @@ impl Event {
                      {declared}"
                 );
                 let remedy = "fix this node's shard count, or change the count with a full-cluster restart";
-                EventText::new(WARN, problem).with_remedy(remedy)
+                EventDescription::new(WARN, problem).with_remedy(remedy)
             }
-            Self::SchemaDiffers { table, node, ours, theirs, .. } => {
+            Self::SchemaDiffers { table, node, ours, theirs, replica, .. } => {
                 let problem = format!(
                     "{node} uses the types {theirs} for table {table}, not {ours}, so neither node reads the other's \
                      rows"
                 );
                 let remedy = "finish or roll back the upgrade, or use a new table for the new types";
-                EventText::new(WARN, problem).with_remedy(remedy)
+                EventDescription::new(WARN, problem).about_member(node, *replica).with_remedy(remedy)
             }
             Self::NoCommonProtocol { address, theirs, ours } => {
                 let problem = format!("the node at {address} speaks protocol {theirs}, but this node speaks {ours}");
-                EventText::new(WARN, problem).with_remedy("upgrade the older node")
+                EventDescription::new(WARN, problem).with_remedy("upgrade the older node")
             }
 
             // Keys
             Self::NotAuthentic { address, why } => {
                 let (problem, remedy) = describe_not_authentic(*address, *why);
-                EventText::new(WARN, problem).with_remedy(remedy)
+                EventDescription::new(WARN, problem).with_remedy(remedy)
             }
             Self::KeyRefused { address, keys } => {
                 let (problem, remedy) = describe_key_refusal(*address, keys);
-                EventText::new(WARN, problem).with_remedy(remedy)
+                EventDescription::new(WARN, problem).with_remedy(remedy)
             }
             Self::KeysChanged { keys, mode } => {
                 let plain = if *mode == Mode::Require && !keys.is_empty() { "rejects" } else { "accepts" };
                 let keys = KeyId::format_list(keys);
-                EventText::new(INFO, format!("this node now holds {keys}, and {plain} unencrypted traffic"))
+                EventDescription::new(INFO, format!("this node now holds {keys}, and {plain} unencrypted traffic"))
             }
             Self::KeyFileIgnored { why } => {
-                let problem = format!("this node cannot reload its key file, and keeps its current keys: {why}");
-                EventText::new(WARN, problem).with_remedy("fix the key file, or the next start will fail")
+                let what = "this node cannot reload its key file, and keeps its current keys";
+                EventDescription::new(WARN, what)
+                    .with_cause(why)
+                    .with_remedy("fix the key file, or the next start will fail")
             }
             Self::Rekeyed { why } => {
                 let cause = match why {
@@ -627,12 +650,12 @@ impl Event {
                     }
                     RekeyReason::Restored => "it reused nonces after a restore from a memory snapshot",
                 };
-                let problem = format!("this node derived new session keys, because {cause}");
+                let what = "this node derived new session keys";
                 if matches!(why, RekeyReason::Restored) {
                     let remedy = "do not restore a machine from a snapshot that contains a running node";
-                    EventText::new(WARN, problem).with_remedy(remedy)
+                    EventDescription::new(WARN, what).because(cause).with_remedy(remedy)
                 } else {
-                    EventText::new(INFO, problem)
+                    EventDescription::new(INFO, what).because(cause)
                 }
             }
         }
@@ -684,7 +707,7 @@ mod tests {
     }
 
     fn assert_logged(event: &Event, level: Level, text: &str) {
-        assert_eq!((event.to_string().as_str(), event.log_level()), (text, level));
+        assert_eq!((event.to_string().as_str(), event.describe().level), (text, level));
     }
 
     #[test]
@@ -694,16 +717,15 @@ mod tests {
         let cause = DownCause::ToldBy(node("larry"));
         let problem = format!("gary went down: {cause}");
         let down = Event::Down { node: gary.clone(), replica, cause };
-        assert_eq!((down.problem(), down.log_level()), (problem, Level::WARN));
+        assert_eq!((down.problem(), down.describe().level), (problem, Level::WARN));
         assert!(down.remedy().unwrap().contains("`unisono forget NAME`"));
-        assert_eq!(down.down_cause(), Some("told_by"));
         let view = vec![gary.clone(), node("mary")];
         assert_logged(&Event::Converged { view }, Level::DEBUG, "all members have converged: gary, mary");
         let broken = Event::LinkBroken { from: node("larry"), to: gary.clone(), replica, over: Some(node("mary")) };
         let text = "larry and gary cannot reach each other, so mary relays their messages; check the firewalls and \
                     routes between the two nodes";
         assert_logged(&broken, Level::WARN, text);
-        assert_eq!(broken.member(), Some((&gary, replica)));
+        assert_eq!(broken.describe().member, Some((&gary, replica)));
     }
 
     #[test]
@@ -720,13 +742,22 @@ mod tests {
     }
 
     #[test]
+    fn the_cause_is_not_found_by_searching_user_text() {
+        let why = "line 3, because of a tab".to_owned();
+        assert_eq!(Event::StorageFailed { why }.describe().what_and_cause(), None);
+        let aborted = Event::RoleAborted { role: "gate".to_owned(), after: Duration::from_secs(5) };
+        let parts = ("role gate was aborted on this node".to_owned(), "it did not stop within 5.0s".to_owned());
+        assert_eq!(aborted.describe().what_and_cause(), Some(parts));
+    }
+
+    #[test]
     fn an_eviction_is_information_unless_it_is_early_or_the_member_left() {
         let evicted = |why| Event::Evicted { replica: REPLICA, why };
         let text = "replica 0000000000000bee was evicted: it was Down for too long";
         assert_logged(&evicted(EvictionReason::DownTooLong), Level::INFO, text);
-        assert_eq!(evicted(EvictionReason::Quota).log_level(), Level::WARN);
+        assert_eq!(evicted(EvictionReason::Quota).describe().level, Level::WARN);
         let left = [EvictionReason::Leaves, EvictionReason::Left];
-        assert_eq!(left.map(|why| evicted(why).log_level()), [Level::DEBUG; 2]);
+        assert_eq!(left.map(|why| evicted(why).describe().level), [Level::DEBUG; 2]);
     }
 
     #[test]
@@ -736,7 +767,7 @@ mod tests {
         assert_logged(&short, Level::DEBUG, "role gate was missing 1 instance for 1.2s");
         let text = format!("role gate has been missing 1 instance for 10.0s; {ROLE_COUNT_REMEDY}");
         assert_logged(&gap(MIN_ROLE_GAP_FOR_INFO_LOG, false), Level::WARN, &text);
-        assert_eq!((short.role(), short.member()), (Some("gate"), None));
+        assert_eq!((short.describe().role, short.describe().member), (Some("gate"), None));
     }
 
     #[test]
@@ -750,8 +781,8 @@ mod tests {
         let newer = differs(3, RoleOrigin::Configuration);
         let problem = "role gate runs with revision 3 of its spec, but this node declares revision 2";
         assert_logged(&newer, Level::INFO, &format!("{problem}; {ROLE_SPEC_REMEDY}"));
-        assert_eq!(differs(2, RoleOrigin::RunTime).log_level(), Level::INFO);
-        assert_eq!(differs(2, RoleOrigin::Configuration).log_level(), Level::WARN);
+        assert_eq!(differs(2, RoleOrigin::RunTime).describe().level, Level::INFO);
+        assert_eq!(differs(2, RoleOrigin::Configuration).describe().level, Level::WARN);
     }
 
     #[test]

@@ -7,7 +7,7 @@ pub(super) mod cast_drops;
 pub(super) mod config;
 pub(super) mod disk;
 pub(super) mod event;
-mod event_fields;
+mod event_description;
 pub(super) mod event_text;
 pub(super) mod examination;
 pub(super) mod founding;

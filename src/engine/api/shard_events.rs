@@ -6,8 +6,8 @@ use std::mem::{Discriminant, discriminant};
 use tracing::Level;
 
 use super::event::Event;
+use super::event_description::EventDescription;
 use crate::roles::ShardName;
-use crate::util::text::Escaped;
 
 /// How long a line also stands for like events of other shards, in milliseconds.
 const SHARD_LINE_WINDOW_MS: u64 = 10_000;
@@ -32,27 +32,26 @@ struct ShardLineTopic {
 
 impl EventLines {
     /// The line of an event; `None` if an earlier line stands for it.
-    pub(crate) fn line(&mut self, now_ms: u64, event: &Event) -> Option<String> {
-        let Some((role, shard)) = event.role().and_then(|role| Some((role, ShardName::parse(role)?))) else {
+    pub(crate) fn line<'e>(&mut self, now_ms: u64, event: &'e Event) -> Option<EventDescription<'e>> {
+        let description = event.describe();
+        let Some(shard) = description.role.and_then(ShardName::parse) else {
             // Shards that move after a change of members move for a new reason.
             if matches!(event, Event::Joined { .. } | Event::Down { .. } | Event::Left { .. } | Event::Rejoined { .. })
             {
                 self.recent.clear();
             }
-            return Some(event.to_string());
+            return Some(description);
         };
-        let (one, all) =
-            (format!("role {}", Escaped(role)), format!("at least one shard of entity type {}", Escaped(shard.entity)));
-        let line = event.to_string().replacen(&one, &all, 1);
+        let line = event.describe_with(any_shard_of_its_type);
         let text = match event {
             Event::RoleTokenRaised { .. }
             | Event::RoleAborted { .. }
             | Event::HandoverIncomplete { .. }
             | Event::RoleOverlap { .. }
-            | Event::RoleGap { .. } => shard.entity,
-            _ => &line,
+            | Event::RoleGap { .. } => shard.entity.to_owned(),
+            _ => line.to_string(),
         };
-        let topic = ShardLineTopic { variant: discriminant(event), level: event.log_level(), text: text.to_owned() };
+        let topic = ShardLineTopic { variant: discriminant(event), level: line.level, text };
         self.recent.retain(|(at_ms, _)| now_ms.abs_diff(*at_ms) < SHARD_LINE_WINDOW_MS);
         if self.recent.iter().any(|(_, known)| *known == topic) {
             return None;
@@ -63,4 +62,8 @@ impl EventLines {
         self.recent.push_back((now_ms, topic));
         Some(line)
     }
+}
+
+fn any_shard_of_its_type(role: &str) -> String {
+    format!("at least one shard of entity type {}", ShardName::parse(role).map_or(role, |shard| shard.entity))
 }

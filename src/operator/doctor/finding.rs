@@ -1,10 +1,11 @@
 //! [`Finding`]: a problem and its remedy.
 
 use std::fmt;
+use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::engine::Event;
+use crate::engine::{Event, Uncompared};
 use crate::util::text::Escaped;
 
 /// A problem that the [doctor](crate::doctor) has found. The texts are for people, and may change in any version.
@@ -20,6 +21,20 @@ pub struct Finding {
     pub problem: String,
     /// What to do. Without a period at its end.
     pub remedy: String,
+    /// The other nodes that `problem` names.
+    #[serde(skip)]
+    peers: Uncompared<Vec<SocketAddr>>,
+}
+
+impl Finding {
+    pub(super) fn about_peers(mut self, addresses: impl IntoIterator<Item = SocketAddr>) -> Self {
+        self.peers.0.extend(addresses);
+        self
+    }
+
+    pub(super) fn is_about_peer(&self, address: SocketAddr) -> bool {
+        self.peers.0.contains(&address)
+    }
 }
 
 /// How much a [`Finding`] matters. The order is from least to most.
@@ -190,7 +205,7 @@ pub enum Check {
 impl Check {
     pub(crate) fn finding(self, severity: Severity, problem: impl Into<String>, remedy: impl Into<String>) -> Finding {
         let [problem, remedy] = [problem.into(), remedy.into()].map(|text| Escaped(text).to_string());
-        Finding { check: self, severity, problem, remedy }
+        Finding { check: self, severity, problem, remedy, peers: Uncompared::default() }
     }
 
     pub(crate) fn finding_from_event(self, severity: Severity, event: &Event) -> Finding {

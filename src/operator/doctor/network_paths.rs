@@ -59,7 +59,7 @@ pub(super) fn diagnose_network_path(
         let remedy = "run the doctor again, and check the load on both hosts";
         findings.push(Check::Incomplete.finding(Severity::Note, problem, remedy));
     }
-    findings
+    findings.into_iter().map(|finding| finding.about_peers([there.1])).collect()
 }
 
 /// Whether the peer receives the datagrams of this node, but not its beacons.

@@ -28,7 +28,7 @@ pub(crate) fn diagnose_peers(own: &DoctorLocalNode, examination: &Examination) -
     for (there, _) in answered.iter().filter(|(_, seen)| seen.has_same_address) {
         let why = JoinObstacle::SameAddress { advertised: own.address };
         let event = Event::CannotJoin { address: there.1, why };
-        findings.push(Check::Advertise.finding_from_event(Severity::Error, &event));
+        findings.push(Check::Advertise.finding_from_event(Severity::Error, &event).about_peers([there.1]));
     }
     answered.retain(|(_, seen)| !seen.is_alias);
     let mut refused = diagnose_key_mismatches(own, examination, &mut findings);
@@ -36,11 +36,12 @@ pub(crate) fn diagnose_peers(own: &DoctorLocalNode, examination: &Examination) -
     let name_holder = |event: &Event| if let Event::NameTaken { address, .. } = event { Some(*address) } else { None };
     refused.extend(examination.refusals.iter().filter_map(name_holder));
     for (there, seen) in others.into_iter().filter(|(there, _)| !refused.contains(&there.1)) {
-        findings.extend(if seen.is_foreign {
+        let finding = if seen.is_foreign {
             Some(foreign_cluster_finding(own, there, seen))
         } else {
             diagnose_silent_peer(own, there, seen)
-        });
+        };
+        findings.extend(finding.map(|finding| finding.about_peers([there.1])));
     }
     findings.extend(answered.iter().flat_map(|(there, seen)| diagnose_network_path(own, *there, seen)));
     findings.extend(diagnose_clock_skew(&answered));
@@ -69,7 +70,7 @@ pub(crate) fn diagnose_peers(own: &DoctorLocalNode, examination: &Examination) -
 
 pub(crate) fn duplicate_name_finding(node: &NodeId, one: SocketAddr, other: SocketAddr) -> Finding {
     let problem = format!("the processes at {one} and {other} both have the name {node}");
-    Check::DuplicateName.finding(Severity::Error, problem, DUPLICATE_NODE_NAME_ADVICE)
+    Check::DuplicateName.finding(Severity::Error, problem, DUPLICATE_NODE_NAME_ADVICE).about_peers([one, other])
 }
 
 fn diagnose_duplicate_names(
@@ -92,7 +93,11 @@ fn diagnose_duplicate_names(
             && !told.contains(address)
         {
             let problem = format!("a second process at {address} has claimed the name {node} in the last ten minutes");
-            findings.push(Check::DuplicateName.finding(Severity::Warning, problem, DUPLICATE_NODE_NAME_ADVICE));
+            findings.push(
+                Check::DuplicateName
+                    .finding(Severity::Warning, problem, DUPLICATE_NODE_NAME_ADVICE)
+                    .about_peers([*address]),
+            );
         }
     }
     findings
@@ -111,7 +116,7 @@ fn diagnose_key_mismatches(
         if seen.is_none_or(|seen| seen.replica.is_none()) && refused.insert(*address) {
             let is_wanted = seen.is_some_and(|seen| seen.lead > ExaminedAddressOrigin::ReportedByPeer);
             let severity = if is_wanted { Severity::Error } else { Severity::Warning };
-            let mut finding = Check::OtherKey.finding_from_event(severity, event);
+            let mut finding = Check::OtherKey.finding_from_event(severity, event).about_peers([*address]);
             if matches!(event, Event::NotAuthentic { .. }) && !own.keys.is_empty() {
                 finding.problem += &format!(" (this node holds {})", KeyId::format_list(&own.keys));
             }
@@ -198,12 +203,13 @@ fn diagnose_clock_skew(answered: &[ObservedPath<'_>]) -> Vec<Finding> {
         let offset = Duration::from_millis(ahead_ms.unsigned_abs());
         let side = if ahead_ms > 0 { "ahead of" } else { "behind" };
         let problem = format!("the clock of {there} is {:.1} s {side} this node's clock", offset.as_secs_f64());
-        (offset > MAX_CLOCK_DRIFT + round_trip / 2).then_some(problem)
+        (offset > MAX_CLOCK_DRIFT + round_trip / 2).then_some((there.1, problem))
     };
-    let problems: Vec<String> = answered.iter().filter_map(differs).collect();
+    let problems: Vec<_> = answered.iter().filter_map(differs).collect();
     let hosts = if problems.len() > 1 && problems.len() == answered.len() { "this host first" } else { "both hosts" };
     let remedy = format!("synchronize the clock with NTP on {hosts}");
-    problems.into_iter().map(|problem| Check::Clock.finding(Severity::Warning, problem, &remedy)).collect()
+    let finding = |(peer, problem)| Check::Clock.finding(Severity::Warning, problem, &remedy).about_peers([peer]);
+    problems.into_iter().map(finding).collect()
 }
 
 /// Only the shortest round trip of each path counts, so a busy moment causes no finding.
@@ -236,11 +242,13 @@ fn diagnose_round_trips(probe_timeout: Duration, answered: &[ObservedPath<'_>]) 
     } else {
         "use the preset `wan` on all nodes, and raise its `probe_timeout`, `probe_period` and `suspicion` in `timing`"
     };
-    Some(Check::RoundTrip.finding(Severity::Warning, problem, remedy))
+    let peers = late.iter().take(MAX_NAMED_ROUND_TRIPS).map(|(_, there)| there.1);
+    Some(Check::RoundTrip.finding(Severity::Warning, problem, remedy).about_peers(peers))
 }
 
 fn diagnose_broadcast(own: &DoctorLocalNode, answered: &[ObservedPath<'_>]) -> Option<Finding> {
     let missed = answered.iter().filter(|(_, seen)| own.broadcasts && is_missing_beacons(seen));
+    let peers = missed.clone().map(|(there, _)| there.1);
     let missed: Vec<String> = missed.map(|(there, _)| there.to_string()).collect();
     let (severity, remedy) = if own.has_lookups {
         (Severity::Note, "keep using `peers` or DNS discovery on all nodes, and set `broadcast` to false")
@@ -248,5 +256,5 @@ fn diagnose_broadcast(own: &DoctorLocalNode, answered: &[ObservedPath<'_>]) -> O
         (Severity::Warning, "use `peers` or DNS discovery, or allow UDP broadcasts to `port`")
     };
     let problem = format!("this node's broadcast discovery beacons do not reach {}", missed.join(", "));
-    (!missed.is_empty()).then(|| Check::Broadcast.finding(severity, problem, remedy))
+    (!missed.is_empty()).then(|| Check::Broadcast.finding(severity, problem, remedy).about_peers(peers))
 }

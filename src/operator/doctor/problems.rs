@@ -1,6 +1,5 @@
 //! Findings about the problems that a node knows of without probes.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::finding::{Check, Finding, Severity};
@@ -51,13 +50,12 @@ pub(crate) fn diagnose_members(status: &Status, problems: &[Event], probed: &[Fi
         let event = Event::Stalled { node: node.clone(), replica: *replica };
         Check::Stalled.finding_from_event(Severity::Warning, &event)
     });
-    let named = probed.iter().filter(|finding| finding.severity > Severity::Note);
-    let words: BTreeSet<_> = named.flat_map(|finding| finding.problem.split([' ', '(', ')', ','])).collect();
+    let is_named = |address| probed.iter().any(|it| it.severity > Severity::Note && it.is_about_peer(address));
     let down = problems.iter().filter_map(|event| {
         let Event::Down { node, replica, .. } = event else { return None };
         let listed = status.members.iter().find(|member| member.replica == *replica);
         let remedy = event.remedy()?;
-        (!listed.is_some_and(|member| words.contains(&*member.address.to_string())))
+        (!listed.is_some_and(|member| is_named(member.address)))
             .then(|| Check::Unreachable.finding(Severity::Warning, format!("{node} is Down"), remedy))
     });
     let unconfirmed = status.unconfirmed.then(|| {

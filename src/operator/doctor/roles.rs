@@ -29,7 +29,8 @@ pub(crate) fn diagnose_roles(
             .chain(of_hosts)
             .map(move |finding| (name, finding))
     });
-    let of_problems = problems.iter().filter_map(|event| Some((event.role()?, diagnose_role_problem(status, event)?)));
+    let of_problems =
+        problems.iter().filter_map(|event| Some((event.describe().role?, diagnose_role_problem(status, event)?)));
     merge_shards(of_status.chain(of_problems))
 }
 

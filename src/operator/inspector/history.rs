@@ -72,8 +72,13 @@ impl InspectorHistory {
             // Lookups would push all other events out. `/api/discovery` has the last result.
             Ok(Event::LookedUp { .. }) => return,
             // The log keeps one reason at `info`, but an operator who looks for problems must see it.
-            Ok(event @ Event::RoleUnplaced { .. }) => ("warn".to_owned(), self.lines.line(at_ms, event)),
-            Ok(event) => (event.log_level().as_str().to_lowercase(), self.lines.line(at_ms, event)),
+            Ok(event @ Event::RoleUnplaced { .. }) => {
+                ("warn".to_owned(), self.lines.line(at_ms, event).map(|line| line.to_string()))
+            }
+            Ok(event) => (
+                event.describe().level.as_str().to_lowercase(),
+                self.lines.line(at_ms, event).map(|line| line.to_string()),
+            ),
             Err(Lagged { missed }) => ("warn".to_owned(), Some(format!("the inspector missed {missed} events"))),
         };
         let Some(text) = text else { return };
