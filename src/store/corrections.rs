@@ -116,8 +116,8 @@ impl Store {
         self.skip_to(&mut core, now, end_ms, None);
     }
 
-    /// By how much the other members are ahead, while this replica waits to step to their time. A delay that is set
-    /// now begins at their time, so that neither the step nor a skip that they have made shortens it.
+    /// By how much the other members are ahead, while this replica waits to step to their time. That step will count as
+    /// elapsed time, so a delay that begins now has to be as much longer.
     pub(crate) fn time_lag(&self) -> Duration {
         self.lock().time_lag
     }

@@ -37,7 +37,7 @@ const MAX_VOTE_SPREAD_MS: u64 = 2_000;
 /// Meanwhile a skip reaches all members, and a node that was away gets the gaps that it has missed.
 const STEP_DELAY: Duration = Duration::from_secs(3);
 
-/// One digest is believed up to this lag. A larger one counts when the median of the members shows it.
+/// A larger lag extends no delay. It may be a skip whose gap has not arrived yet, and that gap would extend it again.
 const MAX_TIME_LAG_MS: u64 = 60_000;
 
 /// Longer than [`STEP_DELAY`]: if this node's own time is behind, it steps instead.
@@ -106,9 +106,6 @@ impl Replication {
             if self.timekeeping.lag_seen_at.take_if(|at| cx.now.instant.since(*at) >= STEP_DELAY).is_some() {
                 cx.store.set_time_lag(Duration::ZERO);
             }
-        } else if change_ms > MAX_TIME_LAG_MS.cast_signed() && self.peers.has_shared_time_with(next.offset_ms()) {
-            self.timekeeping.lag_seen_at = Some(cx.now.instant);
-            cx.store.set_time_lag(Duration::from_millis(change_ms.unsigned_abs()));
         }
         cx.store.set_clock_offset_ms(cx.now, self.peers.time.offset_ms());
     }

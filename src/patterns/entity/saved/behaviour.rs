@@ -12,8 +12,7 @@ use serde::de::DeserializeOwned;
 use crate::cluster::handle::Cluster;
 use crate::cluster::role::{RoleError, RoleResult};
 use crate::roles::FencingToken;
-use crate::time::span::saturating_millis;
-use crate::time::{MAX_ACCEPTED_PEER_TIME_MS, Stamp, WallTime};
+use crate::time::WallTime;
 use crate::typed::agenda::{Due, OutboxEntry, RetryState};
 
 /// The state of an [entity](crate::entity) that the library saves, and how a call changes it.
@@ -176,10 +175,8 @@ impl<E: SavedEntity> SavedContext<E> {
     #[doc(alias("reminder", "timer"))]
     pub fn set_alarm(&mut self, delay: Duration) {
         let node = &self.cluster.node;
-        let lag = if delay.is_zero() { Duration::ZERO } else { node.context.store.time_lag() };
-        let start_ms = node.stamp_time().as_millis().saturating_add(saturating_millis(lag));
-        let start = Stamp::from_millis(start_ms.min(MAX_ACCEPTED_PEER_TIME_MS - 1));
-        self.replace_alarm(Some(RetryState::new(Due::after(start, delay))));
+        let delay = if delay.is_zero() { delay } else { delay.saturating_add(node.context.store.time_lag()) };
+        self.replace_alarm(Some(RetryState::new(Due::after(node.stamp_time(), delay))));
     }
 
     /// As [`set_alarm`](Self::set_alarm), at a [time of the cluster](Cluster::now).
