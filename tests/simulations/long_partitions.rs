@@ -7,7 +7,7 @@ use unisono::config::Preset;
 use unisono::entity::EntitySpec;
 use unisono::internal::engine::{Features, Timing};
 use unisono::role::{Balance, PartitionPolicy};
-use unisono::testkit::{Delay, NetworkRule, NodeIndex, NodeOptions, RuleGuard, Simulation, TestCluster};
+use unisono::testkit::{Delay, Habits, NetworkRule, NodeIndex, NodeOptions, RuleGuard, Simulation, TestCluster};
 
 use crate::seeds::{Seeds, run_all};
 use crate::workloads::saved::Ledger;
@@ -248,6 +248,31 @@ fn nodes_that_leave_soon_after_their_return_do_not_count() {
             simulation.leave(*node, 5 * SECOND);
         }
         simulation.run_for(20 * SECOND);
+        assert_eq!(simulation.running("gate").len(), 1, "seed {seed}");
+    }
+}
+
+#[test]
+fn nodes_that_are_cut_off_while_they_leave_still_count() {
+    for seed in 0..3 {
+        let mut simulation = Simulation::new(seed);
+        let mut timing = Timing::lan();
+        timing.evict_after = EVICT_AFTER;
+        let specs = [RoleSpec::new("gate").partition(PartitionPolicy::Majority), RoleSpec::new("slow").on_every_node()];
+        let habits = Habits { start: Duration::ZERO, stop: 3 * SECOND, fails_percent: 0 };
+        let options = |number| NodeOptions::named(&format!("n{number}")).roles(specs.clone()).timing(timing.clone());
+        let nodes: Vec<_> = (0..5).map(|number| simulation.add(options(number).habits(habits))).collect();
+        simulation.run_for(30 * SECOND);
+        for node in &nodes[3..] {
+            simulation.leave(*node, 10 * SECOND);
+        }
+        simulation.run_for(SECOND);
+        let _cut = simulation.network().cut(&nodes[..2], &nodes[2..]);
+        simulation.run_for(20 * SECOND);
+        for node in &nodes[3..] {
+            simulation.restart(*node);
+        }
+        simulation.run_for(2 * EVICT_AFTER);
         assert_eq!(simulation.running("gate").len(), 1, "seed {seed}");
     }
 }

@@ -178,8 +178,8 @@ impl Voters {
         is_absent
     }
 
-    /// Removes the row of a node that has returned, and leaves before all members know of its return. Call this before
-    /// the store deletes the rows of the evicted members.
+    /// Removes the row of a node that has returned, and says goodbye before all members know of its return. Only the
+    /// goodbye counts: a member that was cut off while it was leaving may have restarted on the other side.
     pub(in crate::engine) fn forget_absent_leavers(
         &self,
         cx: &mut Context,
@@ -191,7 +191,7 @@ impl Voters {
             return;
         }
         for &member in evicted {
-            let has_left = members.leavers.contains_key(&member) || system.is_member_leaving(member);
+            let has_left = members.leavers.contains_key(&member);
             if has_left
                 && member != cx.own_id
                 && let Some(admission) = members.roster.get(member)
