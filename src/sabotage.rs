@@ -52,7 +52,7 @@ rules! {
     /// The rule: no answer does not mean that there is no cluster. A node founds one only after its lookups have
     /// answered, and after members had time to find it. Members look for a departed seed every second.
     HastyFounding = "hasty-founding";
-    /// A newcomer merges and writes rows by the clock of its host.
+    /// A joining node merges and writes rows by the clock of its host.
     ///
     /// Breaks rule 3 of `src/store/DESIGN.md`.
     UncalibratedClock = "uncalibrated-clock";
@@ -105,11 +105,11 @@ rules! {
     ///
     /// Breaks rule 25 of `src/store/DESIGN.md`.
     DiskRowsReturn = "disk-rows-return";
-    /// A row of the sponsor stays although the disk knows that it was removed.
+    /// A row of the contact node stays although the disk knows that it was removed.
     ///
     /// Breaks rule 25 of `src/store/DESIGN.md`.
     DiskRemovalsLost = "disk-removals-lost";
-    /// A disk judges no row of a sponsor that knows all of its writes.
+    /// A disk judges no row of a contact node that knows all of its writes.
     ///
     /// Breaks rule 25 of `src/store/DESIGN.md`.
     KnownDiskIgnored = "known-disk-ignored";
@@ -153,7 +153,7 @@ rules! {
     HearsayTaken = "hearsay-taken";
     /// The return of a member that was Down is ignored.
     ForgetDown = "forget-down";
-    /// A newcomer asks one member only, and founds a cluster of its own although it did not ask the others.
+    /// A joining node asks one member only, and founds a cluster of its own although it did not ask the others.
     ///
     /// The rule: no node founds a cluster beside one that it can join. It also waits beside a cluster that has no free
     /// slots for its streams.
@@ -244,7 +244,7 @@ rules! {
     ///
     /// Breaks rule 10 of `src/patterns/entity/saved/DESIGN.md`.
     MajorityBoundUsedUp = "majority-bound-used-up";
-    /// A newcomer saves before the disks of the others list it.
+    /// A joining node saves before the disks of the others list it.
     ///
     /// Breaks rule 11 of `src/patterns/entity/saved/DESIGN.md`.
     NewcomerSavesUnlisted = "newcomer-saves-unlisted";
@@ -268,7 +268,7 @@ rules! {
     ///
     /// Breaks rule 13 of `src/patterns/entity/saved/DESIGN.md`.
     EmptyDiskVotes = "empty-disk-votes";
-    /// The version of a lone newcomer wins by its token.
+    /// The version of a lone joining node wins by its token.
     ///
     /// Breaks rule 14 of `src/patterns/entity/saved/DESIGN.md`.
     FreshVersionWins = "fresh-version-wins";
@@ -298,7 +298,7 @@ rules! {
     AddressesStoredLate = "addresses-stored-late";
     /// Members whose digests never match do not compare their buckets. Rule 30 of the map.
     NoAudits = "no-audits";
-    /// A newcomer counts the silence of a member from its own start. Rule 31 of the map.
+    /// A joining node counts the silence of a member from its own start. Rule 31 of the map.
     AgesBeginAnew = "ages-begin-anew";
     /// An evicted member brings back the rows that were removed meanwhile. Rule 32 of the map.
     RemovalsNotNoted = "removals-not-noted";

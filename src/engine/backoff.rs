@@ -15,8 +15,8 @@
 //!
 //! In a very large cluster, a long burst of joins is an overload that is known before answers are late. One
 //! false suspicion costs each member as many datagrams as five joins. So members probe less often during such a burst
-//! and for up to 12 s after it, and find a host that fails silently up to 8 s later. A newcomer that waits for busy
-//! sponsors does the same. Meanwhile the coalescer collects changes for up to a second, unless they are urgent.
+//! and for up to 12 s after it, and find a host that fails silently up to 8 s later. A joining node that waits for busy
+//! contact nodes does the same. Meanwhile the coalescer collects changes for up to a second, unless they are urgent.
 
 use std::time::Duration;
 
@@ -70,7 +70,7 @@ impl TimerBackoff {
         if delay < self.join_delay && now < self.join_delay_until {
             return false;
         }
-        // A small cluster does not keep what a newcomer brought from its wait for admission.
+        // A small cluster does not keep what a joining node brought from its wait for admission.
         let is_large = cluster_size::is_large(members);
         let half = Some(self.join_delay / 2).filter(|half| is_large && *half >= PROBE_BACKOFF_STEP);
         let delay = delay.max(half.unwrap_or_default());
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newcomer_to_a_small_cluster_drops_the_backoff_of_its_wait_at_once() {
+    fn a_joiner_to_a_small_cluster_drops_the_backoff_of_its_wait_at_once() {
         for (members, lateness) in [(17, Duration::ZERO), (18, MAX_TIMER_BACKOFF / 2)] {
             let mut backoff = TimerBackoff::new(Timing::local());
             assert!(backoff.update_from_admission_wait(Duration::MAX));

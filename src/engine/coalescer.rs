@@ -9,10 +9,10 @@
 //! member when they are updated. If a thousand nodes join at once, each of them receives thousands of
 //! changes within a second or two. If a thousand roles start, each node receives thousands of claims.
 //!
-//! While members join one after the other, there is no agreement: each newcomer changes what the members have to agree
-//! on, and most digests differ. So the pause grows with each newcomer, and fingerprint reports and digests wait until
-//! no member has joined for a while. Any other change ends this at once, because the roles of a dead member must not
-//! wait.
+//! While members join one after the other, there is no agreement: each joining node changes what the members have to
+//! agree on, and most digests differ. So the pause grows with each joining node, and fingerprint reports and digests
+//! wait until no member has joined for a while. Any other change ends this at once, because the roles of a dead member
+//! must not wait.
 
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ const SETTLE_TO_COALESCE_DELAY_DIVISOR: u32 = 10;
 /// of a failover may wait for a pause.
 const ROLES_FOR_FULL_COALESCE_DELAY: u32 = 256;
 
-/// During a join burst, the pause grows by this for each newcomer. Its limit is [`MAX_JOIN_COALESCE_DELAY`], or
+/// During a join burst, the pause grows by this for each joining node. Its limit is [`MAX_JOIN_COALESCE_DELAY`], or
 /// [`MAX_JOIN_COALESCE_DELAY_PER_MEMBER`] times the number of members if that is more.
 const COALESCE_DELAY_PER_JOIN: Duration = Duration::from_millis(10);
 const MAX_JOIN_COALESCE_DELAY: Duration = Duration::from_millis(100);
@@ -38,7 +38,7 @@ const MIN_COALESCE_DELAY_PER_ROLE: Duration = Duration::from_micros(5);
 /// The minimum pause for each member of a large cluster: the member sets and the watch ring are computed again.
 const MIN_COALESCE_DELAY_PER_MEMBER: Duration = Duration::from_micros(150);
 
-/// From this many newcomers on, fingerprint reports and digests wait. So a single newcomer costs no time.
+/// From this many joining nodes on, fingerprint reports and digests wait. So a single joining node costs no time.
 const MIN_JOINS_PER_BURST: u32 = 3;
 
 /// A join burst ends when no member has joined for this many times the average interval between its joins, but
@@ -50,12 +50,12 @@ const MAX_JOIN_BURST_QUIET_PERIOD: Duration = Duration::from_millis(300);
 
 /// The quiet period is also at least this times the square of the number of members, up to
 /// [`MAX_LONG_JOIN_BURST_QUIET_PERIOD`]. A burst that ends too early costs a round of reports, whose work grows with
-/// that square. The work delays the next newcomer, which ends the next burst.
+/// that square. The work delays the next joining node, which ends the next burst.
 const JOIN_BURST_QUIET_PERIOD_PER_PAIR: Duration = Duration::from_micros(12);
 const MAX_LONG_JOIN_BURST_QUIET_PERIOD: Duration = Duration::from_secs(2);
 
-/// Up to the same limit, the quiet period is at least this many times the lateness that probes allow for. A sponsor
-/// that waits for the processor admits its newcomers in batches with long gaps.
+/// Up to the same limit, the quiet period is at least this many times the lateness that probes allow for. A contact
+/// node that waits for the processor admits its joining nodes in batches with long gaps.
 const LATENESS_TO_QUIET_PERIOD_FACTOR: u32 = 3;
 
 /// Reports and digests wait for at most this long, however many members still join. This is half of the time after
@@ -67,11 +67,11 @@ const MAX_JOIN_BURST_DURATION_PER_MEMBER: Duration = Duration::from_millis(75);
 const MAX_LONG_JOIN_BURST_DURATION: Duration = Duration::from_secs(30);
 
 /// After a burst has lasted for [`MAX_JOIN_BURST_DURATION`], no new one begins for at least this long.
-/// Otherwise the next three newcomers would again delay the reports and digests that are overdue.
+/// Otherwise the next three joining nodes would again delay the reports and digests that are overdue.
 const JOIN_BURST_COOLDOWN: Duration = Duration::from_millis(300);
 
-/// After a burst, reports wait for the declarations of its newcomers for at most this long for each member, up to the
-/// second limit. A round of reports that begins without the last one has to be repeated.
+/// After a burst, reports wait for the declarations of its joining nodes for at most this long for each member, up to
+/// the second limit. A round of reports that begins without the last one has to be repeated.
 const MAX_DECLARATION_WAIT_PER_MEMBER: Duration = Duration::from_millis(20);
 const MAX_DECLARATION_WAIT: Duration = Duration::from_secs(8);
 
@@ -310,14 +310,15 @@ impl ChangeCoalescer {
         Some(joins.ends_at(self.burst_limits())).filter(|ends| now < *ends)
     }
 
-    /// Until when the declarations of the newcomers of the last burst are worth waiting for, if that is still to come.
+    /// Until when the declarations of the joining nodes of the last burst are worth waiting for, if that is still to
+    /// come.
     pub(in crate::engine) fn declaration_deadline(&self, now: Instant) -> Option<Instant> {
         let wait =
             saturating_mul_duration(MAX_DECLARATION_WAIT_PER_MEMBER, self.size.members).min(MAX_DECLARATION_WAIT);
         self.join_burst_ended_at.map(|ended_at| ended_at + wait).filter(|deadline| now < *deadline)
     }
 
-    /// Whether there is a join burst, or the declarations of its newcomers may still be on their way.
+    /// Whether there is a join burst, or the declarations of its joining nodes may still be on their way.
     pub(in crate::engine) fn are_many_joining(&self, now: Instant) -> bool {
         self.join_burst_end(now).or(self.declaration_deadline(now)).is_some()
     }

@@ -75,7 +75,7 @@ fn reports_wait_for_the_end_of_a_join_burst_up_to_a_limit() {
 }
 
 #[test]
-fn a_newcomer_knows_whether_others_joined_just_before_it() {
+fn a_joiner_knows_whether_others_joined_just_before_it() {
     let ages = |ages: &[u32]| ages.iter().map(|age| MS * *age).collect::<Vec<_>>();
     for (before, rests) in [(ages(&[5_000, 400]), false), (ages(&[400, 200]), true), (ages(&[600, 301]), false)] {
         let mut coalescer = ChangeCoalescer::new();

@@ -15,8 +15,8 @@ pub(super) enum EngineTimer {
     Join,
     /// Send another liveness probe to the replica that holds a contested name, or stop waiting for its answer.
     HolderCheck,
-    /// As a sponsor: admit the newcomers that wait for others.
-    AdmitNewcomers,
+    /// As a contact node: admit the joining nodes that wait for others.
+    AdmitJoiners,
     /// Send digests.
     Digest,
     /// Pass on new rows.

@@ -1,7 +1,7 @@
 //! The stamp time of the cluster, as a correction of this node's wall clock.
 //!
 //! ```text
-//!   founder ── its own clock ──▶ time of the cluster ── stamp of the admission ──▶ newcomer
+//!   founder ── its own clock ──▶ time of the cluster ── stamp of the admission ──▶ joining node
 //!                                   ▲           └─ digests announce it, up to 100 ms closer to the host's clock
 //!                                   └─ follows their median: by 1 % of the time that passes, or in a step if far off
 //! ```
@@ -40,7 +40,7 @@ pub struct ClusterTime {
     lead_ms: i64,
     /// When the median was last followed.
     last_adjusted: Instant,
-    /// When this node last asked a sponsor that did not know it for admission.
+    /// When this node last asked a contact node that did not know it for admission.
     admission_requested: Instant,
     is_adopted: bool,
 }
@@ -86,9 +86,9 @@ impl ClusterTime {
         self.admission_requested = now;
     }
 
-    /// Takes the time from the stamp of this node's admission, once. The sponsor drew it between the request and now. A
-    /// wall clock that agrees with that stays as it is. Otherwise the time of the cluster is set to the earliest time
-    /// that is possible, so that no row expires early.
+    /// Takes the time from the stamp of this node's admission, once. The contact node drew it between the request and
+    /// now. A wall clock that agrees with that stays as it is. Otherwise the time of the cluster is set to the earliest
+    /// time that is possible, so that no row expires early.
     pub fn init_from_admission(&mut self, now: Now, admitted: Stamp) {
         if std::mem::replace(&mut self.is_adopted, true) {
             return;
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newcomer_keeps_a_clock_that_agrees_with_its_admission() {
+    fn a_joiner_keeps_a_clock_that_agrees_with_its_admission() {
         let adopted = |wall_ms| {
             let mut time = ClusterTime::default();
             time.record_admission_request_time(Instant::ZERO + Duration::from_millis(100));

@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_disk_quorum_neither_placement_nor_witnesses_nor_newcomers_find_a_majority() {
+    fn without_a_disk_quorum_neither_placement_nor_witnesses_nor_joiners_find_a_majority() {
         for voters in 0..=7 {
             for in_view in 0..=voters {
                 let electorate = Electorate::WithoutDiskQuorum { voters, in_view };

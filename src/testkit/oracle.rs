@@ -22,8 +22,8 @@ pub(crate) struct PlacementOracle<'a> {
     pub(crate) input: PlacementInput<'a>,
     /// The members, by host. For a restarted host, this is the process that runs now.
     members: BTreeMap<NodeIndex, &'a Candidate>,
-    /// The most newcomers that one of the members waits for.
-    newcomers: usize,
+    /// The most joining nodes that one of the members waits for.
+    joiners: usize,
 }
 
 impl<'a> PlacementOracle<'a> {
@@ -36,8 +36,8 @@ impl<'a> PlacementOracle<'a> {
             Some((*node, found))
         };
         let members = nodes.iter().map(find).collect::<Option<_>>()?;
-        let newcomers = nodes.iter().filter_map(|node| Some(simulation.engine(*node)?.newcomers())).max()?;
-        Some(Self { input: placement_input, members, newcomers })
+        let joiners = nodes.iter().filter_map(|node| Some(simulation.engine(*node)?.joiners())).max()?;
+        Some(Self { input: placement_input, members, joiners })
     }
 
     /// Which of these nodes run each role.
@@ -92,9 +92,9 @@ impl<'a> PlacementOracle<'a> {
         }
     }
 
-    /// Number of instances that may keep running. Newcomers start none, but they count for a majority.
+    /// Number of instances that may keep running. Joining nodes start none, but they count for a majority.
     pub(crate) fn permitted_instances(&self, spec: &RoleSpec) -> usize {
-        let has_majority = 2 * (self.members.len() + self.newcomers) > self.input.roster;
+        let has_majority = 2 * (self.members.len() + self.joiners) > self.input.roster;
         if spec.partition == PartitionPolicy::Majority && has_majority {
             self.eligible_nodes(spec).count().min(spec.count as usize)
         } else {

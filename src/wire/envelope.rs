@@ -10,7 +10,7 @@ use crate::id::ReplicaId;
 /// The kind of a beacon. Discovery reads its body, and its envelope ends after the checksum.
 pub const DATAGRAM_KIND_BEACON: u8 = 0;
 
-/// Stands for the cluster in the beacon of a doctor, so that no node takes its sender for a newcomer.
+/// Stands for the cluster in the beacon of a doctor, so that no node takes its sender for a joining node.
 pub const DIAGNOSTIC_BEACON_CLUSTER_HASH: u64 = u64::from_be_bytes(*b"\xffdoctor\xff");
 
 /// The kind of a message that only names the versions that its sender speaks. It answers a datagram that the sender

@@ -28,8 +28,8 @@ impl Versions {
 
     /// The versions that are in both ranges; `None` if there are none.
     ///
-    /// If any two of several ranges have a version in common, then all of them have one in common. So a newcomer can
-    /// speak with each member if it shares a version with the range that is common to all members.
+    /// If any two of several ranges have a version in common, then all of them have one in common. So a joining node
+    /// can speak with each member if it shares a version with the range that is common to all members.
     #[must_use]
     pub fn shared(self, other: Self) -> Option<Self> {
         let shared = Self { low: self.low.max(other.low), high: self.high.min(other.high) };

@@ -81,24 +81,24 @@ fn stamp_error_ms(simulation: &Simulation, node: NodeIndex, right: NodeIndex) ->
 
 #[cfg(feature = "slow-tests")]
 #[test]
-fn a_newcomer_whose_clock_is_ahead_expires_no_row() {
+fn a_joiner_whose_clock_is_ahead_expires_no_row() {
     for (seed, size) in (0..).zip([3, 3, 2, 2, 1, 1]) {
         let (mut simulation, nodes) = cluster_with_expiring_rows(seed, size);
-        let newcomer = add(&mut simulation, HOUR_MS);
+        let joiner = add(&mut simulation, HOUR_MS);
         assert_row_count(&mut simulation, ROWS, &format!("{size} members"));
         // Fencing tokens are stamps, too.
-        assert!(stamp_error_ms(&simulation, newcomer, nodes[0]) < 500, "{size} members");
+        assert!(stamp_error_ms(&simulation, joiner, nodes[0]) < 500, "{size} members");
     }
 }
 
 #[cfg(feature = "slow-tests")]
 #[test]
-fn the_first_write_of_a_newcomer_lasts_as_long_as_it_should() {
+fn the_first_write_of_a_joiner_lasts_as_long_as_it_should() {
     for (seed, (size, off_ms)) in (0..).zip([(3, -HOUR_MS), (2, -HOUR_MS), (1, -HOUR_MS), (3, HOUR_MS), (1, HOUR_MS)]) {
         let (mut simulation, _) = cluster_with_expiring_rows(seed, size);
-        let newcomer = add(&mut simulation, off_ms);
-        simulation.run_until(20 * SECOND, |simulation| simulation.store(newcomer).is_open()).unwrap();
-        put_with_ttl(&mut simulation, newcomer, b"first", 15 * SECOND);
+        let joiner = add(&mut simulation, off_ms);
+        simulation.run_until(20 * SECOND, |simulation| simulation.store(joiner).is_open()).unwrap();
+        put_with_ttl(&mut simulation, joiner, b"first", 15 * SECOND);
         assert_row_count(&mut simulation, ROWS + 1, &format!("{size} members, {off_ms} ms"));
         assert_row_count(&mut simulation, ROWS, &format!("{size} members, {off_ms} ms"));
     }
@@ -115,7 +115,7 @@ fn the_time_of_a_cluster_outlasts_the_nodes_with_right_clocks() {
         assert_row_count(&mut simulation, ROWS, "all clocks are wrong");
         put_with_ttl(&mut simulation, wrong[0], b"later", TTL);
         start(&mut simulation, &[0; 3]);
-        assert_row_count(&mut simulation, ROWS + 1, "the sponsors have wrong clocks");
+        assert_row_count(&mut simulation, ROWS + 1, "the contact nodes have wrong clocks");
     }
 }
 

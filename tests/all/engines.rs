@@ -261,7 +261,7 @@ fn removed_rows_are_kept_for_a_dead_member_only_up_to_the_quota() {
 
 #[cfg(feature = "slow-tests")]
 #[test]
-fn a_newcomer_that_loses_its_sponsor_keeps_no_partial_pull() {
+fn a_joiner_that_loses_its_contact_node_keeps_no_partial_pull() {
     let (mut simulation, nodes) = cluster(1, 1, |options| options);
     simulation.run_until(10 * SECOND, Simulation::all_converged).unwrap();
     for number in 0..20_000 {
@@ -272,13 +272,13 @@ fn a_newcomer_that_loses_its_sponsor_keeps_no_partial_pull() {
             "a value of some length, so that it takes many frames",
         );
     }
-    let newcomer = simulation.add(NodeOptions::named("newcomer"));
-    let some = |simulation: &Simulation| !simulation.store(newcomer).table(&lot()).is_empty();
+    let joiner = simulation.add(NodeOptions::named("newcomer"));
+    let some = |simulation: &Simulation| !simulation.store(joiner).table(&lot()).is_empty();
     simulation.run_until(SECOND, some).unwrap();
-    assert!(simulation.store(newcomer).table(&lot()).len() < 20_000, "it is still pulling");
+    assert!(simulation.store(joiner).table(&lot()).len() < 20_000, "it is still pulling");
     simulation.kill(nodes[0]);
-    simulation.run_until(10 * SECOND, |simulation| simulation.events(newcomer).contains(&Event::Ready)).unwrap();
-    assert_eq!(simulation.store(newcomer).table(&lot()).len(), 0);
+    simulation.run_until(10 * SECOND, |simulation| simulation.events(joiner).contains(&Event::Ready)).unwrap();
+    assert_eq!(simulation.store(joiner).table(&lot()).len(), 0);
 }
 
 #[test]

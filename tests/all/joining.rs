@@ -1,8 +1,8 @@
-//! Newcomers whose streams to members fail while datagrams arrive, and the reverse.
+//! Joining nodes whose streams to members fail while datagrams arrive, and the reverse.
 //!
 //! A member without free file descriptors still answers datagrams: its host accepts streams, but the process never
-//! answers. A newcomer that waits for it must not form a cluster of its own, with empty tables and all roles, beside a
-//! healthy one.
+//! answers. A joining node that waits for it must not form a cluster of its own, with empty tables and all roles,
+//! beside a healthy one.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use unisono::testkit::{Delay, NetworkRule, NodeIndex, NodeOptions, Simulation};
 use crate::workloads::joining::{cluster, options, phase, wait_for_join};
 use crate::workloads::{SECOND, sample};
 
-/// Three nodes with 200 rows in a table, which a newcomer needs a while to pull.
+/// Three nodes with 200 rows in a table, which a joining node needs a while to pull.
 fn cluster_with_rows(seed: u64) -> (Simulation, Vec<NodeIndex>, TableName) {
     let (mut simulation, nodes) = cluster(seed, 3);
     let table = TableName::new("lot").unwrap();
@@ -26,10 +26,10 @@ fn cluster_with_rows(seed: u64) -> (Simulation, Vec<NodeIndex>, TableName) {
     (simulation, nodes, table)
 }
 
-/// The first rows of a newcomer can overtake its admission. A member that refused them would see the newcomer only
-/// after the next digests, up to 200 ms later.
+/// The first rows of a joining node can overtake its admission. A member that refused them would see the joining node
+/// only after the next digests, up to 200 ms later.
 #[test]
-fn all_members_see_a_newcomer_within_a_few_round_trips() {
+fn all_members_see_a_joiner_within_a_few_round_trips() {
     for seed in sample(0..20) {
         let (mut simulation, _) = cluster(seed, 11);
         simulation.add(options("n99"));
@@ -41,7 +41,7 @@ fn all_members_see_a_newcomer_within_a_few_round_trips() {
 }
 
 #[test]
-fn a_newcomer_joins_beside_members_whose_streams_fail() {
+fn a_joiner_joins_beside_members_whose_streams_fail() {
     let faults: [fn() -> NetworkRule; 5] = [
         NetworkRule::streams_unanswered,
         NetworkRule::streams_refused,
@@ -54,37 +54,37 @@ fn a_newcomer_joins_beside_members_whose_streams_fail() {
             let (mut simulation, nodes) = cluster(seed, 4);
             let first = usize::try_from(seed % 4).unwrap();
             let broken = [nodes[first], nodes[(first + 1) % 4]];
-            let newcomer_hurt = simulation.network().add(fault().to(&broken));
-            let newcomer = simulation.add(NodeOptions::named("n9"));
+            let joiner_hurt = simulation.network().add(fault().to(&broken));
+            let joiner = simulation.add(NodeOptions::named("n9"));
             let mut alone = false;
             let took = simulation
                 .run_until(20 * SECOND, |simulation| {
-                    alone |= phase(simulation, newcomer) == Some(Phase::Standalone);
-                    phase(simulation, newcomer) == Some(Phase::Clustered)
+                    alone |= phase(simulation, joiner) == Some(Phase::Standalone);
+                    phase(simulation, joiner) == Some(Phase::Clustered)
                 })
                 .unwrap_or_else(|timeout| panic!("fault {number}: {timeout}"));
             assert!(!alone && took < SECOND, "seed {seed}, fault {number}: alone: {alone}, {took:?}");
-            newcomer_hurt.heal();
+            joiner_hurt.heal();
             let took = simulation.run_until(20 * SECOND, Simulation::all_converged);
             took.unwrap_or_else(|timeout| panic!("fault {number}: {timeout}"));
         }
     }
 }
 
-/// Whatever the fault, a newcomer does not wait permanently. When the fault ends, the two nodes form one cluster.
+/// Whatever the fault, a joining node does not wait permanently. When the fault ends, the two nodes form one cluster.
 #[test]
-fn a_newcomer_is_alone_while_the_only_member_never_answers() {
+fn a_joiner_is_alone_while_the_only_member_never_answers() {
     for seed in sample(0..10) {
         for fault in [NetworkRule::streams_unanswered(), NetworkRule::streams_refused(), NetworkRule::no_streams()] {
             let (mut simulation, nodes) = cluster(seed, 1);
             let table = TableName::new("lot").unwrap();
             simulation.put(nodes[0], &table, b"before", b"car").unwrap();
             let fault = simulation.network().add(fault);
-            let newcomer = simulation.add(NodeOptions::named("n9"));
-            let alone = |simulation: &Simulation| simulation.store(newcomer).is_open();
+            let joiner = simulation.add(NodeOptions::named("n9"));
+            let alone = |simulation: &Simulation| simulation.store(joiner).is_open();
             let took = simulation.run_until(10 * SECOND, alone).unwrap();
             assert!((3 * SECOND..4 * SECOND).contains(&took), "seed {seed}: alone after {took:?}");
-            simulation.put(newcomer, &table, b"meanwhile", b"car").unwrap();
+            simulation.put(joiner, &table, b"meanwhile", b"car").unwrap();
             simulation.run_for(20 * SECOND);
             fault.heal();
             let took = simulation.run_until(20 * SECOND, Simulation::all_converged).unwrap();
@@ -96,20 +96,20 @@ fn a_newcomer_is_alone_while_the_only_member_never_answers() {
     }
 }
 
-/// Several newcomers cannot join the only member. One of them forms a cluster, and the others join it.
+/// Several joining nodes cannot join the only member. One of them forms a cluster, and the others join it.
 #[test]
-fn newcomers_that_cannot_join_form_one_cluster() {
+fn joiners_that_cannot_join_form_one_cluster() {
     for seed in sample(0..10) {
         let (mut simulation, nodes) = cluster(seed, 1);
         let unanswered = simulation.network().add(NetworkRule::streams_unanswered().to(&nodes));
-        let newcomers = ["n7", "n8", "n9"].map(|name| {
+        let joiners = ["n7", "n8", "n9"].map(|name| {
             simulation.run_for(SECOND / 3);
             simulation.add(NodeOptions::named(name))
         });
         let mut founders = BTreeSet::new();
         let have_converged = |simulation: &Simulation| {
-            founders.extend(newcomers.into_iter().filter(|node| phase(simulation, *node) == Some(Phase::Standalone)));
-            simulation.converged(&newcomers)
+            founders.extend(joiners.into_iter().filter(|node| phase(simulation, *node) == Some(Phase::Standalone)));
+            simulation.converged(&joiners)
         };
         simulation.run_until(20 * SECOND, have_converged).unwrap();
         assert_eq!(founders.len(), 1, "seed {seed}");
@@ -118,20 +118,19 @@ fn newcomers_that_cannot_join_form_one_cluster() {
     }
 }
 
-/// A member without a free place closes the streams of a newcomer without an answer. Its digests show that it has a
-/// cluster, so the newcomer founds none beside it.
+/// A member without a free place closes the streams of a joining node without an answer. Its digests show that it has a
+/// cluster, so the joining node founds none beside it.
 #[test]
-fn a_newcomer_waits_while_no_member_has_a_stream_slot() {
+fn a_joiner_waits_while_no_member_has_a_stream_slot() {
     for seed in sample(0..10) {
         let size = if seed % 2 == 0 { 1 } else { 4 };
         let (mut simulation, nodes) = cluster(seed, size);
-        let newcomer = simulation.add(options("n9"));
-        let full = simulation.network().add(NetworkRule::resets(1.0).from(&[newcomer]).to(&nodes));
+        let joiner = simulation.add(options("n9"));
+        let full = simulation.network().add(NetworkRule::resets(1.0).from(&[joiner]).to(&nodes));
         simulation.run_for(60 * SECOND);
-        assert_eq!(phase(&simulation, newcomer), Some(Phase::Joining), "seed {seed}");
+        assert_eq!(phase(&simulation, joiner), Some(Phase::Joining), "seed {seed}");
         full.heal();
-        let took =
-            wait_for_join(&mut simulation, newcomer, size + 1).unwrap_or_else(|why| panic!("seed {seed}: {why}"));
+        let took = wait_for_join(&mut simulation, joiner, size + 1).unwrap_or_else(|why| panic!("seed {seed}: {why}"));
         assert!(took < 5 * SECOND, "seed {seed}: {took:?}");
     }
 }
@@ -152,33 +151,33 @@ fn nodes_that_start_at_once_on_slow_links_are_one_cluster() {
     }
 }
 
-/// The path to the sponsor fails in the middle of the rows, without an error.
+/// The path to the contact node fails in the middle of the rows, without an error.
 #[test]
-fn a_newcomer_whose_sponsor_stops_answering_joins_by_another() {
+fn a_joiner_whose_contact_node_stops_answering_joins_by_another() {
     for seed in sample(0..10) {
         let (mut simulation, nodes, table) = cluster_with_rows(seed);
         let _slow = simulation.network().add(NetworkRule::slow(2_000_000, 1 << 20));
-        let newcomer = simulation.add(NodeOptions::named("n9"));
-        let pulls = |simulation: &Simulation| !simulation.store(newcomer).table(&table).is_empty();
+        let joiner = simulation.add(NodeOptions::named("n9"));
+        let pulls = |simulation: &Simulation| !simulation.store(joiner).table(&table).is_empty();
         simulation.run_until(20 * SECOND, pulls).unwrap();
-        assert_eq!(phase(&simulation, newcomer), Some(Phase::Joining), "seed {seed}: it has all rows already");
+        assert_eq!(phase(&simulation, joiner), Some(Phase::Joining), "seed {seed}: it has all rows already");
         let first = nodes.iter().copied().min_by_key(|node| simulation.store(*node).replica()).unwrap();
-        let _silent = simulation.network().add(NetworkRule::no_streams().between(&[first], &[newcomer]));
-        let took = wait_for_join(&mut simulation, newcomer, 4).unwrap_or_else(|why| panic!("seed {seed}: {why}"));
+        let _silent = simulation.network().add(NetworkRule::no_streams().between(&[first], &[joiner]));
+        let took = wait_for_join(&mut simulation, joiner, 4).unwrap_or_else(|why| panic!("seed {seed}: {why}"));
         assert!(took < 3 * SECOND, "seed {seed}: {took:?}");
     }
 }
 
-/// The streams of a sponsor break again and again while a newcomer pulls. The pull restarts each time. About one
-/// session in twenty succeeds, of some three hundred.
+/// The streams of a contact node break again and again while a joining node pulls. The pull restarts each time. About
+/// one session in twenty succeeds, of some three hundred.
 #[test]
-fn a_newcomer_joins_though_streams_break() {
+fn a_joiner_joins_though_streams_break() {
     for seed in sample(0..20) {
         let (mut simulation, _, table) = cluster_with_rows(seed);
         let _resets = simulation.network().add(NetworkRule::resets(0.2));
-        let newcomer = simulation.add(NodeOptions::named("n9"));
-        wait_for_join(&mut simulation, newcomer, 4).unwrap_or_else(|why| panic!("seed {seed}: {why}"));
-        let rows = |simulation: &Simulation| simulation.store(newcomer).table(&table).len() == 200;
+        let joiner = simulation.add(NodeOptions::named("n9"));
+        wait_for_join(&mut simulation, joiner, 4).unwrap_or_else(|why| panic!("seed {seed}: {why}"));
+        let rows = |simulation: &Simulation| simulation.store(joiner).table(&table).len() == 200;
         simulation.run_until(20 * SECOND, rows).unwrap();
     }
 }

@@ -143,9 +143,9 @@ fn writes_of_a_node_that_leaves_can_still_be_fetched() {
     }
 }
 
-/// A node that leaves must still admit a newcomer if no other member lives. The newcomer can save its rows.
+/// A node that leaves must still admit a joining node if no other member lives. The joining node can save its rows.
 #[test]
-fn a_node_that_leaves_alone_hands_over_to_a_newcomer() {
+fn a_node_that_leaves_alone_hands_over_to_a_joiner() {
     for seed in sample(0..20) {
         let (mut simulation, nodes) = cluster(seed, 2);
         simulation.kill(nodes[1]);
@@ -161,11 +161,11 @@ fn a_node_that_leaves_alone_hands_over_to_a_newcomer() {
     }
 }
 
-/// A newcomer is cut off in the middle of its join and evicted from the roster. It must be able to join again. Before
-/// the fix it asked for buckets like an island, and no member answered.
+/// A joining node is cut off in the middle of its join and evicted from the roster. It must be able to join again.
+/// Before the fix it asked for buckets like an island, and no member answered.
 #[cfg(feature = "slow-tests")]
 #[test]
-fn a_newcomer_that_was_evicted_during_its_join_can_still_join() {
+fn a_joiner_that_was_evicted_during_its_join_can_still_join() {
     for seed in sample(0..20) {
         let mut simulation = Simulation::new(seed);
         let mut timing = Timing::lan();
@@ -174,22 +174,22 @@ fn a_newcomer_that_was_evicted_during_its_join_can_still_join() {
         let nodes = ["n0", "n1", "n2"].map(|name| simulation.add(options(name)));
         simulation.run_until(10 * SECOND, Simulation::all_converged).unwrap();
         put(&mut simulation, nodes[0], "key");
-        let newcomer = simulation.add(options("n3"));
+        let joiner = simulation.add(options("n3"));
         let admitted = |simulation: &Simulation| {
             simulation.status(nodes[0]).unwrap().members.iter().any(|member| member.node.as_str() == "n3")
         };
         simulation.run_until(5 * SECOND, admitted).unwrap();
-        let cut = simulation.network().cut(&nodes, &[newcomer]);
+        let cut = simulation.network().cut(&nodes, &[joiner]);
         let evicted = |simulation: &Simulation| {
             let evicted = |event: &Event| matches!(event, Event::Evicted { why: EvictionReason::DownTooLong, .. });
             simulation.events(nodes[0]).iter().any(evicted)
         };
-        // With some seeds the newcomer was ready before the cut. Then it is an island, which other tests cover.
+        // With some seeds the joining node was ready before the cut. Then it is an island, which other tests cover.
         let in_time = simulation.run_until(60 * SECOND, evicted).is_ok();
         cut.heal();
         simulation.run_until(40 * SECOND, Simulation::all_converged).unwrap();
         assert_eq!(simulation.view(nodes[0]).len(), 4, "seed {seed}, evicted: {in_time}");
-        assert!(simulation.store(newcomer).get(&TableName::new("lot").unwrap(), b"key").is_some(), "seed {seed}");
+        assert!(simulation.store(joiner).get(&TableName::new("lot").unwrap(), b"key").is_some(), "seed {seed}");
     }
 }
 
@@ -274,23 +274,23 @@ fn removed_while_comparing(seed: u64, wait: Duration) -> bool {
     met
 }
 
-/// A node that leaves is no sponsor while another member can be one. The others may not know of its last admission when
-/// it is gone, and would collect tombstones that the newcomer still needs.
+/// A node that leaves is no contact node while another member can be one. The others may not know of its last admission
+/// when it is gone, and would collect tombstones that the joining node still needs.
 #[test]
-fn a_node_that_leaves_admits_no_newcomer_while_others_can() {
+fn a_node_that_leaves_admits_no_joiner_while_others_can() {
     for seed in sample(0..20) {
         let (mut simulation, nodes) = cluster(seed, 2);
         // The node cannot leave before the other one has this row.
         let cut = simulation.network().cut(&nodes[..1], &nodes[1..]);
         put(&mut simulation, nodes[0], "car");
         simulation.leave(nodes[0], 10 * SECOND);
-        let newcomer = simulation.add(NodeOptions::named("newcomer"));
-        let ready = |simulation: &Simulation| simulation.events(newcomer).contains(&Event::Ready);
+        let joiner = simulation.add(NodeOptions::named("newcomer"));
+        let ready = |simulation: &Simulation| simulation.events(joiner).contains(&Event::Ready);
         simulation.run_until(SECOND, ready).unwrap();
-        // The newcomer pulled from the other node, which does not have the row.
-        let car = simulation.store(newcomer).get(&TableName::new("lot").unwrap(), b"car");
+        // The joining node pulled from the other node, which does not have the row.
+        let car = simulation.store(joiner).get(&TableName::new("lot").unwrap(), b"car");
         assert_eq!(car, None, "seed {seed}: it was admitted by the one that leaves");
-        assert!(simulation.view(newcomer).len() >= 2, "seed {seed}: it is alone");
+        assert!(simulation.view(joiner).len() >= 2, "seed {seed}: it is alone");
         cut.heal();
         simulation.run_until(3 * SECOND, Simulation::all_converged).unwrap();
     }
@@ -314,8 +314,8 @@ fn islands_that_only_detected_each_other_meet_at_the_next_beacon() {
 }
 
 /// Two processes have one name, and the clock of the second is a minute behind. The first one must keep the name,
-/// whether the second asks the first one for admission or another member. Before the fix, a sponsor did not count its
-/// own name as taken.
+/// whether the second asks the first one for admission or another member. Before the fix, a contact node did not count
+/// its own name as taken.
 #[test]
 fn a_second_process_with_an_earlier_clock_does_not_take_the_name() {
     for (seed, cut) in sample(0..12).flat_map(|seed| [(seed, false), (seed, true)]) {
@@ -399,7 +399,7 @@ fn a_node_whose_dead_predecessor_has_its_name_leaves_without_loss() {
 /// it forms a cluster of its own, because their old answers are out of date. Found with seed 1004497.
 #[cfg(feature = "slow-tests")]
 #[test]
-fn a_newcomer_that_was_paused_asks_again_before_it_forms_a_cluster() {
+fn a_joiner_that_was_paused_asks_again_before_it_forms_a_cluster() {
     let mut met = 0;
     for seed in 0..60 {
         let mut simulation = Simulation::new(seed);

@@ -13,28 +13,28 @@ async fn write_steadily(node: Cluster) {
     }
 }
 
-/// The sponsor has deleted the owner rows of that member, and still knows their dots.
+/// The contact node has deleted the owner rows of that member, and still knows their dots.
 #[cfg(feature = "slow-tests")]
 #[test]
-fn a_newcomer_sees_a_readmitted_member() {
+fn a_joiner_sees_a_readmitted_member() {
     TestCluster::run(1, |cluster| async move {
-        let [sponsor, evicted] = cluster.start_all(["sponsor", "evicted"], |builder| builder).await.unwrap();
+        let [contact_node, evicted] = cluster.start_all(["sponsor", "evicted"], |builder| builder).await.unwrap();
         cluster.settle().await.unwrap();
         let split = cluster.partition(&[&["evicted"]]);
         cluster.advance(5 * SECOND).await;
-        sponsor.forget(evicted.node()).await.unwrap();
+        contact_node.forget(evicted.node()).await.unwrap();
 
         let _distance = cluster.network().add(NetworkRule::delay(Delay::Fixed(10 * MS)));
         let no_repair = cluster.network().add(NetworkRule::streams_unanswered().to(&[cluster.index("evicted")]));
         split.heal();
         cluster.advance(5 * SECOND).await;
-        let newcomer = cluster.start("newcomer", |builder| builder).await.unwrap();
-        newcomer.wait_ready(10 * SECOND).await.unwrap();
-        tokio::spawn(write_steadily(newcomer.clone()));
+        let joiner = cluster.start("newcomer", |builder| builder).await.unwrap();
+        joiner.wait_ready(10 * SECOND).await.unwrap();
+        tokio::spawn(write_steadily(joiner.clone()));
         no_repair.heal();
 
         cluster.advance(10 * SECOND).await;
-        for node in [sponsor, evicted, newcomer] {
+        for node in [contact_node, evicted, joiner] {
             let status = node.status();
             let view = status.members.iter().filter(|member| member.in_view);
             assert!(status.agreed && view.count() == 3, "{status:#?}");

@@ -17,7 +17,7 @@ const THREE: [usize; 3] = [0, 1, 2];
 
 /// The three are stopped while the fourth starts, so that it gets no answer from them.
 #[test]
-fn a_newcomer_that_began_alone_does_not_replace_the_balances() {
+fn a_joiner_that_began_alone_does_not_replace_the_balances() {
     let mut fleet = Fleet::new(0, &[]);
     fleet.start_all(&THREE);
     for _ in 0..6 {

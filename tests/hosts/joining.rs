@@ -1,4 +1,4 @@
-//! Newcomers beside processes that have no free file descriptors.
+//! Joining nodes beside processes that have no free file descriptors.
 
 use std::cell::Cell;
 use std::process::Command;
@@ -20,31 +20,31 @@ fn exhaust_descriptors(pid: u32) -> Result<(), Failure> {
     limit_descriptors(pid, open)
 }
 
-/// Three of four members accept streams and never answer. The newcomer joins through the fourth
+/// Three of four members accept streams and never answer. The joining node joins through the fourth
 /// one, with a short delay.
 #[test]
-fn a_newcomer_joins_beside_processes_without_free_descriptors() {
+fn a_joiner_joins_beside_processes_without_free_descriptors() {
     let _alone = lock_lab();
     let Some(lab) = lab(5) else { return };
     run_async_test(async {
         let mut stage = start_five(&lab).await?;
-        let newcomer = NODES[4];
+        let joiner = NODES[4];
         let mut joined = vec![];
         for round in 0..rounds() {
-            stage.kill(newcomer).await?;
+            stage.kill(joiner).await?;
             stage.wait_settled("four go on", TIMEOUT, &NODES[..4], GATES).await?;
             let starved = (0..4).filter(|at| *at != round % 4).map(|at| stage.pid(NODES[at]));
             let starved = starved.collect::<Result<Vec<u32>, Failure>>()?;
             starved.iter().try_for_each(|pid| exhaust_descriptors(*pid))?;
-            let began = start(&lab, &mut stage, newcomer)?;
+            let began = start(&lab, &mut stage, joiner)?;
             let alone = Cell::new(false);
             let is_in = |seen: &ObservedNodes| {
-                alone.set(alone.get() || seen[newcomer].view.len() == 1);
-                alone.get() || seen[newcomer].view.len() == 5
+                alone.set(alone.get() || seen[joiner].view.len() == 1);
+                alone.get() || seen[joiner].view.len() == 5
             };
-            let at = stage.wait_until("the newcomer is in", TIMEOUT, is_in).await?;
+            let at = stage.wait_until("the joining node is in", TIMEOUT, is_in).await?;
             if alone.get() {
-                return Err(format!("round {round}: the newcomer made a cluster of its own"));
+                return Err(format!("round {round}: the joining node made a cluster of its own"));
             }
             joined.push(at - began);
             starved.iter().try_for_each(|pid| limit_descriptors(*pid, 1_024))?;

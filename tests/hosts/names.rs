@@ -39,9 +39,9 @@ fn a_process_with_a_name_in_use_is_refused_within_two_seconds() {
             let mut command = process(&lab, 6, name);
             command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).kill_on_drop(true);
             let began = Instant::now();
-            let mut newcomer = command.spawn().map_err(|why| why.to_string())?;
-            let stdin = newcomer.stdin.take();
-            let ended = tokio::time::timeout(TIMEOUT, newcomer.wait_with_output()).await;
+            let mut joiner = command.spawn().map_err(|why| why.to_string())?;
+            let stdin = joiner.stdin.take();
+            let ended = tokio::time::timeout(TIMEOUT, joiner.wait_with_output()).await;
             drop(stdin);
             let ended = ended.map_err(|_| "it was not refused".to_owned())?.map_err(|why| why.to_string())?;
             refused.push(began.elapsed());

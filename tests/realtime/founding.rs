@@ -99,7 +99,7 @@ async fn a_rolling_restart_with_one_seed_keeps_all_rows() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_newcomer_waits_for_a_slow_lookup() {
+async fn a_joiner_waits_for_a_slow_lookup() {
     let old = car_park(node("slow", 203).founding(short_founding_wait())).await;
     let answer = Arc::new(tokio::sync::Semaphore::new(0));
     let awaited = Arc::clone(&answer);

@@ -1,4 +1,4 @@
-//! Joins of a large cluster, whose members list a newcomer on the word of its sponsor.
+//! Joins of a large cluster, whose members list a joining node on the word of its contact node.
 
 use unisono::internal::engine::Features;
 use unisono::security::Mode;
@@ -25,7 +25,7 @@ fn pings_of_a_join(simulation: &mut Simulation) -> u64 {
 }
 
 #[test]
-fn members_ping_a_newcomer_only_while_one_of_them_is_of_a_release_without_tokens() {
+fn members_ping_a_joiner_only_while_one_of_them_is_of_a_release_without_tokens() {
     let (mut simulation, _) = idle_cluster_with(1, 2 * MEMBERS, |options| options);
     let with_tokens: u64 = (0..3).map(|_| pings_of_a_join(&mut simulation)).sum();
     simulation.add(NodeOptions::named("released").features(Features::RELEASE_0_1_1));
@@ -77,10 +77,10 @@ fn join_with_faults(seed: u64) {
     converge(&mut simulation);
 
     // The first datagram between two members needs no repair, also if it has to wait for a handshake.
-    let newcomer = add(&mut simulation);
+    let joiner = add(&mut simulation);
     converge(&mut simulation);
     let table = TableName::new("cars").unwrap();
-    simulation.put(newcomer, &table, b"key", b"value").unwrap();
+    simulation.put(joiner, &table, b"key", b"value").unwrap();
     simulation.run_for(20 * MS);
     for node in simulation.alive() {
         assert_eq!(simulation.view(node).len(), simulation.alive().len());

@@ -28,7 +28,7 @@ fn check_crash_is_detected(simulation: &mut Simulation, within: Duration) {
 }
 
 /// A node joins 30 others, and 2,500 datagrams a second get through: seven times as many as they send at rest. The
-/// agreement on the newcomer fills the queue, so that probes fail. Returns the cluster 15 s later.
+/// agreement on the joining node fills the queue, so that probes fail. Returns the cluster 15 s later.
 fn overloaded(seed: u64) -> Simulation {
     let mut simulation = idle_cluster(seed);
     simulation.set_datagram_cost(SECOND / 2_500);

@@ -1,4 +1,4 @@
-//! A newcomer that joins a converged cluster.
+//! A joining node that joins a converged cluster.
 
 use std::time::Duration;
 
@@ -23,25 +23,26 @@ pub fn phase(simulation: &Simulation, node: NodeIndex) -> Option<Phase> {
     simulation.status(node).map(|status| status.phase)
 }
 
-/// Waits until a newcomer is in a view of `members` nodes. Returns an error if it forms a cluster of its own before.
-pub fn wait_for_join(simulation: &mut Simulation, newcomer: NodeIndex, members: usize) -> Result<Duration, String> {
+/// Waits until a joining node is in a view of `members` nodes. Returns an error if it forms a cluster of its own
+/// before.
+pub fn wait_for_join(simulation: &mut Simulation, joiner: NodeIndex, members: usize) -> Result<Duration, String> {
     let mut alone = false;
     let joined = simulation.run_until(40 * SECOND, |simulation| {
-        alone |= phase(simulation, newcomer) == Some(Phase::Standalone);
-        alone || simulation.view(newcomer).len() == members
+        alone |= phase(simulation, joiner) == Some(Phase::Standalone);
+        alone || simulation.view(joiner).len() == members
     });
     match joined {
-        Ok(_) if alone => Err(format!("{newcomer:?} made a cluster of its own beside a healthy one")),
+        Ok(_) if alone => Err(format!("{joiner:?} made a cluster of its own beside a healthy one")),
         joined => joined.map_err(|timeout| timeout.to_string()),
     }
 }
 
-/// The first member that a newcomer asks accepts its stream and never answers.
-pub fn silent_sponsor(seed: u64) -> Result<(), String> {
+/// The first member that a joining node asks accepts its stream and never answers.
+pub fn silent_contact_node(seed: u64) -> Result<(), String> {
     let (mut simulation, nodes) = cluster(seed, 3);
     let first = nodes.iter().copied().min_by_key(|node| simulation.store(*node).replica()).unwrap();
     let _unanswered = simulation.network().add(NetworkRule::streams_unanswered().to(&[first]));
-    let newcomer = simulation.add(options("n9"));
-    let took = wait_for_join(&mut simulation, newcomer, 4)?;
+    let joiner = simulation.add(options("n9"));
+    let took = wait_for_join(&mut simulation, joiner, 4)?;
     if took < SECOND { Ok(()) } else { Err(format!("it took {took:?}")) }
 }

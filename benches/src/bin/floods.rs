@@ -6,7 +6,7 @@
 //! ```
 //!
 //! The heap is that of all three nodes, beyond what they had before the flood. The sender is one thread of this
-//! process. The program fails if more than 2 MB stay, if a member is suspected, or if a newcomer cannot join right
+//! process. The program fails if more than 2 MB stay, if a member is suspected, or if a joining node cannot join right
 //! after the flood.
 
 #![allow(clippy::disallowed_methods, reason = "the ban on reading clocks is for the core of the library")]
@@ -173,7 +173,7 @@ fn count_suspicions_and_downs(nodes: [&Cluster; 3]) -> Arc<AtomicUsize> {
         tokio::spawn(async move {
             while let Some(event) = events.next().await {
                 let Ok(event @ (Event::Suspected { node, .. } | Event::Down { node, .. })) = &event else { continue };
-                // The newcomer leaves again.
+                // The joining node leaves again.
                 if node.as_str() != "barry" {
                     println!("  {event:?}");
                     accusations.fetch_add(1, Ordering::Relaxed);
@@ -184,10 +184,10 @@ fn count_suspicions_and_downs(nodes: [&Cluster; 3]) -> Arc<AtomicUsize> {
     accusations
 }
 
-/// Lets a newcomer join, converge and leave. Returns how long it took to converge.
-async fn join_and_leave(sponsor: &Cluster) -> Result<Duration, Box<dyn Error>> {
+/// Lets a joining node join, converge and leave. Returns how long it took to converge.
+async fn join_and_leave(contact_node: &Cluster) -> Result<Duration, Box<dyn Error>> {
     let began = Instant::now();
-    let barry = start("barry", Some(sponsor)).await?;
+    let barry = start("barry", Some(contact_node)).await?;
     barry.wait_until(|_| barry.active_nodes().len() == 4, TIMEOUT).await?;
     barry.wait_converged(TIMEOUT).await?;
     let took = began.elapsed();

@@ -4,8 +4,8 @@
 //!   first admission ─▶ turn 0 ── proof that it is gone ─▶ turn 1 ── proof ─▶ turn 2 …        one succession
 //! ```
 //!
-//! Two replicas of one node may be admitted at the same time, by sponsors that do not know of each other's admission,
-//! as on the two sides of a partition. Then these rules decide, in this order, which replica has the name:
+//! Two replicas of one node may be admitted at the same time, by contact nodes that do not know of each other's
+//! admission, as on the two sides of a partition. Then these rules decide, in this order, which replica has the name:
 //!
 //! 1. The succession that began earlier, by (stamp of its first admission, id). So a name that both sides gave for the
 //!    first time stays with the earlier replica, even if that node was restarted since.
@@ -61,7 +61,7 @@ pub struct NodeNamePrecedence {
     pub began: (Stamp, ReplicaId),
     /// How often the name was passed on since.
     pub turn: u32,
-    /// When this replica was admitted, by its sponsor's estimate of the time.
+    /// When this replica was admitted, by its contact node's estimate of the time.
     pub admitted: Stamp,
     /// The replica that had the name before, if there was one.
     pub supersedes: Option<SupersededReplica>,

@@ -13,8 +13,8 @@
 //! 2. of the address that has the most streams of that kind,
 //! 3. the one that has been of that kind for longest.
 //!
-//! So the stream of a newcomer lasts long enough for its admission, no matter whether the other streams say hello, or
-//! how many addresses they come from.
+//! So the stream of a joining node lasts long enough for its admission, no matter whether the other streams say hello,
+//! or how many addresses they come from.
 
 use std::cmp::Reverse;
 use std::net::{IpAddr, Ipv6Addr};
@@ -151,17 +151,17 @@ mod tests {
     }
 
     #[test]
-    fn a_newcomer_keeps_its_slot_in_a_flood() {
+    fn a_joiner_keeps_its_slot_in_a_flood() {
         for addresses in [1, 2, 200, 1_024] {
             for (before, after) in [(false, false), (false, true), (true, false), (true, true)] {
                 let mut node = Node::default();
                 node.flood(1_024, addresses, before);
-                let newcomer = node.accept([10, 0, 0, 9]);
+                let joiner = node.accept([10, 0, 0, 9]);
                 node.flood(MAX_NON_MEMBER_STREAMS / 2 - 1, addresses, after);
-                assert!(!node.gone.contains(&newcomer), "it waits: {addresses}, {before}, {after}");
-                node.places.mark_peer_accepted(newcomer, None);
+                assert!(!node.gone.contains(&joiner), "it waits: {addresses}, {before}, {after}");
+                node.places.mark_peer_accepted(joiner, None);
                 node.flood(MAX_NON_MEMBER_STREAMS / 2 - 1, addresses, after);
-                assert!(!node.gone.contains(&newcomer), "it is welcome: {addresses}, {before}, {after}");
+                assert!(!node.gone.contains(&joiner), "it is welcome: {addresses}, {before}, {after}");
                 assert_eq!(node.places.occupied_count(), MAX_NON_MEMBER_STREAMS);
             }
         }
@@ -200,8 +200,8 @@ mod tests {
             node.places.mark_peer_accepted(stream, Some(ReplicaId(member)));
         }
         assert_eq!(node.places.occupied_count(), MAX_MEMBER_STREAMS + MAX_NON_MEMBER_STREAMS);
-        let newcomer = node.accept([10, 0, 0, 9]);
-        assert!(node.places.others.contains_key(&newcomer));
+        let joiner = node.accept([10, 0, 0, 9]);
+        assert!(node.places.others.contains_key(&joiner));
     }
 
     #[test]

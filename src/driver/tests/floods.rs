@@ -48,8 +48,8 @@ fn load_counter(of: &AtomicU64) -> u64 {
     of.load(Ordering::Relaxed)
 }
 
-/// Opens 1,024 idle streams from these addresses. A newcomer gets a slot then, and keeps it while more are opened.
-async fn assert_newcomer_survives_flood(addresses: &[Ipv4Addr]) {
+/// Opens 1,024 idle streams from these addresses. A joining node gets a slot then, and keeps it while more are opened.
+async fn assert_joiner_survives_flood(addresses: &[Ipv4Addr]) {
     let mut node = Node::start(free_cluster_port(), NodeSettings::default()).await;
     let mut sources = addresses.iter().copied().cycle();
     let mut idle = VecDeque::new();
@@ -61,28 +61,28 @@ async fn assert_newcomer_survives_flood(addresses: &[Ipv4Addr]) {
         }
     }
     assert!(load_counter(&node.driver.counters().streams_refused) >= 1_024 - MAX_NON_MEMBER_STREAMS as u64);
-    // The newcomer may get the port of a stream that has ended.
+    // The joining node may get the port of a stream that has ended.
     while node.inputs.try_recv().is_ok() {}
-    let mut newcomer = connect_from(Ipv4Addr::LOCALHOST, &node).await;
-    newcomer.write_all(&ONE_BYTE_FRAME).await.unwrap();
-    let stream = expect_stream_id(&mut node, &newcomer).await;
+    let mut joiner = connect_from(Ipv4Addr::LOCALHOST, &node).await;
+    joiner.write_all(&ONE_BYTE_FRAME).await.unwrap();
+    let stream = expect_stream_id(&mut node, &joiner).await;
     assert_eq!(expect_frame(&mut node, stream).await, [7][..]);
     for _ in 0..MAX_NON_MEMBER_STREAMS / 4 {
         idle.push_back(connect_from(sources.next().unwrap(), &node).await);
     }
     let last = idle.back().unwrap();
     expect_stream_id(&mut node, last).await;
-    newcomer.write_all(&ONE_BYTE_FRAME).await.unwrap();
+    joiner.write_all(&ONE_BYTE_FRAME).await.unwrap();
     assert_eq!(expect_frame(&mut node, stream).await, [7][..]);
 }
 
 #[tokio::test]
-async fn idle_streams_of_one_address_or_many_keep_no_newcomer_out() {
-    assert_newcomer_survives_flood(&[Ipv4Addr::LOCALHOST]).await;
+async fn idle_streams_of_one_address_or_many_keep_no_joiner_out() {
+    assert_joiner_survives_flood(&[Ipv4Addr::LOCALHOST]).await;
     // Only on Linux is all of 127.0.0.0/8 there without further settings.
     if cfg!(target_os = "linux") {
         let addresses: Vec<_> = (2..66).map(|last| Ipv4Addr::new(127, 0, 0, last)).collect();
-        assert_newcomer_survives_flood(&addresses).await;
+        assert_joiner_survives_flood(&addresses).await;
     }
 }
 

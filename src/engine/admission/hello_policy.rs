@@ -31,14 +31,14 @@ pub(in crate::engine) fn refusal_for_hello(
         return Some(HelloRefusal::NameTaken(name_holder.clone()));
     }
     let is_known = net.members.roster.is_admitted(hello.identity.replica);
-    // A newcomer that replaces a former replica of its node needs no free slot in the roster.
+    // A joining node that replaces a former replica of its node needs no free slot in the roster.
     let has_place = is_known || net.members.roster.replica_holding_node_name(&hello.identity.node).is_some();
     if hello.purpose == StreamPurpose::Join && !has_place && net.members.roster.member_count() >= MAX_MEMBERS {
         return Some(HelloRefusal::Full);
     }
     let is_busy = match hello.purpose {
         StreamPurpose::Join => {
-            !net.members.can_sponsor(net.cx, &hello.identity) || *name == NameAvailability::HolderLeaving
+            !net.members.can_contact_node(net.cx, &hello.identity) || *name == NameAvailability::HolderLeaving
         }
         StreamPurpose::LivenessProbe => net.cx.is_leaving(),
         StreamPurpose::Push | StreamPurpose::Messaging => !(net.cx.has_joined_or_founded_cluster() && is_known),
@@ -52,15 +52,15 @@ pub(in crate::engine) fn refusal_for_hello(
     (is_busy || admits && is_full()).then_some(HelloRefusal::Busy)
 }
 
-/// Whether a newcomer that answered its welcome may still be admitted. Returns the proof that
+/// Whether a joining node that answered its welcome may still be admitted. Returns the proof that
 /// the former holder of its name is gone.
-pub(in crate::engine) fn check_newcomer_still_admissible(
+pub(in crate::engine) fn check_joiner_still_admissible(
     cx: &Context,
     members: &Members,
-    newcomer: &Identity,
+    joiner: &Identity,
     proved: Option<FormerNameHolder>,
 ) -> Option<DepartureProof> {
     let looked = proved.map(|(run, proof)| (run, NameHolderLiveness::Gone(proof)));
-    let NameAvailability::Free(proved) = name_availability(cx, members, newcomer, looked) else { return None };
-    members.can_sponsor(cx, newcomer).then(|| proved.map_or(DepartureProof::Left, |(_, proof)| proof))
+    let NameAvailability::Free(proved) = name_availability(cx, members, joiner, looked) else { return None };
+    members.can_contact_node(cx, joiner).then(|| proved.map_or(DepartureProof::Left, |(_, proof)| proof))
 }

@@ -1,4 +1,4 @@
-//! Membership changes that come from discovery, from other members and from newcomers.
+//! Membership changes that come from discovery, from other members and from joining nodes.
 
 use std::net::SocketAddr;
 
@@ -7,7 +7,7 @@ use rand::RngExt;
 use crate::engine::members::Members;
 use crate::engine::net_context::NetContext;
 use crate::engine::protocol::message::DatagramMessage;
-use crate::engine::transport::address_validation::NewcomerDissemination;
+use crate::engine::transport::address_validation::JoinerDissemination;
 use crate::id::ReplicaId;
 use crate::membership::{Identity, MemberRecord, SwimState};
 
@@ -30,7 +30,7 @@ fn contact_address_from_discovery(net: &mut NetContext<'_>, address: SocketAddr,
         return;
     }
     if !net.members.is_live_address(address) {
-        // All members hear a beacon, and the newcomer repeats it while it is alone. So in a large cluster, a few
+        // All members hear a beacon, and the joining node repeats it while it is alone. So in a large cluster, a few
         // answers are enough.
         let few_answer = calls && net.members.is_large_cluster();
         let answers = !few_answer
@@ -53,8 +53,8 @@ pub(in crate::engine) fn on_beacon(net: &mut NetContext<'_>, address: SocketAddr
     }
 }
 
-/// News of a member that its watchers found dead, or of a newcomer. One of the watchers sends it, or the sponsor.
-/// In a large cluster, members forward it if it is new to them, unless it `reaches_all` of them anyway.
+/// News of a member that its watchers found dead, or of a joining node. One of the watchers sends it, or the contact
+/// node. In a large cluster, members forward it if it is new to them, unless it `reaches_all` of them anyway.
 pub(in crate::engine) fn on_member_joined_or_died_news(
     net: &mut NetContext<'_>,
     sender: ReplicaId,
@@ -63,12 +63,12 @@ pub(in crate::engine) fn on_member_joined_or_died_news(
 ) {
     let before = net.members.swim.member_list_fingerprint();
     let unproved = net.transport.take_unvalidated_member_records(net.cx, net.members, &mut records);
-    let spread = choose_newcomer_dissemination(net.members, reaches_all);
+    let spread = choose_joiner_dissemination(net.members, reaches_all);
     let records = net.members.swim.apply_pushed_records(
         net.cx.now.instant,
         sender,
         records,
-        spread == NewcomerDissemination::BySender,
+        spread == JoinerDissemination::BySender,
     );
     // News of a death comes only from watchers that have proof of it.
     let is_dead = |record: &&MemberRecord| {
@@ -76,7 +76,7 @@ pub(in crate::engine) fn on_member_joined_or_died_news(
     };
     let dead = records.iter().filter(is_dead).map(|record| record.identity.replica).collect();
     net.members.mark_dead(dead);
-    if net.members.swim.member_list_fingerprint() != before && spread == NewcomerDissemination::ByThisNode {
+    if net.members.swim.member_list_fingerprint() != before && spread == JoinerDissemination::ByThisNode {
         net.broadcast(&DatagramMessage::MemberNews(records), Some(sender));
     }
     // Any sender can name a member as its source, so news in a datagram proves no address.
@@ -85,10 +85,11 @@ pub(in crate::engine) fn on_member_joined_or_died_news(
     }
 }
 
-/// A sponsor says that these newcomers have answered it from their addresses. That counts if the token is known.
-pub(in crate::engine) fn on_validated_newcomers(
+/// A contact node says that these joining nodes have answered it from their addresses. That counts if the token is
+/// known.
+pub(in crate::engine) fn on_validated_joiners(
     net: &mut NetContext<'_>,
-    sponsor: ReplicaId,
+    contact_node: ReplicaId,
     mut records: Vec<MemberRecord>,
     token: u64,
 ) {
@@ -98,38 +99,38 @@ pub(in crate::engine) fn on_validated_newcomers(
                 && net.transport.can_contact_unverified_address(net.members, record.identity.address)
         };
         let trusted = records.extract_if(.., is_in_reach).collect();
-        net.members.swim.apply_pushed_records(net.cx.now.instant, sponsor, trusted, true);
+        net.members.swim.apply_pushed_records(net.cx.now.instant, contact_node, trusted, true);
     } else {
-        net.transport.request_admission_token(net.cx, net.members, sponsor);
+        net.transport.request_admission_token(net.cx, net.members, contact_node);
     }
     if !records.is_empty() {
-        on_member_joined_or_died_news(net, sponsor, records, true);
+        on_member_joined_or_died_news(net, contact_node, records, true);
     }
 }
 
-/// How a newcomer that is named in news becomes known to the other members.
-fn choose_newcomer_dissemination(members: &Members, reaches_all: bool) -> NewcomerDissemination {
+/// How a joining node that is named in news becomes known to the other members.
+fn choose_joiner_dissemination(members: &Members, reaches_all: bool) -> JoinerDissemination {
     if !reaches_all && !members.uses_direct_broadcast() {
-        NewcomerDissemination::ByThisNode
-    } else if members.is_newcomer_announced_by_sponsor() {
-        NewcomerDissemination::BySender
+        JoinerDissemination::ByThisNode
+    } else if members.is_joiner_announced_by_contact_node() {
+        JoinerDissemination::BySender
     } else {
-        NewcomerDissemination::Gossip
+        JoinerDissemination::Gossip
     }
 }
 
-/// Marks a newcomer that this node admitted as alive. Returns its record, unless it is no longer alive. The
+/// Marks a joining node that this node admitted as alive. Returns its record, unless it is no longer alive. The
 /// caller broadcasts the record, because gossip alone reaches the last members some rounds later.
 ///
-/// A newcomer can name any address in its hello. Until that address is validated, its record is not broadcast.
-pub(in crate::engine) fn mark_newcomer_alive(net: &mut NetContext<'_>, newcomer: &Identity) -> Option<MemberRecord> {
-    let heard = MemberRecord { identity: newcomer.clone(), incarnation: 0, state: SwimState::Alive };
-    let record = net.members.swim.member_record(newcomer.replica).cloned().unwrap_or(heard);
-    if record.state != SwimState::Alive || newcomer.replica == net.cx.own_id {
+/// A joining node can name any address in its hello. Until that address is validated, its record is not broadcast.
+pub(in crate::engine) fn mark_joiner_alive(net: &mut NetContext<'_>, joiner: &Identity) -> Option<MemberRecord> {
+    let heard = MemberRecord { identity: joiner.clone(), incarnation: 0, state: SwimState::Alive };
+    let record = net.members.swim.member_record(joiner.replica).cloned().unwrap_or(heard);
+    if record.state != SwimState::Alive || joiner.replica == net.cx.own_id {
         return None;
     }
     if !net.transport.is_address_validated(net.cx, net.members, record.identity.address) {
-        net.transport.add_member_after_validation(net.cx, net.members, record, NewcomerDissemination::ByThisNode);
+        net.transport.add_member_after_validation(net.cx, net.members, record, JoinerDissemination::ByThisNode);
         return None;
     }
     net.members.swim.apply_records(net.cx.now.instant, vec![record.clone()]);
@@ -140,17 +141,17 @@ pub(in crate::engine) fn mark_newcomer_alive(net: &mut NetContext<'_>, newcomer:
 pub(in crate::engine) fn on_address_validated(
     net: &mut NetContext<'_>,
     record: MemberRecord,
-    spread: NewcomerDissemination,
+    spread: JoinerDissemination,
 ) {
     // The pong is first-hand evidence, whichever member named the process.
-    let newcomer = record.identity.replica;
+    let joiner = record.identity.replica;
     let records = net.members.swim.apply_pushed_records(
         net.cx.now.instant,
-        newcomer,
+        joiner,
         vec![record],
-        spread == NewcomerDissemination::BySender,
+        spread == JoinerDissemination::BySender,
     );
-    if spread == NewcomerDissemination::ByThisNode {
-        net.broadcast(&DatagramMessage::MemberNews(records), Some(newcomer));
+    if spread == JoinerDissemination::ByThisNode {
+        net.broadcast(&DatagramMessage::MemberNews(records), Some(joiner));
     }
 }

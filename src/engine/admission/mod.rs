@@ -8,7 +8,7 @@ pub(super) mod name_succession;
 
 use crate::time::Instant;
 
-/// The name of this node and of newcomers: conflicts with live nodes, and checks whether the holder of a name still
+/// The name of this node and of joining nodes: conflicts with live nodes, and checks whether the holder of a name still
 /// lives. Also whether another process uses the replica id of this node, and whether the cluster has room for it.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct NameOwnership {

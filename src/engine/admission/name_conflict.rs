@@ -1,7 +1,7 @@
 //! Two live nodes of one name: which of them keeps it, and what each node reports.
 //!
 //! ```text
-//!   newcomer, refused for its name ─▶ emits the event, notifies the holder once ────▶ the holder emits it
+//!   joining node, refused for its name ─▶ emits the event, notifies the holder once ────▶ the holder emits it
 //!   member that yields its name ────▶ emits the event, notifies the other for 10 s ─▶ the other emits it
 //! ```
 //!
@@ -108,7 +108,7 @@ impl NameOwnership {
         }
     }
 
-    /// A sponsor refused this node, because the live node `keeper` has its name. Notifies that node.
+    /// A contact node refused this node, because the live node `keeper` has its name. Notifies that node.
     pub(in crate::engine) fn on_refused_for_name(&mut self, net: &mut NetContext<'_>, name_holder: &Identity) {
         if net.cx.has_joined_or_founded_cluster() || name_holder.node != net.members.swim.identity().node {
             return;

@@ -7,9 +7,9 @@
 //!        └── silence for 500 ms, or its host refuses the stream and 200 ms pass in silence ──▶ free
 //! ```
 //!
-//! Two kinds of nodes start a check: a sponsor, if the name of a newcomer is in use, and a node that receives news of a
-//! replica that superseded it. The result is a proof, and is part of the admission. A superseded node yields its name
-//! only after its rival has answered, since everything else can be forged.
+//! Two kinds of nodes start a check: a contact node, if the name of a joining node is in use, and a node that receives
+//! news of a replica that superseded it. The result is a proof, and is part of the admission. A superseded node yields
+//! its name only after its rival has answered, since everything else can be forged.
 
 use std::time::Duration;
 
@@ -42,8 +42,8 @@ const LIVENESS_PROBE_INTERVAL: Duration = Duration::from_millis(100);
 /// Number of other members that are asked to relay each liveness probe.
 const INDIRECT_PROBE_FANOUT: usize = 3;
 
-/// Maximum number of newcomers that wait for the check of one replica. Further ones are refused as busy.
-const MAX_NEWCOMERS_AWAITING_NAME: usize = 16;
+/// Maximum number of joining nodes that wait for the check of one replica. Further ones are refused as busy.
+const MAX_JOINERS_AWAITING_NAME: usize = 16;
 
 /// Maximum number of replicas that are checked because rosters give them this node's name. One or two are usual. Each
 /// costs datagrams, and forged rosters can name any number.
@@ -66,7 +66,7 @@ struct NameHolderLivenessCheck {
     connection_refused: bool,
     verdict: Option<NameHolderLiveness>,
     stream: Option<StreamId>,
-    newcomers: Vec<ReceivedHello>,
+    joiners: Vec<ReceivedHello>,
     /// Roster entries that give this node's name to the replica. They are not joined before the check is over.
     withheld: Roster,
 }
@@ -88,7 +88,7 @@ pub(in crate::engine) type NameHolderCheckResult = (ReplicaId, NameHolderLivenes
 /// What waited for the check of a replica.
 pub(in crate::engine) struct FinishedNameHolderCheck {
     pub(in crate::engine) withheld: RivalRosterEntriesVerdict,
-    pub(in crate::engine) newcomers: Vec<ReceivedHello>,
+    pub(in crate::engine) joiners: Vec<ReceivedHello>,
 }
 
 /// What to do with the roster entries that give this node's name to another replica.
@@ -114,7 +114,7 @@ impl NameHolderLivenessChecks {
     }
 }
 
-/// Whether a newcomer may have the name that it brings.
+/// Whether a joining node may have the name that it brings.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(in crate::engine) enum NameAvailability {
     /// It may: no replica had the name, or the one that had it is gone, with this proof.
@@ -127,20 +127,20 @@ pub(in crate::engine) enum NameAvailability {
     NeedsCheck(ReplicaId),
 }
 
-/// Whether a newcomer may have its name, by what this node knows and by the result of a check.
+/// Whether a joining node may have its name, by what this node knows and by the result of a check.
 pub(in crate::engine) fn name_availability(
     cx: &Context,
     members: &Members,
-    newcomer: &Identity,
+    joiner: &Identity,
     looked: Option<NameHolderCheckResult>,
 ) -> NameAvailability {
-    let holder = members.roster.replica_holding_node_name(&newcomer.node).filter(|holder| *holder != newcomer.replica);
+    let holder = members.roster.replica_holding_node_name(&joiner.node).filter(|holder| *holder != joiner.replica);
     let Some(holder) = holder else { return NameAvailability::Free(None) };
     if holder == cx.own_id && members.roster.is_admitted(holder) {
         return NameAvailability::Taken(Box::new(members.swim.identity().clone()));
     }
     let member = members.swim.member(holder).map(|(identity, _)| identity);
-    // A common address proves nothing: the newcomer's message may have waited, and may be older than the holder.
+    // A common address proves nothing: the joining node's message may have waited, and may be older than the holder.
     if let Some(proof) = members.proof_of_departure(cx, holder) {
         return NameAvailability::Free(Some((holder, proof)));
     }
@@ -153,19 +153,19 @@ pub(in crate::engine) fn name_availability(
 }
 
 impl NameOwnership {
-    /// Whether one more newcomer may wait for the check of a replica.
-    pub(in crate::engine) fn can_queue_newcomer(&self, run: ReplicaId) -> bool {
-        self.holder_checks.open.get(&run).is_none_or(|check| check.newcomers.len() < MAX_NEWCOMERS_AWAITING_NAME)
+    /// Whether one more joining node may wait for the check of a replica.
+    pub(in crate::engine) fn can_queue_joiner(&self, run: ReplicaId) -> bool {
+        self.holder_checks.open.get(&run).is_none_or(|check| check.joiners.len() < MAX_JOINERS_AWAITING_NAME)
     }
 
-    /// Checks the replica that has the name of a newcomer. The newcomer gets its answer after the check.
-    pub(in crate::engine) fn queue_newcomer_for_holder_check(
+    /// Checks the replica that has the name of a joining node. The joining node gets its answer after the check.
+    pub(in crate::engine) fn queue_joiner_for_holder_check(
         &mut self,
         net: &mut NetContext<'_>,
         run: ReplicaId,
-        newcomer: ReceivedHello,
+        joiner: ReceivedHello,
     ) {
-        self.get_or_start_holder_check(net, run).newcomers.push(newcomer);
+        self.get_or_start_holder_check(net, run).joiners.push(joiner);
     }
 
     /// Withholds the part of a roster that gives this node's name to another replica, and returns the
@@ -219,7 +219,7 @@ impl NameOwnership {
             connection_refused: false,
             verdict: None,
             stream,
-            newcomers: Vec::new(),
+            joiners: Vec::new(),
             withheld: Roster::default(),
         })
     }
@@ -371,7 +371,7 @@ impl NameOwnership {
             // The roster entries will arrive again.
             NameHolderLiveness::Alive | NameHolderLiveness::Leaving => RivalRosterEntriesVerdict::Nothing,
         };
-        Some(FinishedNameHolderCheck { withheld, newcomers: check.newcomers })
+        Some(FinishedNameHolderCheck { withheld, joiners: check.joiners })
     }
 }
 

@@ -53,7 +53,7 @@ pub struct Member {
     pub address: SocketAddr,
     /// Whether this node considers it alive.
     pub liveness: Liveness,
-    /// Whether it is in the view: it declared itself ready after its first pull, and is not Down.
+    /// Whether it is in the view: it declared itself ready after its initial sync, and is not Down.
     pub in_view: bool,
     /// Whether its application is stalled, as the member itself reports: its runtime has not responded for some
     /// seconds. A stalled member counts as the busiest, so it gets a role only if constraints or zones leave no other

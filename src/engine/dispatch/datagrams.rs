@@ -89,7 +89,7 @@ impl Engine {
     ///
     /// This only decides which token bucket the datagram is charged to. A member's id is random, so an unknown
     /// sender cannot use the member's bucket, unless it can read the traffic. A sender that is admitted but not in
-    /// the member list counts as a member: it is a newcomer that has not answered yet, or a new process at the
+    /// the member list counts as a member: it is a joining node that has not answered yet, or a new process at the
     /// address of a former one. That process has to learn how far the former clock was ahead.
     fn check_rate_limit(&mut self, from: SocketAddr, Envelope { kind, sender, .. }: Envelope, body: &[u8]) -> bool {
         let Self { cx, members, transport, .. } = self;
@@ -225,18 +225,18 @@ impl Engine {
                 members.swim.check_pushed_death_proofs(now, sender, &mut records);
                 member_changes::on_member_joined_or_died_news(net!(self), sender, records, false);
             }
-            DatagramMessage::NewcomerAdmitted(delta, newcomer) => {
+            DatagramMessage::JoinerAdmitted(delta, joiner) => {
                 let reaches_all = members.uses_direct_joins();
                 self.on_roster_delta(sender, &delta, reaches_all);
-                member_changes::on_member_joined_or_died_news(net!(self), sender, vec![*newcomer], reaches_all);
+                member_changes::on_member_joined_or_died_news(net!(self), sender, vec![*joiner], reaches_all);
             }
-            DatagramMessage::NewcomersAdmitted(delta, newcomers) => {
+            DatagramMessage::JoinersAdmitted(delta, joiners) => {
                 self.on_roster_delta(sender, &delta, true);
-                member_changes::on_member_joined_or_died_news(net!(self), sender, newcomers, true);
+                member_changes::on_member_joined_or_died_news(net!(self), sender, joiners, true);
             }
-            DatagramMessage::NewcomersValidated(delta, newcomers, token) => {
+            DatagramMessage::JoinersValidated(delta, joiners, token) => {
                 self.on_roster_delta(sender, &delta, true);
-                member_changes::on_validated_newcomers(net!(self), sender, newcomers, token);
+                member_changes::on_validated_joiners(net!(self), sender, joiners, token);
             }
             DatagramMessage::TokenQuery { nonce } => transport.on_token_query(cx, members, sender, nonce),
             DatagramMessage::TokenAnswer { nonce, token } => {

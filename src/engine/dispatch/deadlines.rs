@@ -10,7 +10,7 @@ use crate::engine::{Engine, Event, Features, HOUSEKEEPING_INTERVAL};
 use crate::id::ReplicaId;
 
 /// After this time, reports for stable time leave a silent member out. Each change of the absent members voids all
-/// reports, so a newcomer that is about to answer does not count.
+/// reports, so a joining node that is about to answer does not count.
 const ABSENCE_DELAY: Duration = Duration::from_secs(2);
 
 /// The longest interval by which housekeeping stays in step with the probes. It is not shortened for that: a load is
@@ -37,8 +37,8 @@ impl Engine {
         if self.cx.timers.take_due(EngineTimer::Join, now) {
             self.on_join_timer();
         }
-        if self.cx.timers.take_due(EngineTimer::AdmitNewcomers, now) {
-            self.admit_waiting_newcomers();
+        if self.cx.timers.take_due(EngineTimer::AdmitJoiners, now) {
+            self.admit_waiting_joiners();
         }
         if self.cx.timers.take_due(EngineTimer::Digest, now) {
             self.replication.send_digests(net!(self));

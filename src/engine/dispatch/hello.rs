@@ -13,7 +13,7 @@ use crate::engine::{Engine, StreamId};
 use crate::membership::{Identity, MemberRecord};
 
 impl Engine {
-    /// Handles a hello. If a newcomer wants a name that is in use,
+    /// Handles a hello. If a joining node wants a name that is in use,
     /// it waits until the replica that holds the name was checked.
     pub(in crate::engine) fn on_hello(&mut self, received_hello: ReceivedHello, looked: Option<NameHolderCheckResult>) {
         let ReceivedHello { stream, hello, version } = &received_hello;
@@ -44,8 +44,8 @@ impl Engine {
         }
         let refusal = match (refusal, name) {
             (Some(refusal), _) => refusal,
-            (None, NameAvailability::NeedsCheck(run)) if self.names.can_queue_newcomer(run) => {
-                return self.names.queue_newcomer_for_holder_check(net!(self), run, received_hello);
+            (None, NameAvailability::NeedsCheck(run)) if self.names.can_queue_joiner(run) => {
+                return self.names.queue_joiner_for_holder_check(net!(self), run, received_hello);
             }
             (None, NameAvailability::NeedsCheck(_)) => HelloRefusal::Busy,
             (None, NameAvailability::Free(proved)) => return self.accept_hello(received_hello, proved),
@@ -72,7 +72,7 @@ impl Engine {
             self.abort_stream(former, None);
         }
         if hello.purpose == StreamPurpose::Join {
-            self.transport.validate_newcomer_address(&mut self.cx, &self.members, hello.identity.address);
+            self.transport.validate_joiner_address(&mut self.cx, &self.members, hello.identity.address);
         }
         let Some(state) = self.streams.open.get_mut(&stream) else { return };
         state.peer = Some(peer);
@@ -146,7 +146,7 @@ impl Engine {
             }
             StreamPurpose::Join => {
                 self.join.on_welcome(&mut self.cx, &mut self.streams, peer);
-                self.replication.adopt_sponsor_time(&self.cx, roster.as_ref().unwrap_or(&self.members.roster));
+                self.replication.adopt_contact_node_time(&self.cx, roster.as_ref().unwrap_or(&self.members.roster));
                 self.on_session_welcome(stream, peer, roster, members);
             }
             StreamPurpose::Repair => self.on_session_welcome(stream, peer, roster, members),

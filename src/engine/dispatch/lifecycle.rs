@@ -70,7 +70,7 @@ impl Engine {
             self.cx.coalescer.init_join_burst(self.cx.now.instant, self.members.admission_ages_relative_to(own));
             self.replication.first_rows_check_at = Some(self.cx.now.instant + FIRST_ROWS_TIMEOUT);
         }
-        if self.members.is_newcomer_announced_by_sponsor() {
+        if self.members.is_joiner_announced_by_contact_node() {
             // All that this node has learned so far came from members.
             self.members.swim.stop_gossip_rounds();
         }
@@ -108,7 +108,7 @@ impl Engine {
         if self.cx.config.features.contains(Features::DURABLE_TABLES) {
             self.cx.store.on_opened(self.cx.now);
         }
-        // The disk may hold an older creation of a table than the rows of the sponsor.
+        // The disk may hold an older creation of a table than the rows of the contact node.
         self.remove_late_initial_rows();
         self.cx.status.mark_urgent();
         self.cx.emit_event(Event::Ready);

@@ -213,13 +213,13 @@ impl Engine {
         let ended = !over.is_empty();
         for looked in over {
             let decided = self.names.finish_holder_check(net!(self), looked);
-            let Some(FinishedNameHolderCheck { withheld, newcomers }) = decided else { continue };
+            let Some(FinishedNameHolderCheck { withheld, joiners }) = decided else { continue };
             match withheld {
                 RivalRosterEntriesVerdict::Nothing => {}
                 RivalRosterEntriesVerdict::Confirmed(roster) => self.merge_roster_if_new(None, &roster),
                 RivalRosterEntriesVerdict::Refuted(roster, proof) => self.reclaim_name(&roster, proof),
             }
-            for received_hello in newcomers {
+            for received_hello in joiners {
                 if self.streams.is_open(received_hello.stream) {
                     self.on_hello(received_hello, Some(looked));
                 }

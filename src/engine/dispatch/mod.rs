@@ -4,6 +4,7 @@
 //! the whole engine. Each of them passes on an input, or what a part returned, and decides nothing itself.
 
 mod commands;
+mod contact_node;
 mod datagrams;
 mod deadlines;
 pub(super) mod doctor;
@@ -16,7 +17,6 @@ mod probes;
 mod restore;
 mod roster;
 mod sessions;
-mod sponsor;
 mod status;
 mod streams;
 mod vitals;

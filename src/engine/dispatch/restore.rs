@@ -1,4 +1,5 @@
-//! A start with a data directory: its rows wait until the node has pulled those of its sponsor, or founds a cluster.
+//! A start with a data directory: its rows wait until the node has pulled those of its contact node, or founds a
+//! cluster.
 
 use std::time::Duration;
 
@@ -57,7 +58,7 @@ impl Engine {
         past.replicated.finish_loading(replaced_shares);
     }
 
-    /// Makes this node ready once its store has the rows of its disk: it has pulled everything, or has no sponsor.
+    /// Makes this node ready once its store has the rows of its disk: it has pulled everything, or has no contact node.
     pub(in crate::engine) fn restore_and_become_ready(&mut self, is_unconfirmed: bool) {
         if let Some(past) = &mut self.past {
             past.ready_as_unconfirmed = Some(is_unconfirmed);

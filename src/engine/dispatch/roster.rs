@@ -236,39 +236,39 @@ impl Engine {
         );
     }
 
-    /// Sends a change of the roster to other members, and with it the record of the newcomer that it admits.
+    /// Sends a change of the roster to other members, and with it the record of the joining node that it admits.
     ///
     /// In a small cluster, the member that made the change sends it to all; in a large one, each member
-    /// passes it on, except for an admission: see [`Members::uses_direct_joins`]. A newcomer passes on nothing, because
-    /// all other members know what it receives.
+    /// passes it on, except for an admission: see [`Members::uses_direct_joins`]. A joining node passes on nothing,
+    /// because all other members know what it receives.
     pub(super) fn broadcast_roster_delta(
         &mut self,
         from: Option<ReplicaId>,
         delta: &Roster,
-        mut newcomer: Option<MemberRecord>,
+        mut joiner: Option<MemberRecord>,
     ) {
         let Self { cx, members, transport, .. } = self;
         if !cx.has_joined_or_founded_cluster() || (from.is_some() && members.uses_direct_broadcast()) {
             return;
         }
-        // The newcomer gets the roster over its stream.
-        let except = from.or(newcomer.as_ref().map(|record| record.identity.replica));
+        // The joining node gets the roster over its stream.
+        let except = from.or(joiner.as_ref().map(|record| record.identity.replica));
         // If a member misses the rest, digests reveal it, and the member fetches the roster.
         for part in
             delta.split_into_chunks(MAX_ROSTER_ENTRIES_PER_DATAGRAM).into_iter().take(MAX_DATAGRAMS_PER_ROSTER_CHANGE)
         {
             // A record is shorter than an entry of the roster.
-            let message = match newcomer.take_if(|_| part.len() < MAX_ROSTER_ENTRIES_PER_DATAGRAM) {
-                Some(record) => DatagramMessage::NewcomerAdmitted(part, Box::new(record)),
+            let message = match joiner.take_if(|_| part.len() < MAX_ROSTER_ENTRIES_PER_DATAGRAM) {
+                Some(record) => DatagramMessage::JoinerAdmitted(part, Box::new(record)),
                 None => DatagramMessage::RosterDelta(part),
             };
-            if matches!(message, DatagramMessage::NewcomerAdmitted(..)) && members.uses_direct_joins() {
+            if matches!(message, DatagramMessage::JoinerAdmitted(..)) && members.uses_direct_joins() {
                 transport.send_to_members(cx, members, &members.all_targets(except), &message);
             } else {
                 transport.broadcast(cx, members, &message, except);
             }
         }
-        if let Some(record) = newcomer {
+        if let Some(record) = joiner {
             transport.broadcast(cx, members, &DatagramMessage::MemberNews(vec![record]), except);
         }
     }

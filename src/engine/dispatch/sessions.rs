@@ -6,7 +6,7 @@ use crate::engine::lifecycle::confirmation::is_founding_unconfirmed;
 use crate::engine::net_context::net;
 use crate::engine::protocol::message::StreamPurpose;
 use crate::engine::sync::sessions::PullOutcome;
-use crate::engine::transport::address_validation::NewcomerDissemination;
+use crate::engine::transport::address_validation::JoinerDissemination;
 use crate::engine::transport::stream_table::{JoinRequest, PullMode, PullRequest, StreamPhase};
 use crate::engine::{Engine, StreamId};
 use crate::id::ReplicaId;
@@ -46,17 +46,17 @@ impl Engine {
         let ends = members.address_of(peer).zip(streams.open.get(&stream));
         let is_at_home =
             ends.is_some_and(|(home, state)| home.ip().to_canonical() == state.address.ip().to_canonical());
-        // A newcomer has chosen its sponsor.
+        // A joining node has chosen its contact node.
         if !cx.has_joined_or_founded_cluster() || (is_at_home && members.roster.is_admitted(peer)) {
             return records;
         }
         let mut unproved = transport.take_unvalidated_member_records(cx, members, &mut records);
         if let Some(own) = unproved.iter().position(|record| record.identity.replica == peer) {
-            transport.add_member_after_validation(cx, members, unproved.remove(own), NewcomerDissemination::Gossip);
+            transport.add_member_after_validation(cx, members, unproved.remove(own), JoinerDissemination::Gossip);
         }
         unproved
             .into_iter()
-            .for_each(|record| transport.validate_gossiped_member(cx, members, record, NewcomerDissemination::Gossip));
+            .for_each(|record| transport.validate_gossiped_member(cx, members, record, JoinerDissemination::Gossip));
         records
     }
 
@@ -83,7 +83,7 @@ impl Engine {
             // Only what another island brings is news to the other members. If each node that is behind told all of
             // them what it catches up on, a large cluster under load would fall further behind.
             let (own, coalescer) = (&self.members.roster, &self.cx.coalescer);
-            // While many join, a sender that is unknown here is rather a newcomer than a node of another island.
+            // While many join, a sender that is unknown here is rather a joining node than a node of another island.
             let is_same_cluster = own.len() == 1
                 || own.is_admitted(peer)
                 || coalescer.are_many_joining(now) && roster.members().any(|member| own.is_admitted(member));
@@ -126,7 +126,7 @@ impl Engine {
                 self.join.on_join_failed(&mut self.cx, peer, None);
             }
             StreamPurpose::Join => {
-                self.cx.store.finish_first_pull();
+                self.cx.store.finish_initial_sync();
                 self.restore_and_become_ready(is_founding_unconfirmed(&self.cx, &self.system, peer));
                 self.inherit_admission_token(peer);
             }
@@ -155,14 +155,14 @@ impl Engine {
         self.replication.schedule_gap_repair(&mut self.cx, &self.members);
     }
 
-    /// Handles a requester that has said what it has. A newcomer is admitted only now, after it answered a welcome: its
-    /// hello may have outlived its process.
+    /// Handles a requester that has said what it has. A joining node is admitted only now, after it answered a welcome:
+    /// its hello may have outlived its process.
     pub(in crate::engine) fn on_pull_request(&mut self, stream: StreamId, pull: PullRequest) {
         let Some(state) = self.streams.open.get_mut(&stream) else { return };
         match std::mem::replace(&mut state.phase, StreamPhase::AwaitingPull(None)) {
-            StreamPhase::AwaitingPull(Some(newcomer)) => {
-                state.phase = StreamPhase::AwaitingAdmission(Box::new(JoinRequest { newcomer: *newcomer, pull }));
-                self.admit_newcomers_unless_more_follow();
+            StreamPhase::AwaitingPull(Some(joiner)) => {
+                state.phase = StreamPhase::AwaitingAdmission(Box::new(JoinRequest { joiner: *joiner, pull }));
+                self.admit_joiners_unless_more_follow();
             }
             _ => self.serve_pull_of_member(stream, &pull),
         }

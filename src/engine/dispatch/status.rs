@@ -99,7 +99,7 @@ impl Engine {
 
     /// The admitted members that are not Down, and not in the view.
     #[cfg(feature = "testkit")]
-    pub(crate) fn newcomers(&self) -> usize {
+    pub(crate) fn joiners(&self) -> usize {
         let outside = self.view.live_outside();
         outside.iter().filter(|member| self.members.roster.is_admitted(**member)).count()
     }

@@ -114,7 +114,8 @@ impl Engine {
     }
 
     /// Closes the streams with a member that is Down or has moved. The watchers close this node's watch stream. A slow
-    /// first pull goes on until it stalls: it may fill the link so that probes are late, and would begin from nothing.
+    /// initial sync goes on until it stalls: it may fill the link so that probes are late, and would begin from
+    /// nothing.
     pub(in crate::engine) fn close_streams_with(&mut self, peer: ReplicaId) {
         let stays = |stream: &Stream| match stream.purpose {
             StreamPurpose::Watch => stream.outgoing,
@@ -211,7 +212,7 @@ impl Engine {
             }
             (StreamMessage::Roster(roster), StreamPhase::Pulling(_)) => {
                 let member = state.peer.filter(|_| !state.is_with_island && self.members.is_large_cluster());
-                self.replication.adopt_sponsor_time(&self.cx, &roster);
+                self.replication.adopt_contact_node_time(&self.cx, &roster);
                 self.merge_roster_of_session(stream, member, &roster);
             }
             (StreamMessage::End { context, floor }, StreamPhase::Pulling(_)) => {

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   founds without an answer ─────┬─▶ unconfirmed ─┬─ pulls from a confirmed member ──────────┬─▶ confirmed
-//!   joins an unconfirmed sponsor ─┘                ├─ lookups answered, addresses were tried ─┤
+//!   joins an unconfirmed contact node ─┘                ├─ lookups answered, addresses were tried ─┤
 //!                                                  └─ 60 s among unconfirmed members ─────────┘
 //! ```
 //!

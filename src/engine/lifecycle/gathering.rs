@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   founds with `min_nodes` ────┬─▶ gathers ─┬─ lowest id: enough members hold equal rows ─┬─▶ ready
-//!   joins a gathering sponsor ──┘            └─ pulls from a member that is ready ─────────┘
+//!   joins a gathering contact node ──┘            └─ pulls from a member that is ready ─────────┘
 //! ```
 //!
 //! A gathering node is a member: it admits others, and repairs. But it has not declared itself, runs no role, and

@@ -45,10 +45,11 @@ const REFUSED_JOIN_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// notice that the path works again (RFC 6298 §5.5).
 const MIN_JOIN_ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How often the time that a sponsor has for its next rows is doubled. After that, an idle stream is closed anyway.
-const MAX_SPONSOR_TIMEOUT_DOUBLINGS: u32 = 3;
+/// How often the time that a contact node has for its next rows is doubled. After that, an idle stream is closed
+/// anyway.
+const MAX_CONTACT_NODE_TIMEOUT_DOUBLINGS: u32 = 3;
 
-/// Maximum number of members that are asked at a time. In a large group of nodes that start at once, a newcomer
+/// Maximum number of members that are asked at a time. In a large group of nodes that start at once, a joining node
 /// also asks no more than this number in each retry pause. An admitted node can admit others at once, so a
 /// thousand nodes are in after a few pauses. If all of them asked as fast as they are refused, each would have
 /// asked all others before the first one has a cluster.
@@ -68,11 +69,11 @@ pub(in crate::engine) struct JoinState {
     /// Members that were asked and have not answered, and when they were asked.
     pending_requests: SortedMap<ReplicaId, Instant>,
     /// The member that welcomed this node, and that sends its rows.
-    sponsor: Option<ReplicaId>,
-    /// Number of sponsors that fell silent before all rows had arrived.
-    stalled_sponsors: u32,
-    /// The last sponsor whose rows broke off, and when.
-    lost_sponsor: Option<(ReplicaId, Instant)>,
+    contact_node: Option<ReplicaId>,
+    /// Number of contact nodes that fell silent before all rows had arrived.
+    stalled_contact_nodes: u32,
+    /// The last contact node whose rows broke off, and when.
+    lost_contact_node: Option<(ReplicaId, Instant)>,
     /// The last answer of each member, and when it came.
     answers: SortedMap<ReplicaId, (Instant, JoinAnswer)>,
     /// Members that closed a stream without a welcome.
@@ -102,7 +103,7 @@ impl JoinState {
     /// Starts again, because the process was suspended before it was admitted. Members that had no cluster then may
     /// have one by now.
     pub(in crate::engine) fn restart_joining(&mut self, cx: &mut Context, streams: &mut StreamTable) {
-        if self.sponsor.is_none() {
+        if self.contact_node.is_none() {
             self.cancel_pending_requests(cx, streams, None);
             self.answers.clear();
             self.backoff = JoinBackoff::default();
@@ -122,7 +123,7 @@ impl JoinState {
 
     /// Asks a member that was just found.
     pub(in crate::engine) fn schedule_attempt_now(&mut self, cx: &mut Context) {
-        if self.pending_requests.is_empty() && self.sponsor.is_none() {
+        if self.pending_requests.is_empty() && self.contact_node.is_none() {
             cx.timers.set_if_earlier(EngineTimer::Join, cx.now.instant);
         }
     }
@@ -133,8 +134,8 @@ impl JoinState {
         if net.cx.has_joined_or_founded_cluster() || net.cx.is_leaving() {
             return false;
         }
-        if let Some(sponsor) = self.sponsor {
-            self.check_sponsor_timeout(net.cx, net.streams, sponsor);
+        if let Some(contact_node) = self.contact_node {
+            self.check_contact_node_timeout(net.cx, net.streams, contact_node);
             return false;
         }
         if is_broken(Rule::OneSponsorAtATime) && !self.recent_request_times.is_empty() {
@@ -171,7 +172,7 @@ impl JoinState {
         let is_trying = net.cx.founding.waits_for_discovery() && net.transport.retry_contact_pings(net.cx, net.members);
         let others = there.iter().filter(|(replica, _)| !self.last_answer_is(*replica, JoinAnswer::Failed)).count();
         let is_held_back = is_kept_out
-            || self.awaits_lost_sponsor(now, net.members)
+            || self.awaits_lost_contact_node(now, net.members)
             || net.transport.key_refusal_reason(net.cx, net.members).is_some()
             || net.cx.founding.reason_not_to_bootstrap(now, others).is_some()
             || (is_trying && !net.cx.founding.is_wait_over(now));
@@ -183,12 +184,12 @@ impl JoinState {
             net.cx.timers.set_if_earlier(EngineTimer::Join, now + JOIN_RETRY_INTERVAL);
             return false;
         }
-        self.request_next_sponsor(net, there);
+        self.request_next_contact_node(net, there);
         false
     }
 
-    /// Asks one more member to be the sponsor, unless one is about to answer.
-    fn request_next_sponsor(&mut self, net: &mut NetContext<'_>, there: Vec<(ReplicaId, SocketAddr)>) {
+    /// Asks one more member to be the contact node, unless one is about to answer.
+    fn request_next_contact_node(&mut self, net: &mut NetContext<'_>, there: Vec<(ReplicaId, SocketAddr)>) {
         let now = net.cx.now.instant;
         let is_large = net.members.is_large_cluster();
         // Only a refusal slows the requests down: answers of nodes without a cluster would be outdated before all of
@@ -209,13 +210,13 @@ impl JoinState {
                 (self.answers.get(replica).map(|(at, _)| *at), turn)
             });
         let mut again = now + pause;
-        if let Some((sponsor, address)) = next.filter(|_| !patient) {
-            self.pending_requests.insert(sponsor, now);
+        if let Some((contact_node, address)) = next.filter(|_| !patient) {
+            self.pending_requests.insert(contact_node, now);
             if self.recent_request_times.len() == MAX_CONCURRENT_JOIN_REQUESTS {
                 self.recent_request_times.pop_front();
             }
             self.recent_request_times.push_back(now);
-            net.open_stream(sponsor, address, StreamPurpose::Join);
+            net.open_stream(contact_node, address, StreamPurpose::Join);
         } else if now < self.found_alone_at && self.answers.is_empty() && self.pending_requests.is_empty() {
             again = self.found_alone_at;
         } else if next.is_none() && !self.pending_requests.is_empty() {
@@ -253,15 +254,15 @@ impl JoinState {
         }
     }
 
-    /// Gives up a sponsor that is silent while rows are due, and lets the next one be asked: a stream may hang long
-    /// after the path works again. If all sponsors are that slow, each one has twice the time of the one before. A
-    /// new pull begins from nothing, so a silence is also borne for as long as the rows before it have taken, up to
-    /// the limit of all streams.
-    fn check_sponsor_timeout(&mut self, cx: &mut Context, streams: &mut StreamTable, sponsor: ReplicaId) {
-        let Some(stream) = streams.find(true, StreamPurpose::Join, sponsor) else { return };
+    /// Gives up a contact node that is silent while rows are due, and lets the next one be asked: a stream may hang
+    /// long after the path works again. If all contact nodes are that slow, each one has twice the time of the one
+    /// before. A new pull begins from nothing, so a silence is also borne for as long as the rows before it have taken,
+    /// up to the limit of all streams.
+    fn check_contact_node_timeout(&mut self, cx: &mut Context, streams: &mut StreamTable, contact_node: ReplicaId) {
+        let Some(stream) = streams.find(true, StreamPurpose::Join, contact_node) else { return };
         let Some(state) = streams.open.get(&stream) else { return };
         let mut patience =
-            join_answer_timeout(cx) * 2_u32.pow(self.stalled_sponsors.min(MAX_SPONSOR_TIMEOUT_DOUBLINGS));
+            join_answer_timeout(cx) * 2_u32.pow(self.stalled_contact_nodes.min(MAX_CONTACT_NODE_TIMEOUT_DOUBLINGS));
         if let StreamPhase::Pulling(pull) = &state.phase {
             patience = patience.max(state.last_activity_at.since(pull.requested_at));
         }
@@ -269,13 +270,13 @@ impl JoinState {
         if cx.now.instant < until {
             return cx.timers.set_if_earlier(EngineTimer::Join, until);
         }
-        self.stalled_sponsors += 1;
+        self.stalled_contact_nodes += 1;
         cx.stats.streams_silent += 1;
-        self.abandon_sponsor(cx, streams, stream);
+        self.abandon_contact_node(cx, streams, stream);
     }
 
-    /// Closes the stream to a sponsor that is given up.
-    fn abandon_sponsor(&mut self, cx: &mut Context, streams: &mut StreamTable, stream: StreamId) {
+    /// Closes the stream to a contact node that is given up.
+    fn abandon_contact_node(&mut self, cx: &mut Context, streams: &mut StreamTable, stream: StreamId) {
         if let Some(state) = streams.close(cx, stream) {
             self.on_join_stream_lost(cx, &state, None);
         }
@@ -290,38 +291,38 @@ impl JoinState {
     ) {
         if matches!(state.phase, StreamPhase::Pulling(_)) {
             cx.store.start_over();
-            self.lost_sponsor = state.peer.map(|sponsor| (sponsor, cx.now.instant));
+            self.lost_contact_node = state.peer.map(|contact_node| (contact_node, cx.now.instant));
         }
-        if let Some(sponsor) = state.peer {
+        if let Some(contact_node) = state.peer {
             if refusal.is_none() && matches!(state.phase, StreamPhase::AwaitingWelcome) {
                 // A device on the path closes a stream at once.
                 let is_late =
                     |asked_at: &&Instant| cx.now.instant.since(**asked_at) >= cx.config.timing.membership.probe_timeout;
-                match self.pending_requests.get(&sponsor).filter(is_late) {
+                match self.pending_requests.get(&contact_node).filter(is_late) {
                     Some(asked_at) => self.backoff.on_overloaded_member(*asked_at),
                     None => self.backoff.on_busy_member(cx.now.instant),
                 }
-                self.unanswered.record_missing_welcome(cx.now.instant, sponsor);
+                self.unanswered.record_missing_welcome(cx.now.instant, contact_node);
             }
-            self.on_join_failed(cx, sponsor, refusal);
+            self.on_join_failed(cx, contact_node, refusal);
         }
     }
 
     /// No process listens at the address of a member that was asked.
     pub(in crate::engine) fn on_connection_refused(&mut self, member: ReplicaId) {
-        self.lost_sponsor.take_if(|(sponsor, _)| *sponsor == member);
+        self.lost_contact_node.take_if(|(contact_node, _)| *contact_node == member);
     }
 
     /// The member that was asked cannot admit this node, or is gone.
     pub(in crate::engine) fn on_join_failed(
         &mut self,
         cx: &mut Context,
-        sponsor: ReplicaId,
+        contact_node: ReplicaId,
         refusal: Option<&HelloRefusal>,
     ) {
-        let asked = self.pending_requests.remove(&sponsor);
-        if self.sponsor == Some(sponsor) {
-            self.sponsor = None;
+        let asked = self.pending_requests.remove(&contact_node);
+        if self.contact_node == Some(contact_node) {
+            self.contact_node = None;
         }
         if matches!(refusal, Some(HelloRefusal::NameTaken(_) | HelloRefusal::Protocol(..) | HelloRefusal::Full)) {
             self.pause_until = cx.now.instant + REFUSED_JOIN_RETRY_INTERVAL;
@@ -334,21 +335,26 @@ impl JoinState {
         if answer == JoinAnswer::Busy {
             // That it has a cluster still holds if it is too busy to answer the next request.
             self.backoff.on_busy_member(cx.now.instant);
-            self.unanswered.record_missing_welcome(cx.now.instant, sponsor);
-            self.unanswered.mark_peer_has_cluster(cx.now.instant, sponsor);
+            self.unanswered.record_missing_welcome(cx.now.instant, contact_node);
+            self.unanswered.mark_peer_has_cluster(cx.now.instant, contact_node);
         }
         if answer == JoinAnswer::NotFormed {
             self.slowest_answer =
                 self.slowest_answer.max(asked.map_or(Duration::ZERO, |asked| cx.now.instant.since(asked)));
         }
-        self.answers.insert(sponsor, (cx.now.instant, answer));
+        self.answers.insert(contact_node, (cx.now.instant, answer));
         cx.timers.set_if_earlier(EngineTimer::Join, cx.now.instant);
     }
 
     /// A member welcomes this node. The streams to the other members that were asked are closed.
-    pub(in crate::engine) fn on_welcome(&mut self, cx: &mut Context, streams: &mut StreamTable, sponsor: ReplicaId) {
-        self.sponsor = Some(sponsor);
-        self.cancel_pending_requests(cx, streams, Some(sponsor));
+    pub(in crate::engine) fn on_welcome(
+        &mut self,
+        cx: &mut Context,
+        streams: &mut StreamTable,
+        contact_node: ReplicaId,
+    ) {
+        self.contact_node = Some(contact_node);
+        self.cancel_pending_requests(cx, streams, Some(contact_node));
         cx.timers.set_if_earlier(EngineTimer::Join, cx.now.instant + join_answer_timeout(cx));
     }
 
@@ -369,16 +375,16 @@ impl JoinState {
         self.unanswered.mark_peer_has_cluster(cx.now.instant, member);
         if self.last_answer_is(member, JoinAnswer::NotFormed) && !self.pending_requests.contains_key(&member) {
             self.answers.remove(&member);
-            if self.sponsor.is_none() {
+            if self.contact_node.is_none() {
                 cx.timers.set_if_earlier(EngineTimer::Join, cx.now.instant);
             }
         }
     }
 
     /// A node without a cluster asks this node for admission. In a large group, this saves asking that node.
-    pub(in crate::engine) fn on_join_request(&mut self, cx: &Context, members: &Members, newcomer: ReplicaId) {
-        if members.is_large_cluster() && members.swim.member(newcomer).is_some() {
-            self.answers.insert(newcomer, (cx.now.instant, JoinAnswer::NotFormed));
+    pub(in crate::engine) fn on_join_request(&mut self, cx: &Context, members: &Members, joiner: ReplicaId) {
+        if members.is_large_cluster() && members.swim.member(joiner).is_some() {
+            self.answers.insert(joiner, (cx.now.instant, JoinAnswer::NotFormed));
         }
     }
 }

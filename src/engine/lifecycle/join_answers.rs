@@ -14,7 +14,7 @@ pub(super) const JOIN_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// then waits for the answer before it founds a cluster.
 pub(super) const FAILED_JOIN_RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
-/// How long a peer counts as out of stream slots. A newcomer gets one or two digests a second, from random
+/// How long a peer counts as out of stream slots. A joining node gets one or two digests a second, from random
 /// members.
 const PEER_OUT_OF_STREAM_SLOTS_TTL: Duration = Duration::from_secs(30);
 

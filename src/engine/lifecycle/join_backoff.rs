@@ -1,13 +1,13 @@
-//! A newcomer asks less often, and waits longer for answers, the longer members have been too busy to admit it.
+//! A joining node asks less often, and waits longer for answers, the longer members have been too busy to admit it.
 //!
-//! Hundreds of newcomers that insisted would leave their sponsors no time to admit any, and would then take them for
-//! dead and found clusters of their own.
+//! Hundreds of joining nodes that insisted would leave their contact nodes no time to admit any, and would then take
+//! them for dead and found clusters of their own.
 
 use std::time::Duration;
 
 use crate::time::Instant;
 
-/// The backoff is the time that the newcomer has waited, divided by this, up to the limit.
+/// The backoff is the time that the joining node has waited, divided by this, up to the limit.
 const WAIT_TO_JOIN_BACKOFF_DIVISOR: u32 = 2;
 const MAX_JOIN_BACKOFF: Duration = Duration::from_secs(2);
 

@@ -23,7 +23,7 @@ pub(super) fn find_unreplicated_rows(
     alone: bool,
     orphaned: &[ReplicaId],
 ) -> Unsaved {
-    // A newcomer has written nothing. The context lacks the rows that it has pulled so far.
+    // A joining node has written nothing. The context lacks the rows that it has pulled so far.
     if cx.store.has_deferred_dots() {
         return Unsaved::default();
     }

@@ -77,7 +77,8 @@ impl Members {
         if !self.roster.is_admitted(run) || self.leavers.contains_key(&run) {
             return Some(DepartureProof::Left);
         }
-        // The member list forgets Down members sooner than the roster does. It lacks newcomers, too, but not for long.
+        // The member list forgets Down members sooner than the roster does. It lacks joining nodes, too, but not for
+        // long.
         let silent_for = |since: &Instant| cx.now.instant.since(*since) >= 2 * HOUSEKEEPING_INTERVAL;
         let is_down = match self.swim.member(run) {
             Some((_, liveness)) => liveness == SwimState::Down,

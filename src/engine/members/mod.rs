@@ -143,10 +143,10 @@ impl Members {
             roster.members().filter(|member| *member != own && !self.live_admitted.contains(member)).collect();
         self.unverified.retain(|member| self.silent_admitted.contains(member));
         self.hubs = self.choose_hubs();
-        self.swim.set_sponsors_announce_joins(self.is_newcomer_announced_by_sponsor());
+        self.swim.set_contact_nodes_announce_joins(self.is_joiner_announced_by_contact_node());
     }
 
-    /// Updates the sets for one replica, without the cost of [`Self::rebuild_derived_sets`]. So a newcomer gets
+    /// Updates the sets for one replica, without the cost of [`Self::rebuild_derived_sets`]. So a joining node gets
     /// broadcasts at once, even while the coalescer delays other changes.
     pub(in crate::engine) fn update_derived_sets_for(&mut self, replica: ReplicaId) {
         if replica == self.swim.identity().replica {
@@ -172,7 +172,7 @@ impl Members {
         if self.hubs.len() < HUBS_PER_GROUP || self.hubs.iter().any(|hub| rank(*hub) >= rank(replica)) {
             self.hubs = self.choose_hubs();
         }
-        self.swim.set_sponsors_announce_joins(self.is_newcomer_announced_by_sponsor());
+        self.swim.set_contact_nodes_announce_joins(self.is_joiner_announced_by_contact_node());
     }
 
     /// A hash of members that all nodes of a group compute alike. Its lowest values are the hubs of that group.
@@ -321,8 +321,8 @@ impl Members {
         self.live_admitted.len() <= self.eager_to_all
     }
 
-    /// Whether sponsors send admissions to all members, and members or hubs the reports, so that no other member passes
-    /// them on. Every member pings a newcomer anyway, and forwarding would bring each datagram four times.
+    /// Whether contact nodes send admissions to all members, and members or hubs the reports, so that no other member
+    /// passes them on. Every member pings a joining node anyway, and forwarding would bring each datagram four times.
     pub(in crate::engine) fn uses_direct_joins(&self) -> bool {
         self.uses_direct_broadcast() || self.all_have_direct_joins()
     }
@@ -331,13 +331,13 @@ impl Members {
         self.common_features.contains(Features::DIRECT_JOINS)
     }
 
-    /// Whether the announcements of newcomers carry a token. In a small cluster the pings cost little.
+    /// Whether the announcements of joining nodes carry a token. In a small cluster the pings cost little.
     pub(in crate::engine) fn uses_admission_tokens(&self) -> bool {
-        self.is_newcomer_announced_by_sponsor() && self.common_features.contains(Features::ADMISSION_TOKENS)
+        self.is_joiner_announced_by_contact_node() && self.common_features.contains(Features::ADMISSION_TOKENS)
     }
 
-    /// Whether the members are many, and each of them learns of a newcomer directly from its sponsor.
-    pub(in crate::engine) fn is_newcomer_announced_by_sponsor(&self) -> bool {
+    /// Whether the members are many, and each of them learns of a joining node directly from its contact node.
+    pub(in crate::engine) fn is_joiner_announced_by_contact_node(&self) -> bool {
         self.live_admitted.len() > LARGE_CLUSTER_THRESHOLD && self.uses_direct_joins()
     }
 
@@ -386,7 +386,7 @@ impl Members {
 
     /// Whether a member that was admitted within the last `moment` is not in the member list a second later. Its answer
     /// to this node was lost, or only other members reach it.
-    pub(in crate::engine) fn has_newcomer_unknown_to_swim(&self, cx: &Context, moment: Duration) -> bool {
+    pub(in crate::engine) fn has_joiner_unknown_to_swim(&self, cx: &Context, moment: Duration) -> bool {
         let is_recent = |since: Instant| (HOUSEKEEPING_INTERVAL..moment).contains(&cx.now.instant.since(since));
         let mut silent = self.silent_since.iter();
         silent.any(|(replica, since)| is_recent(*since) && self.swim.member(*replica).is_none())

@@ -39,7 +39,7 @@ const MAX_SILENT_MEMBERS_WITHOUT_WRITES: usize = 16;
 const MAX_MEMBER_EVICTIONS_PER_SECOND: usize = 64;
 
 /// Datagrams admit no unverified replica once this many members of the roster, plus one for each live process,
-/// are missing from the member list. A real newcomer answers within a round trip.
+/// are missing from the member list. A real joining node answers within a round trip.
 const MAX_ROSTER_MEMBERS_UNKNOWN_TO_SWIM: usize = 128;
 
 impl Members {
@@ -65,9 +65,9 @@ impl Members {
         self.roster.member_count() < listed + MAX_ROSTER_MEMBERS_UNKNOWN_TO_SWIM + self.live_any.len()
     }
 
-    /// Whether this node may be the sponsor of a newcomer. A leaving node may be it only if no other member could:
-    /// members that know the newcomer only from this node may miss it once this node is gone.
-    pub(in crate::engine) fn can_sponsor(&self, cx: &Context, identity: &Identity) -> bool {
+    /// Whether this node may be the contact node of a joining node. A leaving node may be it only if no other member
+    /// could: members that know the joining node only from this node may miss it once this node is gone.
+    pub(in crate::engine) fn can_contact_node(&self, cx: &Context, identity: &Identity) -> bool {
         let stays = |peer: &ReplicaId| *peer != identity.replica && !self.leavers.contains_key(peer);
         !cx.is_leaving() || (!cx.has_announced_own_departure() && !self.live_roster_peers().iter().any(stays))
     }
@@ -88,8 +88,9 @@ impl Members {
         concerned
     }
 
-    /// The roster entry that admits a newcomer. `proof` says why the former holder of its name is gone, if there was
-    /// one. A newcomer that was evicted during an earlier attempt starts again without rows, so it brings none back.
+    /// The roster entry that admits a joining node. `proof` says why the former holder of its name is gone, if there
+    /// was one. A joining node that was evicted during an earlier attempt starts again without rows, so it brings none
+    /// back.
     pub(in crate::engine) fn admission_delta(
         &self,
         cx: &Context,
@@ -151,7 +152,7 @@ impl Members {
         for replica in silent {
             self.silent_since.entry(*replica).or_insert(now);
         }
-        // Before its first pull is complete, this node knows no writes.
+        // Before its initial sync is complete, this node knows no writes.
         let wrote_nothing =
             |replica: &&ReplicaId| cx.has_joined_or_founded_cluster() && cx.store.base_of(**replica) == 0;
         let are_many = silent.iter().filter(wrote_nothing).nth(MAX_SILENT_MEMBERS_WITHOUT_WRITES).is_some();
@@ -235,7 +236,7 @@ impl Members {
         (self.roster.fingerprint() != before.fingerprint()).then(|| self.roster_change_since(&before, &concerned))
     }
 
-    /// For each other member: how long before `replica` it was admitted, by the clocks of their sponsors.
+    /// For each other member: how long before `replica` it was admitted, by the clocks of their contact nodes.
     pub(in crate::engine) fn admission_ages_relative_to(&self, replica: ReplicaId) -> Vec<Duration> {
         let admitted = |replica| self.roster.get(replica).map(|admission| admission.name_right.admitted.as_millis());
         let Some(at) = admitted(replica) else { return Vec::new() };
@@ -246,17 +247,17 @@ impl Members {
     /// Joins a roster that only admits a replica which is unknown here, and whose name is free. This is the usual
     /// change, and needs none of the checks of [`Self::merge_roster`] while this roster is within its bound.
     fn merge_single_admission(&mut self, cx: &Context, other: &Roster) -> Option<RosterChange> {
-        let (newcomer, admission) = other.iter().next().filter(|_| other.len() == 1)?;
+        let (joiner, admission) = other.iter().next().filter(|_| other.len() == 1)?;
         let is_new =
-            self.roster.get(newcomer).is_none() && self.roster.replica_holding_node_name(&admission.node).is_none();
+            self.roster.get(joiner).is_none() && self.roster.replica_holding_node_name(&admission.node).is_none();
         let has_room = self.roster.len() < Roster::MAX_RETAINED_ENTRIES;
-        if !is_new || !has_room || !other.is_admitted(newcomer) || !self.roster.is_admitted(cx.own_id) {
+        if !is_new || !has_room || !other.is_admitted(joiner) || !self.roster.is_admitted(cx.own_id) {
             return None;
         }
         self.roster.join(other);
         let [others, returned, evicted] = [const { Vec::new() }; 3];
         Some(RosterChange {
-            members: vec![newcomer],
+            members: vec![joiner],
             non_members: others,
             readmitted: returned,
             evicted,
@@ -307,7 +308,7 @@ impl Members {
     /// comes back as an island. Either side may have collected tombstones of rows that the other side still holds,
     /// so no causal context counts until the buckets were compared.
     ///
-    /// Alternatively, a replica that is gone superseded this node, because the sponsor of this node did not know
+    /// Alternatively, a replica that is gone superseded this node, because the contact node of this node did not know
     /// that replica. Then this node is admitted as soon as it is formed, and is no island.
     fn readmit_self_if_evicted(&mut self, cx: &Context, before: &Roster) -> OwnRosterStatus {
         let was_admitted = before.is_admitted(cx.own_id);
@@ -330,7 +331,8 @@ impl Members {
             self.roster.admit(cx.own_id, node, name_right);
         }
         if !cx.has_joined_or_founded_cluster() || (!was_admitted && self.roster.is_admitted(cx.own_id)) {
-            // It has no rows yet that could make it an island. If it is not formed, its next sponsor admits it again.
+            // It has no rows yet that could make it an island. If it is not formed, its next contact node admits it
+            // again.
             return OwnRosterStatus::Kept;
         }
         self.roster.evict_and_readmit(cx.own_id);

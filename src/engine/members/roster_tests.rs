@@ -32,7 +32,7 @@ fn a_live_node_that_was_evicted_comes_back_as_an_island() {
 }
 
 #[test]
-fn an_evicted_newcomer_without_rows_is_no_island() {
+fn an_evicted_joiner_without_rows_is_no_island() {
     let mut parts = engine_parts();
     let evicted = own_eviction(&parts);
     parts.cx.store = crate::engine::tests::store();
@@ -156,7 +156,7 @@ fn the_single_admission_fast_path_matches_the_full_merge() {
 }
 
 #[test]
-fn a_full_roster_takes_no_newcomer() {
+fn a_full_roster_takes_no_joiner() {
     let EngineParts { cx, mut members, .. } = engine_parts();
     members.merge_roster(&cx, &forged_roster(Roster::MAX_RETAINED_ENTRIES));
     assert_eq!(members.roster.len(), Roster::MAX_RETAINED_ENTRIES);

@@ -48,7 +48,7 @@ impl Features {
     /// The member reads messages and presence entries that have field names or a trace context.
     pub const MARKED_MESSAGES: Self = Self(512);
 
-    /// The member lists a newcomer without a ping, if the announcement has a token that it has got from a member.
+    /// The member lists a joining node without a ping, if the announcement has a token that it has got from a member.
     pub const ADMISSION_TOKENS: Self = Self(1_024);
 
     /// The member keeps the list of disks, waits for them after a stop of all, and counts them for a majority.
@@ -66,7 +66,7 @@ impl Features {
     /// The member audits the buckets of members whose digests never match, and answers such audits.
     pub const AUDITS: Self = Self(32_768);
 
-    /// The member tells a newcomer how long others have been away, and notes removals for those that were evicted.
+    /// The member tells a joining node how long others have been away, and notes removals for those that were evicted.
     pub const AGES: Self = Self(65_536);
 
     /// The member reads calls and answers of handlers that have both the readable and the compact forms.

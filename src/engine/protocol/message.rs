@@ -45,7 +45,7 @@ pub(in crate::engine) enum DatagramMessage {
     RowOffer(Vec<Dot>),
     /// What changed in the roster.
     RosterDelta(Roster),
-    /// Records of foca, for members that their watchers found dead and for newcomers.
+    /// Records of foca, for members that their watchers found dead and for joining nodes.
     MemberNews(Vec<MemberRecord>),
     /// The sender watches this member, and the member's address refused a connection.
     ConnectionRefused(ReplicaId),
@@ -90,17 +90,17 @@ pub(in crate::engine) enum DatagramMessage {
     /// The answer to a ping. The upper 32 bits repeat its nonce. The lower 32 bits, unless they are 0, are a nonce
     /// of the sender, which the receiver must repeat in a pong of its own.
     Pong(u64),
-    /// The sender admitted a newcomer: what changed in the roster, and the record of the newcomer.
-    NewcomerAdmitted(Roster, Box<MemberRecord>),
-    /// The same for several newcomers. Only for members with [`Features::DIRECT_JOINS`](super::features::Features).
-    NewcomersAdmitted(Roster, Vec<MemberRecord>),
+    /// The sender admitted a joining node: what changed in the roster, and the record of the joining node.
+    JoinerAdmitted(Roster, Box<MemberRecord>),
+    /// The same for several joining nodes. Only for members with [`Features::DIRECT_JOINS`](super::features::Features).
+    JoinersAdmitted(Roster, Vec<MemberRecord>),
     /// Asks a member to confirm writes and terms.
     WitnessQuery(Box<WitnessQuery>),
     /// Its answer.
     WitnessAnswer(Box<WitnessAnswer>),
-    /// `NewcomersAdmitted` with the sender's token: see `transport/admission_tokens.rs`. This and the next two are only
+    /// `JoinersAdmitted` with the sender's token: see `transport/admission_tokens.rs`. This and the next two are only
     /// for members with [`Features::ADMISSION_TOKENS`](super::features::Features).
-    NewcomersValidated(Roster, Vec<MemberRecord>, u64),
+    JoinersValidated(Roster, Vec<MemberRecord>, u64),
     /// Asks for the receiver's token.
     TokenQuery {
         /// The answer must repeat it.
@@ -116,7 +116,7 @@ pub(in crate::engine) enum DatagramMessage {
     /// A query for a copy, with replies to calls of the witness. Only for members with
     /// [`Features::GUARDED_REPLIES`](super::features::Features).
     GuardedReplies(Box<WitnessQuery>, Vec<GuardedReply>),
-    /// A newcomer asks for [`Ages`]. Only for members with [`Features::AGES`](super::features::Features).
+    /// A joining node asks for [`Ages`]. Only for members with [`Features::AGES`](super::features::Features).
     AgesQuery,
     /// Its answer.
     Ages(Box<Ages>),

@@ -25,9 +25,9 @@ fn decode_traffic_label(datagram: &[u8]) -> Result<String, Malformed> {
             DatagramMessage::Digest(_) => "digest, asked",
             DatagramMessage::RowOffer(_) => "offer of rows",
             DatagramMessage::RosterDelta(_) => "roster",
-            DatagramMessage::NewcomerAdmitted(..)
-            | DatagramMessage::NewcomersAdmitted(..)
-            | DatagramMessage::NewcomersValidated(..) => "admission",
+            DatagramMessage::JoinerAdmitted(..)
+            | DatagramMessage::JoinersAdmitted(..)
+            | DatagramMessage::JoinersValidated(..) => "admission",
             DatagramMessage::TokenQuery { .. } | DatagramMessage::TokenAnswer { .. } => "token for admissions",
             DatagramMessage::AgesQuery | DatagramMessage::Ages(_) => "ages for a newcomer",
             DatagramMessage::MemberNews(_) => "news of members",

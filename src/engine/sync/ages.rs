@@ -1,4 +1,4 @@
-//! A newcomer inherits how far the long timers of a member have run. Otherwise none of them would end in a cluster
+//! A joining node inherits how far the long timers of a member have run. Otherwise none of them would end in a cluster
 //! whose processes are all replaced sooner.
 //!
 //! The ages are durations, and travel in a datagram: clocks jump, and rows return from islands.

@@ -91,7 +91,7 @@ impl Replication {
         sender: ReplicaId,
         body: &[u8],
     ) -> Result<(), Malformed> {
-        // Before its first pull, a node takes no rows: its sponsor may
+        // Before its initial sync, a node takes no rows: its contact node may
         // know removals whose tombstones the sender has collected.
         if !cx.has_joined_or_founded_cluster() || !members.roster.is_admitted(sender) {
             let rows = || replication::unpack_rows(body).unwrap_or_default();

@@ -349,9 +349,9 @@ impl Replication {
         net.send_to_address(net.members.reply_address(from, sender), &DatagramMessage::Digest(Box::new(answer)));
     }
 
-    /// Takes the time of the cluster from the roster of a sponsor, which sends it before the first row. If the roster
-    /// has no admission of this node yet, the request for it is about to be sent.
-    pub(in crate::engine) fn adopt_sponsor_time(&mut self, cx: &Context, roster: &Roster) {
+    /// Takes the time of the cluster from the roster of a contact node, which sends it before the first row. If the
+    /// roster has no admission of this node yet, the request for it is about to be sent.
+    pub(in crate::engine) fn adopt_contact_node_time(&mut self, cx: &Context, roster: &Roster) {
         if cx.has_joined_or_founded_cluster() || is_broken(Rule::UncalibratedClock) {
             return;
         }

@@ -35,7 +35,7 @@ pub(in crate::engine) struct Replication {
     ages_query: ages::AgesQuery,
     pub(in crate::engine) gossip: gossip::DigestGossipState,
     pub(in crate::engine) pending: pending_rows::RowsAwaitingAdmission,
-    /// When this node, a newcomer, checks that it has the first rows of the other members.
+    /// When this node, a joining node, checks that it has the first rows of the other members.
     pub(in crate::engine) first_rows_check_at: Option<Instant>,
     pub(in crate::engine) packing: eager_rows::RowPackingByteLimits,
     pub(in crate::engine) pushing: push::RowPushState,

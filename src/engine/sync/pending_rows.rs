@@ -1,19 +1,21 @@
-//! Rows that arrive too early: before the admission of the newcomer that wrote them, or before this node has pulled.
+//! Rows that arrive too early: before the admission of the joining node that wrote them, or before this node has
+//! pulled.
 //!
 //! ```text
-//!   sponsor ── admission ─▶ some members ─▶ more members ─▶ all members
-//!   newcomer ── its first rows ─▶ some members, which do not know it yet ─▶ kept until they do
-//!   members ── rows ─▶ newcomer, during its first pull ─▶ kept until it is ready
+//!   contact node ── admission ─▶ some members ─▶ more members ─▶ all members
+//!   joining node ── its first rows ─▶ some members, which do not know it yet ─▶ kept until they do
+//!   members ── rows ─▶ joining node, during its initial sync ─▶ kept until it is ready
 //! ```
 //!
 //! The admission and the rows come from different members, so either can arrive first. A member that refused the rows
 //! would fetch them only after the next digests differ, 50 to 200 ms later. In a large cluster, members also pass on
-//! both. If the first receivers refused the rows, nearly all members would have to fetch them from the newcomer. And if
-//! many nodes join one after the other, members write during the pull of each, and each would have to fetch those rows.
+//! both. If the first receivers refused the rows, nearly all members would have to fetch them from the joining node.
+//! And if many nodes join one after the other, members write during the pull of each, and each would have to fetch
+//! those rows.
 //!
 //! Two nodes that join at the same time may still miss each other's first rows: these are not in the snapshot of the
-//! sponsor yet, and their author has not listed the other node yet. Digests wait for the end of a join burst, and would
-//! show that only after a useless round of reports. So each newcomer to a large cluster checks it once.
+//! contact node yet, and their author has not listed the other node yet. Digests wait for the end of a join burst, and
+//! would show that only after a useless round of reports. So each joining node to a large cluster checks it once.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -32,21 +34,21 @@ use crate::util::sorted_map::SortedMap;
 /// The time after the admission of a member in which its first rows usually arrive.
 pub(in crate::engine) const FIRST_ROWS_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Maximum number of kept rows, of all newcomers together. Each
+/// Maximum number of kept rows, of all joining nodes together. Each
 /// came in a datagram. They are dropped at the next housekeeping.
 const MAX_ROWS_AWAITING_ADMISSION: usize = 1_024;
 
 /// Maximum number of remembered senders of beacons. The rows of others are left to repair.
 const MAX_REMEMBERED_BEACON_SENDERS: usize = 1_024;
 
-/// Rows by the newcomer whose admission they wait for. Those that wait for the end of this node's first pull are listed
-/// under its own id.
+/// Rows by the joining node whose admission they wait for. Those that wait for the end of this node's initial sync are
+/// listed under its own id.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct RowsAwaitingAdmission {
     rows: SortedMap<ReplicaId, Vec<Row>>,
     count: usize,
-    /// Replicas that sent a beacon. In a large cluster only a few members answer it, so the others know the newcomer
-    /// only once it is admitted.
+    /// Replicas that sent a beacon. In a large cluster only a few members answer it, so the others know the joining
+    /// node only once it is admitted.
     beacon_senders: BTreeSet<ReplicaId>,
 }
 
@@ -82,8 +84,8 @@ impl RowsAwaitingAdmission {
         Some(rows)
     }
 
-    /// Drops all kept rows, and forgets all beacons; returns how many rows that were. A newcomer that is not admitted
-    /// by now will not be soon.
+    /// Drops all kept rows, and forgets all beacons; returns how many rows that were. A joining node that is not
+    /// admitted by now will not be soon.
     pub(in crate::engine) fn clear(&mut self) -> u64 {
         std::mem::take(self).count as u64
     }
@@ -144,7 +146,7 @@ impl Replication {
         rows
     }
 
-    /// Merges the kept rows of newcomers that were admitted now, as if the rows arrived now. Or, if this
+    /// Merges the kept rows of joining nodes that were admitted now, as if the rows arrived now. Or, if this
     /// node became ready now, the rows that it received before. Does nothing before that.
     pub(in crate::engine) fn merge_rows_of_newly_admitted(
         &mut self,
@@ -154,7 +156,7 @@ impl Replication {
         view: &View,
         admitted: &[ReplicaId],
     ) {
-        // A change of the roster during the first pull may name this node, too.
+        // A change of the roster during the initial sync may name this node, too.
         if !cx.has_joined_or_founded_cluster() {
             return;
         }

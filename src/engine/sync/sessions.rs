@@ -68,7 +68,7 @@ impl Replication {
         }
     }
 
-    /// Notes the members whose disks had writes that their sponsors did not know. This node may have known them.
+    /// Notes the members whose disks had writes that their contact nodes did not know. This node may have known them.
     fn note_restored_disks(&mut self, cx: &Context, rows: &[Row]) {
         if !cx.has_joined_or_founded_cluster() {
             return;
@@ -93,7 +93,7 @@ impl Replication {
     }
 
     /// Merges rows of a session. Adds only the dots of these rows to the causal context. `disk` has the rows that wait
-    /// for the end of the first pull.
+    /// for the end of the initial sync.
     pub(in crate::engine) fn on_session_rows(
         &mut self,
         net: &mut NetContext<'_>,
@@ -138,7 +138,7 @@ impl Replication {
             system.on_rows_changed(net.cx, &rows, view.member_set());
             net.cx.store.merge_buckets(net.cx.now, rows)
         } else if state.purpose == StreamPurpose::Join {
-            net.cx.store.merge_first_pull(net.cx.now, rows)
+            net.cx.store.merge_initial_sync(net.cx.now, rows)
         } else {
             net.cx.store.merge(net.cx.now, rows)
         };
@@ -293,9 +293,9 @@ impl Replication {
     }
 
     /// Starts a session with a random member whose member list differs, once per interval. The session exchanges the
-    /// lists. A node that lacks a newcomer does not wait for the interval, because it agrees with no other member until
-    /// then. In a very large cluster it waits for the end of a join burst: until then it always lacks some, whose pongs
-    /// are only late.
+    /// lists. A node that lacks a joining node does not wait for the interval, because it agrees with no other member
+    /// until then. In a very large cluster it waits for the end of a join burst: until then it always lacks some, whose
+    /// pongs are only late.
     pub(in crate::engine) fn exchange_member_lists(&mut self, net: &mut NetContext<'_>) {
         let (now, interval) = (net.cx.now.instant, net.cx.config.timing.membership.push_pull);
         let (is_in_burst, is_very_large) =
@@ -305,8 +305,8 @@ impl Replication {
         }
         let is_catching_up = is_very_large && net.cx.coalescer.are_many_joining(now);
         let is_early = now.since(self.gossip.member_list_exchanged_at) < interval || is_in_burst || is_catching_up;
-        let newcomer_age = if is_catching_up { Duration::MAX } else { interval };
-        if is_early && !net.members.has_newcomer_unknown_to_swim(net.cx, newcomer_age) {
+        let joiner_age = if is_catching_up { Duration::MAX } else { interval };
+        if is_early && !net.members.has_joiner_unknown_to_swim(net.cx, joiner_age) {
             return;
         }
         self.gossip.member_list_exchanged_at = now;

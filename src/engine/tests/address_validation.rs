@@ -12,7 +12,7 @@ fn harry() -> Identity {
 }
 
 /// Harry's engine, which has no cluster yet.
-fn newcomer_engine() -> Engine {
+fn joiner_engine() -> Engine {
     let config = EngineConfig::new("parking", harry(), Timing::local(), 2);
     let mut engine = Engine::new(NOW, config, Arc::new(Store::new(StoreConfig::new(OUTSIDER, 1))));
     while engine.poll_output().is_some() {}
@@ -68,7 +68,7 @@ fn is_listed_alive(engine: &Engine, who: &Identity) -> bool {
 #[test]
 fn two_nodes_know_each_other_after_two_round_trips() {
     for overtakes in [false, true] {
-        let (mut larry, mut harry) = (member_engine(), newcomer_engine());
+        let (mut larry, mut harry) = (member_engine(), joiner_engine());
         larry.handle(NOW, Input::Beacon { address: self::harry().address, replica: OUTSIDER });
         let ping = drain_datagrams_to(&mut larry, &self::harry());
         deliver(&mut harry, &self::larry(), ping.clone());
@@ -93,7 +93,7 @@ fn two_nodes_know_each_other_after_two_round_trips() {
 /// The first answer is lost. The next beacon follows at least 40 ms after the first one.
 #[test]
 fn the_next_beacon_repeats_a_lost_answer() {
-    let (mut larry, mut harry) = (member_engine(), newcomer_engine());
+    let (mut larry, mut harry) = (member_engine(), joiner_engine());
     for (millis, is_lost) in [(0, true), (40, false)] {
         let now = now_plus_millis(millis);
         larry.handle(now, Input::Beacon { address: self::harry().address, replica: OUTSIDER });
@@ -132,7 +132,7 @@ fn announcement(harry: &mut Engine) -> Bytes {
 /// Harry was killed and restarted at once, and finds larry. Larry still tells the former process that it is suspected.
 #[test]
 fn a_restarted_node_announces_itself_despite_stale_datagrams() {
-    let (mut larry, mut harry) = (member_engine(), newcomer_engine());
+    let (mut larry, mut harry) = (member_engine(), joiner_engine());
     let former = Identity { replica: ReplicaId(9), boot: 6, ..self::harry() };
     larry.members.swim.apply_records(NOW.instant, vec![alive_record(former.clone())]);
     larry.members.swim.suspect(NOW.instant, former.replica);
@@ -153,7 +153,7 @@ fn a_restarted_node_announces_itself_despite_stale_datagrams() {
 /// suspected. If harry did not learn of larry, there would soon be two clusters, and each role would run in both.
 #[test]
 fn a_deferred_announcement_survives_datagrams_for_the_previous_process() {
-    let (mut larry, mut harry) = (member_engine(), newcomer_engine());
+    let (mut larry, mut harry) = (member_engine(), joiner_engine());
     let former = Identity { replica: ReplicaId(9), boot: 6, ..self::harry() };
     larry.members.swim.apply_records(NOW.instant, vec![alive_record(former.clone())]);
     larry.members.swim.announce(NOW.instant, former.address);
@@ -170,7 +170,7 @@ fn a_deferred_announcement_survives_datagrams_for_the_previous_process() {
 
 #[test]
 fn an_announcement_counts_only_after_its_sender_has_answered() {
-    let (mut larry, mut harry) = (member_engine(), newcomer_engine());
+    let (mut larry, mut harry) = (member_engine(), joiner_engine());
     deliver(&mut larry, &self::harry(), [announcement(&mut harry)]);
     let asked = drain_datagrams_to(&mut larry, &self::harry());
     assert_eq!((asked.len(), is_listed_alive(&larry, &self::harry())), (1, false));
@@ -200,7 +200,7 @@ fn last_ping_nonce(datagrams: &[Bytes]) -> Option<u64> {
 }
 
 /// The admission of harry.
-fn newcomer_admission() -> Roster {
+fn joiner_admission() -> Roster {
     let mut roster = Roster::new();
     roster.admit(OUTSIDER, harry().node, NodeNamePrecedence::for_first_holder(OUTSIDER, Stamp::from_millis(5)));
     roster
@@ -209,7 +209,7 @@ fn newcomer_admission() -> Roster {
 #[test]
 fn a_process_that_a_member_names_is_listed_after_its_own_answer() {
     let news = || DatagramMessage::MemberNews(vec![alive_record(harry())]);
-    let admitted = || DatagramMessage::NewcomerAdmitted(newcomer_admission(), Box::new(alive_record(harry())));
+    let admitted = || DatagramMessage::JoinerAdmitted(joiner_admission(), Box::new(alive_record(harry())));
     for (names, is_harry) in [(news(), true), (news(), false), (admitted(), true), (admitted(), false)] {
         let mut larry = member_engine();
         deliver_message(&mut larry, &gary(), &names);
@@ -225,12 +225,12 @@ fn a_process_that_a_member_names_is_listed_after_its_own_answer() {
 }
 
 #[test]
-fn an_unanswered_ping_is_repeated_when_the_newcomer_sends_another_datagram() {
+fn an_unanswered_ping_is_repeated_when_the_joiner_sends_another_datagram() {
     let mut larry = member_engine();
     deliver_message(
         &mut larry,
         &gary(),
-        &DatagramMessage::NewcomerAdmitted(newcomer_admission(), Box::new(alive_record(harry()))),
+        &DatagramMessage::JoinerAdmitted(joiner_admission(), Box::new(alive_record(harry()))),
     );
     let lost = last_ping_nonce(&drain_datagrams_to(&mut larry, &harry()));
     assert!(lost.is_some());
@@ -243,9 +243,9 @@ fn an_unanswered_ping_is_repeated_when_the_newcomer_sends_another_datagram() {
     }
 }
 
-/// A newcomer can name any address in its hello. If all members were told of it, each would send there.
+/// A joining node can name any address in its hello. If all members were told of it, each would send there.
 #[test]
-fn a_sponsor_tells_members_where_a_newcomer_is_after_its_answer() {
+fn a_contact_node_tells_members_where_a_joiner_is_after_its_answer() {
     let mut larry = member_engine();
     let stream = say_hello(&mut larry, &harry());
     request_rows(&mut larry, stream);
@@ -267,7 +267,7 @@ fn a_sponsor_tells_members_where_a_newcomer_is_after_its_answer() {
 #[test]
 fn all_deferred_actions_run_after_one_pong() {
     for is_named_first in [true, false] {
-        let (mut larry, mut harry) = (member_engine(), newcomer_engine());
+        let (mut larry, mut harry) = (member_engine(), joiner_engine());
         let names = DatagramMessage::MemberNews(vec![alive_record(self::harry())]);
         if is_named_first {
             deliver_message(&mut larry, &gary(), &names);
@@ -325,7 +325,7 @@ fn an_address_outside_the_subnets_is_pinged_only_if_a_member_lives_outside() {
 
 /// Datagrams of unknown senders have one limit together. An answer to this node does not count.
 #[test]
-fn a_flood_of_forged_datagrams_does_not_keep_a_newcomer_out() {
+fn a_flood_of_forged_datagrams_does_not_keep_a_joiner_out() {
     let mut larry = member_engine();
     larry.handle(NOW, Input::Beacon { address: harry().address, replica: OUTSIDER });
     let number = last_ping_nonce(&drain_datagrams_to(&mut larry, &harry())).unwrap();
@@ -358,8 +358,8 @@ fn an_address_stays_proved_for_half_a_minute_after_its_member_went_down() {
 
 /// If many nodes start with the same peer, that peer is slow to answer their announcements.
 #[test]
-fn a_newcomer_waits_for_a_peer_that_answered_its_ping() {
-    let (mut larry, mut harry) = (member_engine(), newcomer_engine());
+fn a_joiner_waits_for_a_peer_that_answered_its_ping() {
+    let (mut larry, mut harry) = (member_engine(), joiner_engine());
     harry.handle(NOW, Input::Discovered { address: self::larry().address });
     deliver(&mut larry, &self::harry(), drain_datagrams_to(&mut harry, &self::larry()));
     deliver(&mut harry, &self::larry(), drain_datagrams_to(&mut larry, &self::harry()));

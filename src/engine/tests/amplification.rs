@@ -130,8 +130,8 @@ fn sample_messages() -> Vec<DatagramMessage> {
         DatagramMessage::LivenessAck { target: who, requester: OWN, sent, stays: true },
         DatagramMessage::Ping(u64::MAX),
         DatagramMessage::Pong(u64::MAX),
-        DatagramMessage::NewcomerAdmitted(roster.clone(), Box::new(alive_record(phantom_named_in_datagram()))),
-        DatagramMessage::NewcomersAdmitted(roster.clone(), vec![alive_record(phantom_named_in_datagram())]),
+        DatagramMessage::JoinerAdmitted(roster.clone(), Box::new(alive_record(phantom_named_in_datagram()))),
+        DatagramMessage::JoinersAdmitted(roster.clone(), vec![alive_record(phantom_named_in_datagram())]),
         DatagramMessage::WitnessQuery(Box::new(WitnessQuery {
             id: QueryId { asker: OUTSIDER, witness: OWN, number: 1 },
             writes: 0,
@@ -144,7 +144,7 @@ fn sample_messages() -> Vec<DatagramMessage> {
             writes: 0,
             absent: None,
         })),
-        DatagramMessage::NewcomersValidated(roster, vec![alive_record(phantom_named_in_datagram())], 7),
+        DatagramMessage::JoinersValidated(roster, vec![alive_record(phantom_named_in_datagram())], 7),
         DatagramMessage::TokenQuery { nonce: 7 },
         DatagramMessage::TokenAnswer { nonce: 7, token: 7 },
         DatagramMessage::GuardedReplies(
@@ -182,9 +182,9 @@ fn no_control_message_is_amplified() {
             message,
             DatagramMessage::Ping(_)
                 | DatagramMessage::MemberNews(_)
-                | DatagramMessage::NewcomerAdmitted(..)
-                | DatagramMessage::NewcomersAdmitted(..)
-                | DatagramMessage::NewcomersValidated(..)
+                | DatagramMessage::JoinerAdmitted(..)
+                | DatagramMessage::JoinersAdmitted(..)
+                | DatagramMessage::JoinersValidated(..)
         );
         assert_eq!(count > 0, is_answered, "{name}");
     }

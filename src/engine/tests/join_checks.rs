@@ -9,27 +9,27 @@ fn address(last: u8) -> SocketAddr {
     ([10, 0, 0, last], 4_871).into()
 }
 
-/// The hosts of the newcomer and of the seed, a virtual IP of the seed, and an address that leads nowhere.
-const NEWCOMER: u8 = 1;
+/// The hosts of the joining node and of the seed, a virtual IP of the seed, and an address that leads nowhere.
+const JOINER: u8 = 1;
 const SEED: u8 = 2;
 const VIRTUAL_IP: u8 = 3;
 const NOWHERE: u8 = 9;
 
 struct TwoHosts {
-    /// The newcomer and the seed.
+    /// The joining node and the seed.
     engines: [Engine; 2],
     /// Whether the seed ignores announcements to its virtual IP, as those of release 0.1.0 do.
     is_seed_released: bool,
-    /// The events of the newcomer about nodes that it cannot join.
+    /// The events of the joining node about nodes that it cannot join.
     warnings: Vec<Event>,
     /// The lengths of the datagrams to addresses without a host.
     stray_datagrams: BTreeMap<SocketAddr, Vec<usize>>,
 }
 
 impl TwoHosts {
-    /// Takes the addresses that the newcomer and the seed advertise.
-    fn new(newcomer: SocketAddr, seed: SocketAddr) -> Self {
-        let engines = [Identity { address: newcomer, ..larry() }, Identity { address: seed, ..gary() }].map(|own| {
+    /// Takes the addresses that the joining node and the seed advertise.
+    fn new(joiner: SocketAddr, seed: SocketAddr) -> Self {
+        let engines = [Identity { address: joiner, ..larry() }, Identity { address: seed, ..gary() }].map(|own| {
             let store = Arc::new(Store::new(StoreConfig::new(own.replica, 1)));
             let mut engine =
                 Engine::new(NOW, EngineConfig::new("parking", own.clone(), Timing::lan(), own.replica.0), store);
@@ -39,7 +39,7 @@ impl TwoHosts {
         Self { engines, is_seed_released: false, warnings: Vec::new(), stray_datagrams: BTreeMap::new() }
     }
 
-    /// Runs both for some seconds. The newcomer's lookup names `peer` once a second.
+    /// Runs both for some seconds. The joining node's lookup names `peer` once a second.
     fn run(mut self, peer: u8, seconds: u64) -> Self {
         for millis in (0..seconds * 1_000).step_by(50) {
             let now = now_plus_millis(millis);
@@ -55,10 +55,10 @@ impl TwoHosts {
     /// Returns whether the engine had any output.
     fn deliver_outputs(&mut self, now: Now, sender: usize) -> bool {
         let outputs = self.engines[sender].cx.take_outputs();
-        let (from, has_outputs) = (address([NEWCOMER, SEED][sender]), !outputs.is_empty());
+        let (from, has_outputs) = (address([JOINER, SEED][sender]), !outputs.is_empty());
         for output in outputs {
             match output {
-                Output::Datagram { to, bytes } if to == address(NEWCOMER) => {
+                Output::Datagram { to, bytes } if to == address(JOINER) => {
                     self.engines[0].handle(now, Input::Datagram { from, bytes });
                 }
                 Output::Datagram { to, bytes } if to == address(SEED) || to == address(VIRTUAL_IP) => {
@@ -87,19 +87,19 @@ impl TwoHosts {
 #[test]
 fn a_seed_behind_a_virtual_ip_is_listed_at_its_advertised_address() {
     for (is_seed_released, seconds) in [(false, 1), (true, 2)] {
-        let hosts = TwoHosts { is_seed_released, ..TwoHosts::new(address(NEWCOMER), address(SEED)) };
+        let hosts = TwoHosts { is_seed_released, ..TwoHosts::new(address(JOINER), address(SEED)) };
         let hosts = hosts.run(VIRTUAL_IP, seconds);
-        let [newcomer, seed] = &hosts.engines;
-        assert_eq!(newcomer.members.address_of(PEER), Some(address(SEED)), "released: {is_seed_released}");
-        assert_eq!(seed.members.address_of(OWN), Some(address(NEWCOMER)));
-        assert!(newcomer.status().live_addresses().contains(&address(VIRTUAL_IP)));
+        let [joiner, seed] = &hosts.engines;
+        assert_eq!(joiner.members.address_of(PEER), Some(address(SEED)), "released: {is_seed_released}");
+        assert_eq!(seed.members.address_of(OWN), Some(address(JOINER)));
+        assert!(joiner.status().live_addresses().contains(&address(VIRTUAL_IP)));
     }
 }
 
 #[test]
 fn an_advertised_address_that_does_not_answer_is_reported_and_gets_only_pings() {
     for is_seed_released in [false, true] {
-        let hosts = TwoHosts { is_seed_released, ..TwoHosts::new(address(NEWCOMER), address(NOWHERE)) };
+        let hosts = TwoHosts { is_seed_released, ..TwoHosts::new(address(JOINER), address(NOWHERE)) };
         let hosts = hosts.run(VIRTUAL_IP, 5);
         hosts.assert_warns(VIRTUAL_IP, JoinObstacle::PeerUnreachable { advertised: address(NOWHERE) });
         assert_eq!(hosts.engines[0].members.address_of(PEER), None);
@@ -111,7 +111,7 @@ fn an_advertised_address_that_does_not_answer_is_reported_and_gets_only_pings() 
 #[test]
 fn an_address_outside_the_subnets_that_only_a_report_names_gets_nothing() {
     let advertised = SocketAddr::from(([10, 8, 8, 8], 9));
-    let hosts = TwoHosts { is_seed_released: true, ..TwoHosts::new(address(NEWCOMER), advertised) };
+    let hosts = TwoHosts { is_seed_released: true, ..TwoHosts::new(address(JOINER), advertised) };
     let hosts = hosts.run(VIRTUAL_IP, 5);
     hosts.assert_warns(VIRTUAL_IP, JoinObstacle::PeerUnreachable { advertised });
     assert!(hosts.stray_datagrams.is_empty(), "{:?}", hosts.stray_datagrams);
@@ -120,8 +120,7 @@ fn an_address_outside_the_subnets_that_only_a_report_names_gets_nothing() {
 #[test]
 fn a_wrong_advertised_address_of_this_node_is_reported_once() {
     let hosts = TwoHosts::new(address(NOWHERE), address(SEED)).run(SEED, 45);
-    hosts
-        .assert_warns(SEED, JoinObstacle::SelfUnreachable { advertised: address(NOWHERE), seen_as: address(NEWCOMER) });
+    hosts.assert_warns(SEED, JoinObstacle::SelfUnreachable { advertised: address(NOWHERE), seen_as: address(JOINER) });
     assert!(hosts.warnings[0].to_string().ends_with("probably 10.0.0.1"), "{}", hosts.warnings[0]);
 }
 
@@ -133,7 +132,7 @@ fn two_nodes_that_advertise_one_address_are_reported() {
 
 #[test]
 fn an_address_that_does_not_answer_gets_no_questions() {
-    let hosts = TwoHosts::new(address(NEWCOMER), address(SEED)).run(NOWHERE, 10);
+    let hosts = TwoHosts::new(address(JOINER), address(SEED)).run(NOWHERE, 10);
     assert!(hosts.stray_datagrams[&address(NOWHERE)].iter().all(|length| *length <= 37));
     assert_eq!(hosts.warnings, []);
 }

@@ -108,7 +108,7 @@ fn only_a_large_cluster_processes_changes_in_batches() {
     assert_eq!((moments, down), (vec![0, 6, 11], 8), "the first at once, the last after the pause");
 }
 
-fn deliver_newcomer_row(engine: &mut Engine) -> Dot {
+fn deliver_joiner_row(engine: &mut Engine) -> Dot {
     let row = row("@members", OUTSIDER, &encode_owner_row_key(OUTSIDER, b""));
     let dot = row.entry.dot;
     let envelope = Envelope { kind: kind::ROWS, cluster: wire::cluster_name_hash("parking"), sender: OUTSIDER };
@@ -122,26 +122,26 @@ fn rows_that_overtake_an_admission_wait_for_it() {
     for (others, passed_on) in [(4, 0), (40, 1)] {
         let mut engine = engine_with_members(others, true);
         engine.members.eager_to_all = 16;
-        let newcomer = identity(OUTSIDER, 999);
+        let joiner = identity(OUTSIDER, 999);
         engine.members.swim.apply_records(NOW.instant, vec![record(OUTSIDER, 999, Swim::Alive)]);
-        let dot = deliver_newcomer_row(&mut engine);
+        let dot = deliver_joiner_row(&mut engine);
         assert!(!engine.cx.store.knows(dot) && engine.cx.stats.outside_roster == 0, "{others}");
         // Only then do members forward a declaration.
         engine.members.common_features = Features::NONE;
-        engine.admit_to_roster(&newcomer, DepartureProof::Left);
+        engine.admit_to_roster(&joiner, DepartureProof::Left);
         assert!(engine.cx.store.knows(dot), "{others}");
         assert_eq!(engine.replication.gossip.rows_to_forward.len(), passed_on, "{others}");
     }
 }
 
 #[test]
-fn rows_of_a_newcomer_known_only_by_its_beacon_wait_for_its_admission() {
+fn rows_of_a_joiner_known_only_by_its_beacon_wait_for_its_admission() {
     let mut engine = engine_with_members(40, true);
-    let newcomer = identity(OUTSIDER, 999);
-    engine.handle(at(905), Input::Beacon { address: newcomer.address, replica: OUTSIDER });
-    let dot = deliver_newcomer_row(&mut engine);
+    let joiner = identity(OUTSIDER, 999);
+    engine.handle(at(905), Input::Beacon { address: joiner.address, replica: OUTSIDER });
+    let dot = deliver_joiner_row(&mut engine);
     assert!(!engine.cx.store.knows(dot) && engine.cx.stats.outside_roster == 0);
-    engine.admit_to_roster(&newcomer, DepartureProof::Left);
+    engine.admit_to_roster(&joiner, DepartureProof::Left);
     assert!(engine.cx.store.knows(dot));
 }
 
@@ -162,7 +162,7 @@ fn only_in_a_large_cluster_few_members_answer_a_beacon() {
 }
 
 #[test]
-fn rows_that_arrive_during_the_first_pull_wait_for_its_end() {
+fn rows_that_arrive_during_the_initial_sync_wait_for_its_end() {
     for others in [4, 40] {
         let mut engine = engine_with_members(others, false);
         let row = row("cars", PEER, b"key");
@@ -183,11 +183,11 @@ fn rows_that_arrive_during_the_first_pull_wait_for_its_end() {
 #[test]
 fn rows_of_unknown_and_evicted_nodes_are_not_kept() {
     let mut engine = engine_with_members(40, true);
-    let dot = deliver_newcomer_row(&mut engine);
+    let dot = deliver_joiner_row(&mut engine);
     engine.members.swim.apply_records(NOW.instant, vec![record(OUTSIDER, 999, Swim::Alive)]);
     engine.admit_to_roster(&identity(OUTSIDER, 999), DepartureProof::Left);
     engine.evict_from_roster(OUTSIDER, EvictionReason::Forgotten);
-    deliver_newcomer_row(&mut engine);
+    deliver_joiner_row(&mut engine);
     assert_eq!(engine.cx.stats.outside_roster, 2);
     engine.members.roster.readmit(OUTSIDER);
     engine.replication.merge_rows_of_newly_admitted(
@@ -205,7 +205,7 @@ fn rows_that_wait_for_an_admission_are_bounded_and_expire() {
     let mut engine = engine_with_members(40, true);
     engine.members.swim.apply_records(NOW.instant, vec![record(OUTSIDER, 999, Swim::Alive)]);
     for _ in 0..2_000 {
-        deliver_newcomer_row(&mut engine);
+        deliver_joiner_row(&mut engine);
     }
     assert_eq!(engine.cx.stats.outside_roster, 2_000 - 1_024);
     engine.handle(at(3_000), Input::Deadline);
@@ -213,7 +213,7 @@ fn rows_that_wait_for_an_admission_are_bounded_and_expire() {
     assert!(!engine.cx.store.knows(Dot { replica: OUTSIDER, seq: 1 }), "forgotten with the housekeeping");
 }
 
-/// The addresses that a newcomer asks between `from` and `to`, in milliseconds, if every member refuses it at once.
+/// The addresses that a joining node asks between `from` and `to`, in milliseconds, if every member refuses it at once.
 fn join_request_targets(engine: &mut Engine, from: u32, to: u32) -> Vec<std::net::SocketAddr> {
     let mut asked = Vec::new();
     for ms in from..to {
@@ -234,7 +234,7 @@ fn join_request_targets(engine: &mut Engine, from: u32, to: u32) -> Vec<std::net
 }
 
 #[test]
-fn a_newcomer_to_a_large_cluster_asks_few_members_at_a_time() {
+fn a_joiner_to_a_large_cluster_asks_few_members_at_a_time() {
     let mut engine = engine_with_members(40, false);
     let first = join_request_targets(&mut engine, 901, 950).len();
     assert!((1..=8).contains(&first), "asked {first}");
@@ -250,20 +250,20 @@ fn a_newcomer_to_a_large_cluster_asks_few_members_at_a_time() {
 }
 
 #[test]
-fn a_newcomer_does_not_pass_on_the_roster_that_it_receives() {
+fn a_joiner_does_not_pass_on_the_roster_that_it_receives() {
     let told = |formed: bool| {
         let mut engine = engine_with_members(40, formed);
         let mut roster = engine.members.roster.clone();
         // The 40 live members, and 20 that this node does not know yet.
         other_members(60).for_each(|(replica, number)| {
-            let newcomer = identity(replica, number);
+            let joiner = identity(replica, number);
             let name_right = roster.name_right_for_admission(
-                newcomer.replica,
-                &newcomer.node,
+                joiner.replica,
+                &joiner.node,
                 DepartureProof::Left,
                 Stamp::from_millis(5),
             );
-            roster.admit(newcomer.replica, newcomer.node, name_right);
+            roster.admit(joiner.replica, joiner.node, name_right);
         });
         engine.merge_roster_if_new(None, &roster);
         std::iter::from_fn(|| engine.poll_output()).filter(|output| matches!(output, Output::Datagram { .. })).count()
@@ -305,23 +305,23 @@ fn the_sets_of_members_are_the_same_during_a_pause_and_after_it() {
 }
 
 #[test]
-fn one_datagram_brings_the_admission_of_a_newcomer_and_its_address() {
-    let mut sponsor = engine_with_members(12, true);
-    // The newcomer has answered the sponsor.
-    let newcomer = record(OUTSIDER, 999, Swim::Alive);
-    sponsor.members.swim.apply_records(NOW.instant, vec![newcomer.clone()]);
-    let stream = say_hello(&mut sponsor, &newcomer.identity);
-    sponsor.cx.take_outputs();
-    request_rows(&mut sponsor, stream);
-    let sent: Vec<_> = std::iter::from_fn(|| sponsor.poll_output())
+fn one_datagram_brings_the_admission_of_a_joiner_and_its_address() {
+    let mut contact_node = engine_with_members(12, true);
+    // The joining node has answered the contact node.
+    let joiner = record(OUTSIDER, 999, Swim::Alive);
+    contact_node.members.swim.apply_records(NOW.instant, vec![joiner.clone()]);
+    let stream = say_hello(&mut contact_node, &joiner.identity);
+    contact_node.cx.take_outputs();
+    request_rows(&mut contact_node, stream);
+    let sent: Vec<_> = std::iter::from_fn(|| contact_node.poll_output())
         .filter_map(|output| if let Output::Datagram { bytes, .. } = output { Some(bytes) } else { None })
         .collect();
     assert_eq!(sent.len(), 12);
     for bytes in sent {
         let (_, body) = Envelope::parse_datagram(&bytes).unwrap();
         let message = wire::decode(body).unwrap();
-        let DatagramMessage::NewcomerAdmitted(roster, named) = message else { panic!("{message:?}") };
-        assert!(roster.is_admitted(OUTSIDER) && *named == newcomer);
+        let DatagramMessage::JoinerAdmitted(roster, named) = message else { panic!("{message:?}") };
+        assert!(roster.is_admitted(OUTSIDER) && *named == joiner);
     }
 }
 

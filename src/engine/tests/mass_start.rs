@@ -1,18 +1,18 @@
-//! What sponsors and newcomers do when many nodes start at once.
+//! What contact nodes and joining nodes do when many nodes start at once.
 
 use super::large_cluster::{at, engine_with_members, identity, other_members};
-use super::name_succession::{answer_to_newcomer, sent_messages};
+use super::name_succession::{answer_to_joiner, sent_messages};
 use super::*;
 use crate::crdt::Roster;
 use crate::engine::net_context::net;
 use crate::engine::protocol::message::{HelloRefusal, MemberInfo};
-use crate::engine::transport::address_validation::NewcomerDissemination;
+use crate::engine::transport::address_validation::JoinerDissemination;
 use crate::signals::{GaugeBoard, SignalKind, SignalSpec};
 use crate::store::encode_owner_row_key;
 
 const MEMBERS: u16 = 40;
 
-pub(super) fn newcomer(number: u16) -> Identity {
+pub(super) fn joiner(number: u16) -> Identity {
     identity(ReplicaId(5_000 + u64::from(number)), 500 + number)
 }
 
@@ -24,18 +24,17 @@ fn list(engine: &mut Engine, node: &Identity) {
 }
 
 /// Welcomes these nodes, and returns their streams.
-pub(super) fn welcome_all(sponsor: &mut Engine, nodes: &[Identity]) -> Vec<StreamId> {
-    nodes.iter().for_each(|node| list(sponsor, node));
-    nodes.iter().map(|node| say_hello(sponsor, node)).collect()
+pub(super) fn welcome_all(contact_node: &mut Engine, nodes: &[Identity]) -> Vec<StreamId> {
+    nodes.iter().for_each(|node| list(contact_node, node));
+    nodes.iter().map(|node| say_hello(contact_node, node)).collect()
 }
 
-/// For each announcement that the first member has got: how many newcomers it names.
-fn announced_newcomers(sponsor: &mut Engine) -> Vec<usize> {
-    let (outputs, first) = (sponsor.cx.take_outputs(), identity(ReplicaId(1_000), 0).address);
+/// For each announcement that the first member has got: how many joining nodes it names.
+fn announced_joiners(contact_node: &mut Engine) -> Vec<usize> {
+    let (outputs, first) = (contact_node.cx.take_outputs(), identity(ReplicaId(1_000), 0).address);
     let count = |(to, message)| match message {
-        DatagramMessage::NewcomerAdmitted(..) if to == first => Some(1),
-        DatagramMessage::NewcomersAdmitted(roster, records)
-        | DatagramMessage::NewcomersValidated(roster, records, _)
+        DatagramMessage::JoinerAdmitted(..) if to == first => Some(1),
+        DatagramMessage::JoinersAdmitted(roster, records) | DatagramMessage::JoinersValidated(roster, records, _)
             if to == first =>
         {
             assert!(records.iter().all(|record| roster.is_admitted(record.identity.replica)));
@@ -47,86 +46,86 @@ fn announced_newcomers(sponsor: &mut Engine) -> Vec<usize> {
 }
 
 #[test]
-fn newcomers_that_are_welcomed_together_are_announced_together_if_all_members_read_that() {
+fn joiners_that_are_welcomed_together_are_announced_together_if_all_members_read_that() {
     for (members, has_feature, expected) in [(MEMBERS, true, &[3][..]), (MEMBERS, false, &[1; 3]), (8, true, &[1; 3])] {
-        let mut sponsor = engine_with_members(members, true);
-        let streams = welcome_all(&mut sponsor, &[0, 1, 2].map(newcomer));
+        let mut contact_node = engine_with_members(members, true);
+        let streams = welcome_all(&mut contact_node, &[0, 1, 2].map(joiner));
         for stream in &streams {
-            sponsor.members.common_features = if has_feature { Features::RELEASE_0_1_1 } else { Features::NONE };
-            request_rows(&mut sponsor, *stream);
+            contact_node.members.common_features = if has_feature { Features::RELEASE_0_1_1 } else { Features::NONE };
+            request_rows(&mut contact_node, *stream);
         }
-        assert_eq!(announced_newcomers(&mut sponsor), expected, "{members} members, feature: {has_feature}");
-        assert_eq!(sponsor.members.roster.member_count(), usize::from(members) + 5);
+        assert_eq!(announced_joiners(&mut contact_node), expected, "{members} members, feature: {has_feature}");
+        assert_eq!(contact_node.members.roster.member_count(), usize::from(members) + 5);
     }
 }
 
 #[test]
-fn a_newcomer_waits_only_briefly_for_one_that_does_not_go_on() {
-    let mut sponsor = engine_with_members(MEMBERS, true);
-    let streams = welcome_all(&mut sponsor, &[0, 1].map(newcomer));
-    request_rows(&mut sponsor, streams[0]);
+fn a_joiner_waits_only_briefly_for_one_that_does_not_go_on() {
+    let mut contact_node = engine_with_members(MEMBERS, true);
+    let streams = welcome_all(&mut contact_node, &[0, 1].map(joiner));
+    request_rows(&mut contact_node, streams[0]);
     for (ms, is_admitted) in [(909, false), (911, true)] {
-        sponsor.handle(at(ms), Input::Deadline);
-        assert_eq!(sponsor.members.roster.is_admitted(newcomer(0).replica), is_admitted, "at {ms} ms");
+        contact_node.handle(at(ms), Input::Deadline);
+        assert_eq!(contact_node.members.roster.is_admitted(joiner(0).replica), is_admitted, "at {ms} ms");
     }
-    assert!(!sponsor.members.roster.is_admitted(newcomer(1).replica));
+    assert!(!contact_node.members.roster.is_admitted(joiner(1).replica));
 }
 
 #[test]
-fn of_two_newcomers_with_one_name_in_a_batch_one_is_admitted() {
-    let mut sponsor = engine_with_members(MEMBERS, true);
-    let twins = [newcomer(0), Identity { node: newcomer(0).node, ..newcomer(1) }];
-    for stream in welcome_all(&mut sponsor, &twins) {
-        request_rows(&mut sponsor, stream);
+fn of_two_joiners_with_one_name_in_a_batch_one_is_admitted() {
+    let mut contact_node = engine_with_members(MEMBERS, true);
+    let twins = [joiner(0), Identity { node: joiner(0).node, ..joiner(1) }];
+    for stream in welcome_all(&mut contact_node, &twins) {
+        request_rows(&mut contact_node, stream);
     }
-    assert_eq!(twins.map(|twin| sponsor.members.roster.is_admitted(twin.replica)), [true, false]);
+    assert_eq!(twins.map(|twin| contact_node.members.roster.is_admitted(twin.replica)), [true, false]);
 }
 
 #[test]
 fn a_batch_of_long_names_is_split_into_datagrams() {
-    let mut sponsor = engine_with_members(MEMBERS, true);
-    let named = |number| Identity { node: NodeId::new(format!("{number:064}")).unwrap(), ..newcomer(number) };
-    for stream in welcome_all(&mut sponsor, &(0..16).map(named).collect::<Vec<_>>()) {
-        request_rows(&mut sponsor, stream);
+    let mut contact_node = engine_with_members(MEMBERS, true);
+    let named = |number| Identity { node: NodeId::new(format!("{number:064}")).unwrap(), ..joiner(number) };
+    for stream in welcome_all(&mut contact_node, &(0..16).map(named).collect::<Vec<_>>()) {
+        request_rows(&mut contact_node, stream);
     }
-    let announced = announced_newcomers(&mut sponsor);
+    let announced = announced_joiners(&mut contact_node);
     assert_eq!((announced.len(), announced.iter().sum()), (3, 16));
 }
 
 #[test]
-fn a_member_admits_and_pings_each_newcomer_of_a_batch_and_counts_it_as_a_join() {
-    let (mut member, sponsor) = (engine_with_members(MEMBERS, true), identity(ReplicaId(1_000), 0));
-    let (newcomers, mut batch) = ([0, 1, 2].map(newcomer), Roster::default());
-    for node in &newcomers {
+fn a_member_admits_and_pings_each_joiner_of_a_batch_and_counts_it_as_a_join() {
+    let (mut member, contact_node) = (engine_with_members(MEMBERS, true), identity(ReplicaId(1_000), 0));
+    let (joiners, mut batch) = ([0, 1, 2].map(joiner), Roster::default());
+    for node in &joiners {
         batch.join(&member.members.admission_delta(&member.cx, node, DepartureProof::Left));
     }
     let before = member.cx.coalescer.joins_in_burst();
-    let message = DatagramMessage::NewcomersAdmitted(batch, newcomers.clone().map(alive_record).to_vec());
-    member.handle(at(900), Input::Datagram { from: sponsor.address, bytes: datagram(&sponsor, &message) });
+    let message = DatagramMessage::JoinersAdmitted(batch, joiners.clone().map(alive_record).to_vec());
+    member.handle(at(900), Input::Datagram { from: contact_node.address, bytes: datagram(&contact_node, &message) });
     assert_eq!(member.cx.coalescer.joins_in_burst() - before, 3);
-    assert!(newcomers.iter().all(|node| member.members.roster.is_admitted(node.replica)));
+    assert!(joiners.iter().all(|node| member.members.roster.is_admitted(node.replica)));
     let receivers: Vec<_> = sent_messages(&member.cx.take_outputs()).map(|(to, _)| to).collect();
-    assert_eq!(receivers, newcomers.map(|node| node.address));
+    assert_eq!(receivers, joiners.map(|node| node.address));
 }
 
 #[test]
-fn a_sponsor_of_a_large_cluster_pings_a_newcomer_with_its_welcome() {
+fn a_contact_node_of_a_large_cluster_pings_a_joiner_with_its_welcome() {
     for (members, pings) in [(8, 0), (MEMBERS, 1)] {
-        let mut sponsor = engine_with_members(members, true);
-        say_hello(&mut sponsor, &newcomer(0));
-        let outputs = sponsor.cx.take_outputs();
-        assert_eq!(sent_messages(&outputs).filter(|(to, _)| *to == newcomer(0).address).count(), pings, "{members}");
+        let mut contact_node = engine_with_members(members, true);
+        say_hello(&mut contact_node, &joiner(0));
+        let outputs = contact_node.cx.take_outputs();
+        assert_eq!(sent_messages(&outputs).filter(|(to, _)| *to == joiner(0).address).count(), pings, "{members}");
     }
 }
 
 #[test]
 fn a_large_cluster_does_not_name_nodes_that_wait_for_admission() {
     for (members, is_known) in [(8, true), (MEMBERS, false)] {
-        let (mut member, waiting) = (engine_with_members(members, true), newcomer(0));
+        let (mut member, waiting) = (engine_with_members(members, true), joiner(0));
         list(&mut member, &waiting);
-        let stream = say_hello(&mut member, &newcomer(1));
+        let stream = say_hello(&mut member, &joiner(1));
         let mut outputs = member.cx.take_outputs();
-        let Some(StreamMessage::Welcome { members: Some(records), .. }) = answer_to_newcomer(&outputs, stream) else {
+        let Some(StreamMessage::Welcome { members: Some(records), .. }) = answer_to_joiner(&outputs, stream) else {
             panic!("no welcome with a member list")
         };
         assert_eq!(records.contains(&alive_record(waiting.clone())), is_known, "in a welcome of {members}");
@@ -239,8 +238,8 @@ fn exchanges_member_lists(member: &mut Engine, answered_ms: u32, ms: u32) -> boo
 
 #[cfg(feature = "slow-tests")]
 #[test]
-fn a_very_large_cluster_exchanges_member_lists_after_a_burst_and_only_for_a_missing_newcomer() {
-    // The members, since when a newcomer is missing, the time, and whether lists are exchanged then.
+fn a_very_large_cluster_exchanges_member_lists_after_a_burst_and_only_for_a_missing_joiner() {
+    // The members, since when a joining node is missing, the time, and whether lists are exchanged then.
     let cases = [
         (100, Some(18_000), 20_010, true),
         (200, Some(18_000), 20_010, false),
@@ -264,7 +263,7 @@ fn a_very_large_cluster_exchanges_no_member_lists_because_of_an_old_answer() {
     }
 }
 
-/// A newcomer that knows one seed.
+/// A joining node that knows one seed.
 struct Applicant {
     engine: Engine,
     ms: u32,
@@ -313,7 +312,7 @@ impl Applicant {
 }
 
 #[test]
-fn a_newcomer_asks_and_probes_less_often_the_longer_it_is_refused() {
+fn a_joiner_asks_and_probes_less_often_the_longer_it_is_refused() {
     let mut applicant = Applicant::new();
     applicant.run_until(150, Some(&HelloRefusal::Busy));
     assert!(applicant.last_pause() <= 60, "{:?}", applicant.requests);
@@ -324,7 +323,7 @@ fn a_newcomer_asks_and_probes_less_often_the_longer_it_is_refused() {
 }
 
 #[test]
-fn a_newcomer_waits_longer_for_a_busy_seed_that_falls_silent_and_founds_no_cluster() {
+fn a_joiner_waits_longer_for_a_busy_seed_that_falls_silent_and_founds_no_cluster() {
     let mut applicant = Applicant::new();
     applicant.run_until(100, Some(&HelloRefusal::Busy));
     applicant.run_until(25_000, None);
@@ -336,7 +335,7 @@ fn a_newcomer_waits_longer_for_a_busy_seed_that_falls_silent_and_founds_no_clust
 }
 
 #[test]
-fn a_newcomer_sleeps_while_its_only_seed_is_too_busy_to_answer() {
+fn a_joiner_sleeps_while_its_only_seed_is_too_busy_to_answer() {
     let mut applicant = Applicant::new();
     // The seed is overloaded, and has never refused.
     applicant.run_until(8_000, None);
@@ -348,7 +347,7 @@ fn a_newcomer_sleeps_while_its_only_seed_is_too_busy_to_answer() {
 }
 
 #[test]
-fn a_newcomer_remembers_that_a_busy_seed_has_a_cluster() {
+fn a_joiner_remembers_that_a_busy_seed_has_a_cluster() {
     let mut applicant = Applicant::new();
     applicant.run_until(100, Some(&HelloRefusal::Busy));
     applicant.is_refused_by_host = true;
@@ -361,10 +360,10 @@ fn a_newcomer_remembers_that_a_busy_seed_has_a_cluster() {
 #[test]
 fn a_large_cluster_repeats_a_ping_only_after_the_probe_timeout() {
     for (members, pings) in [(8, 2), (MEMBERS, 1)] {
-        let (mut member, node) = (engine_with_members(members, true), newcomer(0));
+        let (mut member, node) = (engine_with_members(members, true), joiner(0));
         for ms in [900, 935] {
             member.cx.now = at(ms);
-            let spread = NewcomerDissemination::BySender;
+            let spread = JoinerDissemination::BySender;
             member.transport.add_member_after_validation(
                 &mut member.cx,
                 &member.members,
@@ -381,7 +380,7 @@ fn a_large_cluster_repeats_a_ping_only_after_the_probe_timeout() {
 fn declare_all_members(member: &mut Engine) {
     let own = member.system.members()[&OWN].clone();
     let others = other_members(MEMBERS).map(|(replica, number)| identity(replica, number));
-    for node in others.chain([0, 1, 2].map(newcomer)).chain([gary()]) {
+    for node in others.chain([0, 1, 2].map(joiner)).chain([gary()]) {
         let mut row = row("@members", node.replica, &encode_owner_row_key(node.replica, b""));
         row.entry.value = Some(wire::encode(&MemberInfo { node: node.node.clone(), ..own.clone() })[..].into());
         let merged = member.cx.store.merge_eager(member.cx.now, vec![row]);
@@ -404,7 +403,7 @@ fn after_a_burst_reports_wait_for_missing_declarations_unless_a_role_waits() {
             member.handle(at(900), Input::Command(Command::AddRole { request: RequestId(1), spec }));
         }
         (910..=1_000).step_by(10).for_each(|ms| member.handle(at(ms), Input::Deadline));
-        [0, 1, 2].map(newcomer).iter().for_each(|node| member.admit_to_roster(node, DepartureProof::Left));
+        [0, 1, 2].map(joiner).iter().for_each(|node| member.admit_to_roster(node, DepartureProof::Left));
         if are_declared {
             declare_all_members(&mut member);
         }

@@ -108,7 +108,7 @@ fn the_status_shows_convergence_before_a_caller_is_answered() {
 }
 
 #[test]
-fn a_full_cluster_admits_no_newcomer() {
+fn a_full_cluster_admits_no_joiner() {
     let mut parts = engine_parts();
     let refusal = |parts: &mut EngineParts, number: u64| {
         let identity = identity(&format!("n{number}"), ReplicaId(100 + number), 4_999);
@@ -126,8 +126,8 @@ fn a_full_cluster_admits_no_newcomer() {
     let room = (MAX_MEMBERS - parts.members.roster.member_count()) as u64;
     for number in 0..room {
         assert_ne!(refusal(&mut parts, number), Some(HelloRefusal::Full), "{number}");
-        let newcomer = identity(&format!("n{number}"), ReplicaId(100 + number), 4_999);
-        let admission = parts.members.admission_delta(&parts.cx, &newcomer, DepartureProof::Left);
+        let joiner = identity(&format!("n{number}"), ReplicaId(100 + number), 4_999);
+        let admission = parts.members.admission_delta(&parts.cx, &joiner, DepartureProof::Left);
         parts.members.merge_roster(&parts.cx, &admission);
     }
     assert_eq!(refusal(&mut parts, room), Some(HelloRefusal::Full));
@@ -135,7 +135,7 @@ fn a_full_cluster_admits_no_newcomer() {
 }
 
 #[test]
-fn a_newcomer_to_a_full_cluster_does_not_form_its_own() {
+fn a_joiner_to_a_full_cluster_does_not_form_its_own() {
     let mut engine = engine(false);
     for second in 1..20 {
         let stream = insert_stream(&mut engine.streams, true, StreamPhase::AwaitingWelcome);

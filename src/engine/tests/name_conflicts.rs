@@ -36,7 +36,7 @@ fn only_a_message_to_this_replica_proves_a_name_conflict() {
 }
 
 #[test]
-fn a_newcomer_refused_for_its_name_does_not_form_a_cluster() {
+fn a_joiner_refused_for_its_name_does_not_form_a_cluster() {
     for keeper in [OUTSIDER, PEER] {
         let mut engine = engine(false);
         let refusal = HelloRefusal::NameTaken(Box::new(Identity { replica: keeper, ..second_larry() }));
@@ -64,9 +64,9 @@ fn a_newcomer_refused_for_its_name_does_not_form_a_cluster() {
     }
 }
 
-/// The process of the newcomer may end as soon as it has the event, before any address has answered it.
+/// The process of the joining node may end as soon as it has the event, before any address has answered it.
 #[test]
-fn a_refused_newcomer_tells_the_holder_before_its_application() {
+fn a_refused_joiner_tells_the_holder_before_its_application() {
     let mut engine = engine(false);
     let refusal = StreamMessage::Refuse(HelloRefusal::NameTaken(Box::new(second_larry())));
     let stream = insert_stream(&mut engine.streams, true, StreamPhase::AwaitingWelcome);

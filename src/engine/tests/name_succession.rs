@@ -1,4 +1,4 @@
-//! What a sponsor does with a newcomer whose name is in use.
+//! What a contact node does with a joining node whose name is in use.
 
 use super::*;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use crate::wire::{self, Envelope, Versions};
 const RELAY: ReplicaId = ReplicaId(4);
 
 /// An engine that holds gary as alive and as the holder of the name `gary`. If `others` is set, it knows mary, too.
-fn sponsor_engine(others: bool) -> Engine {
+fn contact_node_engine(others: bool) -> Engine {
     let mut engine = engine(true);
     let relay = identity("mary", RELAY, 4_874);
     let known = [Some(gary()), others.then_some(relay.clone())];
@@ -32,7 +32,7 @@ fn sponsor_engine(others: bool) -> Engine {
     engine
 }
 
-/// Lets a newcomer with gary's name ask to join. Returns its stream and the outputs.
+/// Lets a joining node with gary's name ask to join. Returns its stream and the outputs.
 fn request_join(engine: &mut Engine) -> (StreamId, Vec<Output>) {
     let identity = identity("gary", OUTSIDER, 4_873);
     let (stream, from) = (StreamId(101), identity.address);
@@ -50,10 +50,10 @@ fn request_join(engine: &mut Engine) -> (StreamId, Vec<Output>) {
     (stream, std::iter::from_fn(|| engine.poll_output()).collect())
 }
 
-/// The answer to the newcomer, if there is one.
-pub(super) fn answer_to_newcomer(outputs: &[Output], newcomer: StreamId) -> Option<StreamMessage> {
+/// The answer to the joining node, if there is one.
+pub(super) fn answer_to_joiner(outputs: &[Output], joiner: StreamId) -> Option<StreamMessage> {
     outputs.iter().find_map(|output| match output {
-        Output::Frame { stream, bytes } if *stream == newcomer => {
+        Output::Frame { stream, bytes } if *stream == joiner => {
             let (front, rest) = wire::verify_first_frame(bytes).ok()?;
             (front.kind == kind::MESSAGE).then(|| wire::decode(rest).unwrap())
         }
@@ -120,7 +120,7 @@ fn is_refused_for_name(control: Option<StreamMessage>) -> bool {
     matches!(control, Some(StreamMessage::Refuse(HelloRefusal::NameTaken(keeper))) if *keeper == gary())
 }
 
-/// Lets the newcomer answer the welcome. Returns the proof by which it was admitted.
+/// Lets the joining node answer the welcome. Returns the proof by which it was admitted.
 fn complete_admission(engine: &mut Engine, now: Now, stream: StreamId) -> Option<SupersededReplica> {
     let (knows, have) =
         (engine.members.roster.fingerprint(), Box::new(PullRequesterState::Context(CausalContext::default())));
@@ -138,9 +138,9 @@ fn complete_admission(engine: &mut Engine, now: Now, stream: StreamId) -> Option
 #[test]
 fn a_holder_that_answers_a_datagram_keeps_its_name() {
     for straight in [true, false] {
-        let mut engine = sponsor_engine(true);
-        let (newcomer, outputs) = request_join(&mut engine);
-        assert_eq!(answer_to_newcomer(&outputs, newcomer), None, "it waits");
+        let mut engine = contact_node_engine(true);
+        let (joiner, outputs) = request_join(&mut engine);
+        assert_eq!(answer_to_joiner(&outputs, joiner), None, "it waits");
         assert_eq!(
             liveness_probe_targets(&outputs),
             [gary().address, ([127, 0, 0, 1], 4_874).into()],
@@ -150,17 +150,17 @@ fn a_holder_that_answers_a_datagram_keeps_its_name() {
         let here = |sent| DatagramMessage::LivenessAck { target: Box::new(gary()), requester: OWN, sent, stays: true };
         let late =
             deliver_and_drain(&mut engine, now_plus_millis(20), &from, &here(NOW.instant + Duration::from_millis(1)));
-        assert_eq!(answer_to_newcomer(&late, newcomer), None, "an answer to another question");
+        assert_eq!(answer_to_joiner(&late, joiner), None, "an answer to another question");
         let outputs = deliver_and_drain(&mut engine, now_plus_millis(20), &from, &here(NOW.instant));
-        assert!(is_refused_for_name(answer_to_newcomer(&outputs, newcomer)));
+        assert!(is_refused_for_name(answer_to_joiner(&outputs, joiner)));
         assert!(engine.members.roster.is_admitted(PEER) && engine.members.roster.get(OUTSIDER).is_none());
     }
 }
 
 #[test]
 fn a_holder_that_answers_a_stream_keeps_its_name() {
-    let mut engine = sponsor_engine(true);
-    let (newcomer, outputs) = request_join(&mut engine);
+    let mut engine = contact_node_engine(true);
+    let (joiner, outputs) = request_join(&mut engine);
     let stream = probe_stream(&outputs);
     engine.handle(now_plus_millis(10), Input::Connected { stream });
     let welcome = StreamMessage::Welcome {
@@ -171,18 +171,18 @@ fn a_holder_that_answers_a_stream_keeps_its_name() {
     };
     engine.handle(now_plus_millis(20), Input::Frame { stream, bytes: first_frame(&welcome) });
     let outputs: Vec<_> = std::iter::from_fn(|| engine.poll_output()).collect();
-    assert!(is_refused_for_name(answer_to_newcomer(&outputs, newcomer)));
+    assert!(is_refused_for_name(answer_to_joiner(&outputs, joiner)));
     assert!(outputs.iter().any(|output| matches!(output, Output::Close { stream: closed } if *closed == stream)));
 }
 
 #[test]
-fn a_newcomer_waits_for_a_holder_that_leaves() {
-    let mut engine = sponsor_engine(true);
-    let (newcomer, _) = request_join(&mut engine);
+fn a_joiner_waits_for_a_holder_that_leaves() {
+    let mut engine = contact_node_engine(true);
+    let (joiner, _) = request_join(&mut engine);
     let here =
         DatagramMessage::LivenessAck { target: Box::new(gary()), requester: OWN, sent: NOW.instant, stays: false };
     let outputs = deliver_and_drain(&mut engine, now_plus_millis(20), &gary(), &here);
-    assert_eq!(answer_to_newcomer(&outputs, newcomer), Some(StreamMessage::Refuse(HelloRefusal::Busy)));
+    assert_eq!(answer_to_joiner(&outputs, joiner), Some(StreamMessage::Refuse(HelloRefusal::Busy)));
 }
 
 #[test]
@@ -212,37 +212,37 @@ fn silence_or_a_refused_stream_proves_that_a_holder_is_gone() {
         ("it left", left, true, 0, DepartureProof::Left),
     ];
     for (case, happens, others, millis, proof) in cases {
-        let mut engine = sponsor_engine(others);
-        let (newcomer, mut outputs) = request_join(&mut engine);
-        assert_eq!(answer_to_newcomer(&outputs, newcomer), None, "{case}");
+        let mut engine = contact_node_engine(others);
+        let (joiner, mut outputs) = request_join(&mut engine);
+        assert_eq!(answer_to_joiner(&outputs, joiner), None, "{case}");
         let stream = probe_stream(&outputs);
         happens(&mut engine, stream);
         outputs = std::iter::from_fn(|| engine.poll_output()).collect();
         if millis > 0 {
             outputs.extend(run_until(&mut engine, now_plus_millis(millis - 1)));
-            assert_eq!(answer_to_newcomer(&outputs, newcomer), None, "{case}");
+            assert_eq!(answer_to_joiner(&outputs, joiner), None, "{case}");
             let early = liveness_probe_targets(&outputs).len() as u64;
             assert_eq!(early, 2 * ((millis - 1) / 100), "{case}: knocks");
             outputs = run_until(&mut engine, now_plus_millis(millis));
         }
-        let answer = answer_to_newcomer(&outputs, newcomer);
+        let answer = answer_to_joiner(&outputs, joiner);
         assert!(matches!(answer, Some(StreamMessage::Welcome { .. })), "{case}: {answer:?}");
-        let superseded = complete_admission(&mut engine, now_plus_millis(millis), newcomer);
+        let superseded = complete_admission(&mut engine, now_plus_millis(millis), joiner);
         assert_eq!(superseded, Some(SupersededReplica { run: PEER, proof }), "{case}");
         assert!(!engine.members.roster.is_admitted(PEER), "{case}");
     }
 }
 
 #[test]
-fn a_newcomer_does_not_wait_for_a_holder_that_is_down() {
-    let mut engine = sponsor_engine(true);
+fn a_joiner_does_not_wait_for_a_holder_that_is_down() {
+    let mut engine = contact_node_engine(true);
     engine.members.swim.declare_down(NOW.instant, PEER).unwrap();
     engine.handle(NOW, Input::StoreChanged);
-    let (newcomer, outputs) = request_join(&mut engine);
-    assert!(matches!(answer_to_newcomer(&outputs, newcomer), Some(StreamMessage::Welcome { .. })));
+    let (joiner, outputs) = request_join(&mut engine);
+    assert!(matches!(answer_to_joiner(&outputs, joiner), Some(StreamMessage::Welcome { .. })));
 }
 
-/// The member list forgets Down members, and has no newcomer that has not answered yet.
+/// The member list forgets Down members, and has no joining node that has not answered yet.
 #[test]
 fn a_holder_that_is_not_listed_is_checked_at_first() {
     let mut engine = engine(true);
@@ -251,39 +251,39 @@ fn a_holder_that_is_not_listed_is_checked_at_first() {
         (1_999, NameAvailability::NeedsCheck(PEER)),
         (2_000, NameAvailability::Free(Some((PEER, DepartureProof::Down)))),
     ] {
-        let newcomer = identity("gary", OUTSIDER, 4_873);
+        let joiner = identity("gary", OUTSIDER, 4_873);
         engine.cx.now = now_plus_millis(millis);
-        assert_eq!(name_availability(&engine.cx, &engine.members, &newcomer, None), name, "after {millis} ms");
+        assert_eq!(name_availability(&engine.cx, &engine.members, &joiner, None), name, "after {millis} ms");
     }
 }
 
 /// Of two replicas at one address, only the later one lives. But messages of the earlier one may arrive after its end.
 #[test]
 fn of_two_replicas_at_one_address_the_live_one_has_the_name() {
-    for newcomer_answers in [true, false] {
-        let mut engine = sponsor_engine(true);
+    for joiner_answers in [true, false] {
+        let mut engine = contact_node_engine(true);
         let address = identity("gary", OUTSIDER, 4_873).address;
         let holder = Identity { replica: PEER, ..identity("gary", OUTSIDER, 4_873) };
         engine.members.swim.apply_records(NOW.instant, vec![alive_record(holder)]);
         engine.handle(NOW, Input::StoreChanged);
         while engine.poll_output().is_some() {}
-        let (newcomer, outputs) = request_join(&mut engine);
-        assert_eq!(answer_to_newcomer(&outputs, newcomer), None, "it waits");
+        let (joiner, outputs) = request_join(&mut engine);
+        assert_eq!(answer_to_joiner(&outputs, joiner), None, "it waits");
         let connect = |output: &Output| match output {
             Output::Connect { stream, to } if *to == address => Some(*stream),
             _ => None,
         };
         let stream = outputs.iter().find_map(connect).unwrap();
-        let who = if newcomer_answers { OUTSIDER } else { PEER };
+        let who = if joiner_answers { OUTSIDER } else { PEER };
         let identity = Box::new(identity("gary", who, 4_873));
         let welcome = StreamMessage::Welcome { identity, roster: None, members: None, common_versions: Versions::OURS };
         engine.handle(now_plus_millis(1), Input::Connected { stream });
         engine.handle(now_plus_millis(1), Input::Frame { stream, bytes: first_frame(&welcome) });
         let outputs: Vec<_> = std::iter::from_fn(|| engine.poll_output()).collect();
-        match answer_to_newcomer(&outputs, newcomer) {
-            Some(StreamMessage::Welcome { .. }) => assert!(newcomer_answers),
-            Some(StreamMessage::Refuse(HelloRefusal::NameTaken(_))) => assert!(!newcomer_answers),
-            other => panic!("newcomer answers: {newcomer_answers}, {other:?}"),
+        match answer_to_joiner(&outputs, joiner) {
+            Some(StreamMessage::Welcome { .. }) => assert!(joiner_answers),
+            Some(StreamMessage::Refuse(HelloRefusal::NameTaken(_))) => assert!(!joiner_answers),
+            other => panic!("joining node answers: {joiner_answers}, {other:?}"),
         }
     }
 }
@@ -310,7 +310,7 @@ fn roster_admitting(node: &NodeId, name_right: NodeNamePrecedence) -> Roster {
 #[test]
 fn a_superseded_replica_gives_way_only_to_a_live_successor() {
     for lives in [true, false] {
-        let mut engine = sponsor_engine(true);
+        let mut engine = contact_node_engine(true);
         let heir = identity("larry", OUTSIDER, 4_879);
         let name_right = successor_of_larry(&engine);
         let relay = identity("mary", RELAY, 4_874);
@@ -356,7 +356,7 @@ fn a_superseded_replica_gives_way_only_to_a_live_successor() {
 /// Both the member list and the roster may be forged. Only an answer proves that there is a successor.
 #[test]
 fn a_replica_keeps_its_name_until_its_successor_answers() {
-    let mut engine = sponsor_engine(true);
+    let mut engine = contact_node_engine(true);
     let heir = identity("larry", OUTSIDER, 4_879);
     let relay = identity("mary", RELAY, 4_874);
     let roster = roster_admitting(&heir.node, successor_of_larry(&engine));
@@ -378,7 +378,7 @@ fn a_replica_keeps_its_name_until_its_successor_answers() {
 /// The first roster gives the name right to a replica of another node. The second one changes the node.
 #[test]
 fn two_forged_rosters_do_not_take_a_name_without_proof() {
-    let mut engine = sponsor_engine(true);
+    let mut engine = contact_node_engine(true);
     engine.members.swim.apply_records(NOW.instant, vec![alive_record(identity("larry", OUTSIDER, 4_879))]);
     let relay = identity("mary", RELAY, 4_874);
     let ahead = successor_of_larry(&engine);
@@ -393,7 +393,7 @@ fn two_forged_rosters_do_not_take_a_name_without_proof() {
 /// Each check sends datagrams to members, and each forged roster names another successor.
 #[test]
 fn forged_successors_are_checked_a_few_at_a_time() {
-    let mut engine = sponsor_engine(true);
+    let mut engine = contact_node_engine(true);
     let relay = identity("mary", RELAY, 4_874);
     let name_right = successor_of_larry(&engine);
     for run in 1_000..1_100 {
@@ -417,7 +417,7 @@ fn forged_successors_are_checked_a_few_at_a_time() {
 
 #[test]
 fn a_replica_answers_liveness_probes_and_relays_those_of_members() {
-    let mut engine = sponsor_engine(true);
+    let mut engine = contact_node_engine(true);
     let relay = identity("mary", RELAY, 4_874);
     let liveness_probe = |at, by| DatagramMessage::LivenessProbe { target: at, requester: by, sent: NOW.instant };
     let sent = |outputs: &[Output]| -> Vec<_> {

@@ -22,7 +22,7 @@ fn engine_after_pull(rows: &[Row]) -> Engine {
 }
 
 #[test]
-fn a_newcomer_holds_a_row_of_its_disk_and_of_its_sponsor_once() {
+fn a_joiner_holds_a_row_of_its_disk_and_of_its_contact_node_once() {
     let stored_row = |number: u8| {
         let Row { table, key, entry, .. } = row("cars", PEER, &[number]);
         let entry = Entry { dot: Dot { replica: PEER, seq: u64::from(number) }, ..entry };
@@ -112,9 +112,9 @@ fn idle_requesters_do_not_block_other_requesters() {
     assert_eq!(engine.streams.served_session_count(), MAX_SERVED_REPAIR_SESSIONS);
 }
 
-/// A node without the newcomer in its member list agrees with no other member.
+/// A node without the joining node in its member list agrees with no other member.
 #[test]
-fn member_lists_are_exchanged_early_if_a_newcomer_is_missing() {
+fn member_lists_are_exchanged_early_if_a_joiner_is_missing() {
     for (is_missing, is_listed) in [(true, false), (true, true), (false, false)] {
         let mut parts = engine_parts();
         let answer = DigestMessage { in_reply_to: Some((OWN, NOW.instant)), ..digest_message() };
@@ -154,7 +154,7 @@ fn a_session_with_a_row_that_was_refused_commits_nothing() {
 }
 
 #[test]
-fn before_its_first_pull_a_node_takes_no_eager_rows() {
+fn before_its_initial_sync_a_node_takes_no_eager_rows() {
     for formed in [false, true] {
         let mut engine = engine(formed);
         let envelope = Envelope { kind: kind::ROWS, cluster: wire::cluster_name_hash("parking"), sender: PEER };
@@ -170,7 +170,7 @@ fn before_its_first_pull_a_node_takes_no_eager_rows() {
 /// Seed 7056527: a process with a clock ahead had ended. Its hello arrived
 /// long after its successor had joined, and got the successor evicted.
 #[test]
-fn a_newcomer_is_admitted_when_it_answers_the_welcome() {
+fn a_joiner_is_admitted_when_it_answers_the_welcome() {
     let mut engine = engine(true);
     engine.members.leavers.insert(PEER, NOW.instant);
     let identity = Identity {

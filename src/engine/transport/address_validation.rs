@@ -67,7 +67,7 @@ const JOIN_AFTER_PONG_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How the record of a new process reaches the other members, once the process has answered this node.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(in crate::engine) enum NewcomerDissemination {
+pub(in crate::engine) enum JoinerDissemination {
     /// By gossip.
     Gossip,
     /// The member that named the process notifies all members. This node repeats the record only once.
@@ -82,7 +82,7 @@ pub(in crate::engine) struct ActionsAfterAddressValidation {
     /// This node announces itself there, whichever process it is.
     pub(in crate::engine) should_announce: bool,
     /// The process that a member named there comes into the member list.
-    pub(in crate::engine) member_to_add: Option<(MemberRecord, NewcomerDissemination)>,
+    pub(in crate::engine) member_to_add: Option<(MemberRecord, JoinerDissemination)>,
     /// This datagram of SWIM, which says that this replica sent it from there, is handled.
     pub(in crate::engine) deferred_datagram: Option<(ReplicaId, Bytes)>,
 }
@@ -399,7 +399,7 @@ impl Transport {
     }
 }
 
-/// In a large cluster, all members ping a newcomer at once, and more pings would only delay its answers further.
+/// In a large cluster, all members ping a joining node at once, and more pings would only delay its answers further.
 fn min_ping_interval(cx: &Context, members: &Members) -> Duration {
     let probe_timeout = cx.config.timing.membership.probe_timeout;
     if members.is_large_cluster() { probe_timeout } else { MIN_VALIDATION_PING_INTERVAL }

@@ -1,15 +1,15 @@
-//! Tokens that only members know, so that an announcement of newcomers cannot be forged, and needs no pings.
+//! Tokens that only members know, so that an announcement of joining nodes cannot be forged, and needs no pings.
 //!
 //! ```text
-//!   member                                                     sponsor
-//!          ◀─────────────────── newcomers, with its token ────  unknown token: the member pings each
+//!   member                                                     contact node
+//!          ◀─────────────────── joining nodes, with its token ────  unknown token: the member pings each
 //!     query, with a nonce ───────────────────────────────────▶
 //!          ◀─────────────────── the token, and the nonce ─────  sent only to the listed address of a member
-//!          ◀─────────────────── newcomers, with that token ───  listed at once: the sponsor has validated them
+//!          ◀─────────────────── joining nodes, with that token ───  listed at once: the contact node has validated them
 //! ```
 //!
 //! This trusts a member no more than its member list on a stream is trusted. A token is no row, since those can be
-//! forged. A newcomer asks its sponsor at once, and later uses that token itself, so a cluster has few.
+//! forged. A joining node asks its contact node at once, and later uses that token itself, so a cluster has few.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ use crate::engine::transport::Transport;
 use crate::id::ReplicaId;
 use crate::time::Instant;
 
-/// Maximum number of known tokens. Each island brings at least one. A newcomer with an unknown token is pinged.
+/// Maximum number of known tokens. Each island brings at least one. A joining node with an unknown token is pinged.
 const MAX_TOKENS: usize = 16;
 
 /// How long a query waits for its answer. No other is sent meanwhile.

@@ -66,7 +66,7 @@ impl Transport {
     /// Sends a datagram of SWIM. If it announces this node, it is padded to the longest datagram that members
     /// send. A path that loses these is then noticed before the two nodes take each other for members.
     pub(in crate::engine) fn send_swim(&mut self, cx: &mut Context, members: &Members, to: SocketAddr, bytes: &[u8]) {
-        let shorter = without_unadmitted_newcomers(cx, members, bytes);
+        let shorter = without_unadmitted_joiners(cx, members, bytes);
         let bytes = shorter.as_deref().unwrap_or(bytes);
         let mut datagram = cx.new_wire_envelope(kind::SWIM).begin_datagram();
         let announces = self.budget.has_no_inbound_datagram() && !members.is_live_address(to);
@@ -127,7 +127,7 @@ impl Transport {
 }
 
 /// A datagram of SWIM without the nodes that [`Members::is_hidden_until_admitted`], if it names any.
-fn without_unadmitted_newcomers(cx: &Context, members: &Members, bytes: &[u8]) -> Option<Vec<u8>> {
+fn without_unadmitted_joiners(cx: &Context, members: &Members, bytes: &[u8]) -> Option<Vec<u8>> {
     let has_unadmitted = members.live_peers_incl_unadmitted().len() > members.live_roster_peers().len();
     if !cx.has_joined_or_founded_cluster() || !members.is_large_cluster() || !has_unadmitted {
         return None;

@@ -37,7 +37,7 @@ pub(in crate::engine) struct Transport {
     pub(in crate::engine) versions: PeerProtocolVersions,
     pub(in crate::engine) contacts: PingedAddresses,
     pub(in crate::engine) admission_tokens: AdmissionTokens,
-    /// The processes that this newcomer has not pinged yet; `None` once it postpones no more pings.
+    /// The processes that this joining node has not pinged yet; `None` once it postpones no more pings.
     pub(in crate::engine) postponed_lists: Option<Vec<PostponedList>>,
     pub(in crate::engine) known_addresses: KnownAddresses,
     /// The addresses from the data directory at which no member has been since the start.

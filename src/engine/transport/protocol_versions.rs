@@ -6,7 +6,8 @@
 //!
 //! A node is admitted only if it has a version in common with all members. Otherwise two members could not read each
 //! other's messages. They would hold each other as Down, and could share neither roles nor tables. (If two members
-//! admit two newcomers at the same moment, a pair without a common version can slip through. These two then report it.)
+//! admit two joining nodes at the same moment, a pair without a common version can slip through. These two then report
+//! it.)
 
 use std::net::SocketAddr;
 use std::time::Duration;

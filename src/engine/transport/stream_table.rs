@@ -110,7 +110,7 @@ pub(in crate::engine) enum StreamPhase {
     /// The other end was welcomed, and its request is due. Holds its identity
     /// if it wants to be admitted, and the proof that its name is free.
     AwaitingPull(Option<Box<(Identity, Option<FormerNameHolder>)>>),
-    /// A newcomer has requested rows, and is about to be admitted together with others.
+    /// A joining node has requested rows, and is about to be admitted together with others.
     AwaitingAdmission(Box<JoinRequest>),
     /// Rows are going out.
     Serving(Box<RepairResponder>),
@@ -138,10 +138,10 @@ pub(in crate::engine) struct PullRequest {
     pub(in crate::engine) pushing_authors: Vec<ReplicaId>,
 }
 
-/// A newcomer, the proof that its name is free, and its request for rows.
+/// A joining node, the proof that its name is free, and its request for rows.
 #[derive(Debug)]
 pub(in crate::engine) struct JoinRequest {
-    pub(in crate::engine) newcomer: (Identity, Option<FormerNameHolder>),
+    pub(in crate::engine) joiner: (Identity, Option<FormerNameHolder>),
     pub(in crate::engine) pull: PullRequest,
 }
 
@@ -159,7 +159,7 @@ impl StreamTable {
         self.open.values().filter(busy).count()
     }
 
-    /// Takes the requests of the newcomers that wait for their admission.
+    /// Takes the requests of the joining nodes that wait for their admission.
     pub(in crate::engine) fn take_join_requests(&mut self) -> Vec<(StreamId, JoinRequest)> {
         let mut requests = Vec::new();
         for (stream, state) in &mut self.open {
@@ -255,7 +255,7 @@ impl StreamTable {
     }
 
     /// Frees a session slot if all are in use. The requester that has been silent for longest since its welcome
-    /// loses its slot. Otherwise a few hellos without a request would keep all newcomers out.
+    /// loses its slot. Otherwise a few hellos without a request would keep all joining nodes out.
     pub(in crate::engine) fn reclaim_session_slot(&mut self, cx: &mut Context) {
         if self.served_session_count() < MAX_SERVED_REPAIR_SESSIONS {
             return;

@@ -1,6 +1,6 @@
 //! Reports a node whose datagrams arrive, and which answers none of the streams that are to join it.
 //!
-//! Without a stream, a newcomer is not admitted and two islands do not merge. Each side then runs all roles.
+//! Without a stream, a joining node is not admitted and two islands do not merge. Each side then runs all roles.
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -12,15 +12,15 @@
 //! The list of a member that arrives on a stream with its host is taken over as it is. The operating system has checked
 //! the addresses of both ends, and this node may have no path of its own to a member that others reach.
 //!
-//! A newcomer gets such a list from its sponsor. So it postpones the pings for a long list in a datagram. It sends them
-//! if the first member that it asks does not welcome it at once, or as soon as it might found a cluster.
+//! A joining node gets such a list from its contact node. So it postpones the pings for a long list in a datagram. It
+//! sends them if the first member that it asks does not welcome it at once, or as soon as it might found a cluster.
 
 use std::net::{IpAddr, SocketAddr};
 
 use bytes::Bytes;
 use ipnet::IpNet;
 
-use super::address_validation::{ActionsAfterAddressValidation, NewcomerDissemination};
+use super::address_validation::{ActionsAfterAddressValidation, JoinerDissemination};
 use super::amplification_budget::AmplificationBudget;
 use crate::engine::cluster_size::LARGE_CLUSTER_THRESHOLD;
 use crate::engine::context::Context;
@@ -130,9 +130,9 @@ impl Transport {
 
     fn validate_records_of_swim(&mut self, cx: &mut Context, members: &Members, records: Vec<MemberRecord>) {
         for record in records {
-            let has_sponsor = members.is_newcomer_announced_by_sponsor()
+            let has_contact_node = members.is_joiner_announced_by_contact_node()
                 && members.swim.member_at_address(record.identity.address).is_none();
-            let spread = if has_sponsor { NewcomerDissemination::BySender } else { NewcomerDissemination::Gossip };
+            let spread = if has_contact_node { JoinerDissemination::BySender } else { JoinerDissemination::Gossip };
             self.validate_gossiped_member(cx, members, record, spread);
         }
     }
@@ -156,7 +156,7 @@ impl Transport {
         cx: &mut Context,
         members: &Members,
         record: MemberRecord,
-        spread: NewcomerDissemination,
+        spread: JoinerDissemination,
     ) {
         if self.subnets.excludes(members, record.identity.address) {
             cx.stats.answers_withheld += 1;
@@ -165,9 +165,9 @@ impl Transport {
         }
     }
 
-    /// Pings a newcomer that is about to be welcomed. The pong usually arrives before its request for rows, so that one
-    /// datagram can tell each member of both its admission and its address.
-    pub(in crate::engine) fn validate_newcomer_address(&mut self, cx: &mut Context, members: &Members, at: SocketAddr) {
+    /// Pings a joining node that is about to be welcomed. The pong usually arrives before its request for rows, so that
+    /// one datagram can tell each member of both its admission and its address.
+    pub(in crate::engine) fn validate_joiner_address(&mut self, cx: &mut Context, members: &Members, at: SocketAddr) {
         if members.is_large_cluster() && is_unicast(at) && !self.is_address_validated(cx, members, at) {
             self.defer_until_address_validated(cx, members, at, ActionsAfterAddressValidation::default());
         }
@@ -179,7 +179,7 @@ impl Transport {
         cx: &mut Context,
         members: &Members,
         record: MemberRecord,
-        spread: NewcomerDissemination,
+        spread: JoinerDissemination,
     ) {
         let address = record.identity.address;
         if record.state == SwimState::Down || cx.has_left_or_been_replaced() {

@@ -39,7 +39,7 @@ struct HeldQuery {
 pub(super) struct Readiness {
     pub(super) has_caught_up: bool,
     pub(super) awaits_disks: bool,
-    /// Whether the disk of this node is about to list a newcomer.
+    /// Whether the disk of this node is about to list a joining node.
     pub(super) lacks_listing: bool,
 }
 

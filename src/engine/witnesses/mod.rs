@@ -25,9 +25,10 @@
 //! A process that has just started may have lost the promises and copies of its predecessor. So it confirms no copy
 //! before it has completed a takeover or a fetch with all members of its view. The same holds after a pause.
 //!
-//! After a stop of all, nothing is granted before the listed disks are back. A witness reports to a newcomer only when
-//! its own disk lists that newcomer, so no later start overlooks the saves that the newcomer hosts or confirms. When
-//! islands have met, a takeover waits until the rows that one of them had removed are gone from the other one too.
+//! After a stop of all, nothing is granted before the listed disks are back. A witness reports to a joining node only
+//! when its own disk lists that joining node, so no later start overlooks the saves that the joining node hosts or
+//! confirms. When islands have met, a takeover waits until the rows that one of them had removed are gone from the
+//! other one too.
 
 mod answering;
 mod handover;

@@ -16,8 +16,8 @@ use crate::time::Instant;
 /// so a longer wait would often be in vain.
 const MAX_ADDRESS_WAIT: Duration = Duration::from_secs(10);
 
-/// For how long a newcomer waits for a commit of this node's disk. After that it saves anyway, and `DiskListLags` is
-/// emitted.
+/// For how long a joining node waits for a commit of this node's disk. After that it saves anyway, and `DiskListLags`
+/// is emitted.
 const MAX_LISTING_WAIT: Duration = Duration::from_secs(1);
 
 /// For how long after its start a node holds up takeovers until it can share the context of its disk.
@@ -74,7 +74,7 @@ impl AwaitedAddresses {
     }
 }
 
-/// The wait until the disk of this node has the newcomers of the list.
+/// The wait until the disk of this node has the joining nodes of the list.
 #[derive(Debug, Default)]
 pub(super) struct ListingWait {
     /// The number of commits before the one that is awaited.
@@ -87,7 +87,7 @@ impl ListingWait {
     /// Returns whether the wait goes on.
     pub(super) fn poll(&mut self, cx: &mut Context) -> bool {
         let now = cx.now.instant;
-        let commits = cx.store.commits_if_newcomer_is_unstored().filter(|_| !is_broken(Rule::NewcomerSavesUnlisted));
+        let commits = cx.store.commits_if_joiner_is_unstored().filter(|_| !is_broken(Rule::NewcomerSavesUnlisted));
         if commits != self.commits {
             self.commits = commits;
             self.until = commits.map(|_| now + MAX_LISTING_WAIT);

@@ -1,11 +1,11 @@
 //! How often, and how soon, this node passes on what it learns of other members.
 //!
 //! In SWIM, each member repeats each piece of news in several datagrams to random members, and that is how it reaches
-//! all. In a large cluster, all members learn of a newcomer directly from its sponsor. Then gossip is only for members
-//! that missed that:
+//! all. In a large cluster, all members learn of a joining node directly from its contact node. Then gossip is only for
+//! members that missed that:
 //!
 //! ```text
-//!   a newcomer sends a datagram here ─▶ its record goes along with probes and answers, as often as usual
+//!   a joining node sends a datagram here ─▶ its record goes along with probes and answers, as often as usual
 //!   a member sends its record ────────▶ the record goes along with the next probe or answer, once
 //!   all other news ───────────────────▶ datagrams of gossip, until it was repeated often enough
 //! ```
@@ -23,7 +23,7 @@ use crate::wire;
 /// Whether there is news to gossip about.
 #[derive(Debug, Default)]
 pub(super) struct PendingGossipTracker {
-    /// Whether all members learn of newcomers directly.
+    /// Whether all members learn of joining nodes directly.
     pub(super) has_direct_joins: bool,
     /// Whether the records that are being applied cause no gossip.
     pub(super) is_suppressed: bool,
@@ -41,8 +41,8 @@ impl PendingGossipTracker {
 }
 
 impl Swim {
-    /// Sets whether all members learn of newcomers directly from their sponsors.
-    pub fn set_sponsors_announce_joins(&mut self, is_direct: bool) {
+    /// Sets whether all members learn of joining nodes directly from their contact nodes.
+    pub fn set_contact_nodes_announce_joins(&mut self, is_direct: bool) {
         self.gossip_gate.has_direct_joins = is_direct;
     }
 
@@ -51,9 +51,9 @@ impl Swim {
         self.gossip_gate.has_news = false;
     }
 
-    /// Whether a record that `foca` applied is the first of a node that has a sponsor, or will soon have one. A member
-    /// that returns, or that was found Down, has none.
-    pub(super) fn is_announced_by_sponsor(&self, member: &Member<Identity>) -> bool {
+    /// Whether a record that `foca` applied is the first of a node that has a contact node, or will soon have one. A
+    /// member that returns, or that was found Down, has none.
+    pub(super) fn is_announced_by_contact_node(&self, member: &Member<Identity>) -> bool {
         self.gossip_gate.has_direct_joins
             && member.state() == State::Alive
             && member.id().renewal == 0

@@ -21,8 +21,8 @@
 //! ```
 //!
 //! A record of a later process at the address of a live member says that the live member is gone. It is
-//! checked too: the process at that address is pinged, and answers for itself. Only the record that the sponsor of the
-//! later process pushes is applied at once.
+//! checked too: the process at that address is pinged, and answers for itself. Only the record that the contact node of
+//! the later process pushes is applied at once.
 //!
 //! Crashes are still detected as fast as without these rules. If a host fails silently, all members learn of the
 //! suspicion before it is found Down, and each of them pings the suspect shortly before its time to refute is over.
@@ -209,12 +209,12 @@ impl Swim {
         }
     }
 
-    /// Applies the list of the sponsor at a node that joins. The other members know these records, so they cause no
-    /// gossip.
-    pub fn on_join_push_pull(&mut self, now: Instant, sponsor: ReplicaId, records: Option<Vec<MemberRecord>>) {
-        let records = self.filter_push_pull_records(now, sponsor, records);
+    /// Applies the list of the contact node at a node that joins. The other members know these records, so they cause
+    /// no gossip.
+    pub fn on_join_push_pull(&mut self, now: Instant, contact_node: ReplicaId, records: Option<Vec<MemberRecord>>) {
+        let records = self.filter_push_pull_records(now, contact_node, records);
         if !records.is_empty() {
-            self.apply_without_gossip(now, sponsor, records);
+            self.apply_without_gossip(now, contact_node, records);
         }
     }
 

@@ -24,7 +24,7 @@ impl Swim {
         self.detect_own_identity_renewal(&mut changes);
         let Identity { address: own, replica, .. } = *self.identity();
         let applied = std::mem::take(&mut self.codec.observations().applied);
-        let is_news = applied.iter().any(|member| !self.is_announced_by_sponsor(member));
+        let is_news = applied.iter().any(|member| !self.is_announced_by_contact_node(member));
         let gossips = self.gossip_gate.update(is_news, self.foca.updates_backlog());
         // Records with this node's own replica id at another address are about an address that this node has left.
         let is_other = |member: &Member<Identity>| member.id().address != own && member.id().replica != replica;

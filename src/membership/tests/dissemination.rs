@@ -29,8 +29,9 @@ fn news_that_reaches_all_members_directly_costs_no_gossip() {
     assert!(gossiped >= idle + 5 * 29, "{gossiped} instead of {idle}");
 }
 
-/// When all of 30 nodes know a newcomer that announces itself to one of them, if its sponsor tells no other node.
-fn time_until_newcomer_is_known(is_direct: bool) -> Duration {
+/// When all of 30 nodes know a joining node that announces itself to one of them, if its contact node tells no other
+/// node.
+fn time_until_joiner_is_known(is_direct: bool) -> Duration {
     let timing = SwimTiming::lan();
     let mut network = Network::new(31, &timing, 1);
     for node in 1..30 {
@@ -41,18 +42,18 @@ fn time_until_newcomer_is_known(is_direct: bool) -> Duration {
     (1..30).for_each(|node| network.push_pull(node, 0));
     network.run_for(Duration::from_secs(20));
     for node in 0..30 {
-        network.with_node(node, |swim, _| swim.set_sponsors_announce_joins(is_direct));
+        network.with_node(node, |swim, _| swim.set_contact_nodes_announce_joins(is_direct));
     }
     network.with_node(30, |swim, now| swim.announce(now, identity(7).address));
-    let newcomer = identity(30).replica;
+    let joiner = identity(30).replica;
     network
-        .run_until(Duration::from_secs(10), |network| (0..30).all(|node| network.swim(node).member(newcomer).is_some()))
+        .run_until(Duration::from_secs(10), |network| (0..30).all(|node| network.swim(node).member(joiner).is_some()))
 }
 
 #[cfg(feature = "slow-tests")]
 #[test]
-fn a_newcomer_without_a_sponsor_becomes_known_a_little_later() {
-    let [direct, gossiped] = [true, false].map(time_until_newcomer_is_known);
+fn a_joiner_without_a_contact_node_becomes_known_a_little_later() {
+    let [direct, gossiped] = [true, false].map(time_until_joiner_is_known);
     println!("{direct:?} instead of {gossiped:?}");
     assert!(direct < gossiped + 3 * SwimTiming::lan().probe_period);
 }

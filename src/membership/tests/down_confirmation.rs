@@ -254,7 +254,7 @@ fn a_member_that_was_missing_or_renewed_counts_as_away() {
     let plain = record(ACCUSER, SwimState::Alive);
     let renewed =
         MemberRecord { identity: Identity { renewal: 1, ..identity(ACCUSER) }, ..record(ACCUSER, SwimState::Alive) };
-    assert_eq!(accuse(&|_| (), plain.clone()), SwimState::Down, "a newcomer, or a member since ever");
+    assert_eq!(accuse(&|_| (), plain.clone()), SwimState::Down, "a joining node, or a member since ever");
     assert_eq!(
         accuse(&|swim| swim.mark_member_long_unheard(at_ms(1_000), replica(ACCUSER)), plain),
         SwimState::Suspect

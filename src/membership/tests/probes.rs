@@ -104,8 +104,8 @@ fn a_ping_is_compact_only_after_an_ack_in_time() {
 fn a_change_of_the_member_list_makes_probes_full() {
     let mut pair = Pair::new();
     let ping = pair.next_ping();
-    let newcomer = Swim::new(identity(2), &SwimTiming::lan(), 1);
-    pair.larry.apply_records(pair.now, newcomer.member_records());
+    let joiner = Swim::new(identity(2), &SwimTiming::lan(), 1);
+    pair.larry.apply_records(pair.now, joiner.member_records());
     assert_eq!(pair.compact(&ping), None);
 }
 

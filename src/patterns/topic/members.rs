@@ -14,7 +14,7 @@ use crate::util::sorted_map::SortedMap;
 /// With more links to former members than this, those links are forgotten.
 const MAX_LINKS_TO_FORMER_MEMBERS: usize = 4_096;
 
-/// The interest of a newcomer may be known before the newcomer is. After this many probes it counts as gone.
+/// The interest of a joining node may be known before the joining node is. After this many probes it counts as gone.
 const MAX_PROBES_OF_STRANGER: u32 = 50;
 
 impl TopicHubState {

@@ -82,7 +82,7 @@ fn a_reflected_datagram_is_refused() {
 }
 
 #[test]
-fn a_replayed_handshake_is_answered_once_and_keeps_no_newcomer_out() {
+fn a_replayed_handshake_is_answered_once_and_keeps_no_joiner_out() {
     let mut net = EndpointNetwork::connected();
     let handshake_packet = net.capture_datagram(LARRY, UNUSED_ADDRESS);
     (0..10_000).for_each(|_| assert!(!net.inject(UNUSED_ADDRESS, GARY, &handshake_packet)));

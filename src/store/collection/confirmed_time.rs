@@ -27,8 +27,8 @@ impl Store {
         self.lock().confirmed_time()
     }
 
-    /// While members are absent: the report that passes the confirmed time on to newcomers. Send it after `own`, the
-    /// latest [`report`](Self::report). A receiver with another roster then drops it, as it has the same version.
+    /// While members are absent: the report that passes the confirmed time on to joining nodes. Send it after `own`,
+    /// the latest [`report`](Self::report). A receiver with another roster then drops it, as it has the same version.
     pub fn confirmed_time_report(&self, own: StabilityReport) -> Option<StabilityReport> {
         let core = self.lock();
         if core.stability.absent().is_empty() {

@@ -57,7 +57,7 @@ impl Store {
         log.bytes = 0;
         log.due = CommitDue::Never;
         let has_list = std::mem::take(&mut log.list.is_changed) || replaces_all;
-        log.list.is_committing_newcomer = std::mem::take(&mut log.list.has_newcomer);
+        log.list.is_committing_joiner = std::mem::take(&mut log.list.has_joiner);
         let disk_list = (has_list && core.is_replicated).then(|| self.disk_list_records());
         let mut shards: Vec<(TableName, Arc<Shard>)> = Vec::new();
         for table in if replaces_all || !new_tables.is_empty() { self.all_tables() } else { Vec::new() } {

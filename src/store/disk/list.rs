@@ -16,11 +16,11 @@ impl Store {
 
     /// The number of commits so far, if this replica has a disk that works, and that lacks a disk which another member
     /// has added to the list.
-    pub(crate) fn commits_if_newcomer_is_unstored(&self) -> Option<u64> {
+    pub(crate) fn commits_if_joiner_is_unstored(&self) -> Option<u64> {
         self.journaled_read(|| {
             let core = self.lock();
             let list = &core.disk_log.as_ref()?.list;
-            list.lacks_newcomer().then_some(list.commits)
+            list.lacks_joiner().then_some(list.commits)
         })
     }
 
@@ -29,12 +29,12 @@ impl Store {
     pub(crate) fn on_commit_ended(&self, is_stored: bool) {
         let mut core = self.lock();
         let Some(log) = &mut core.disk_log else { return };
-        let lacked_newcomer = log.list.lacks_newcomer();
-        log.list.is_committing_newcomer = false;
+        let lacked_joiner = log.list.lacks_joiner();
+        log.list.is_committing_joiner = false;
         log.list.commits += 1;
         log.list.has_commit_failed = !is_stored;
         drop(core);
-        if lacked_newcomer {
+        if lacked_joiner {
             self.wake_engine();
         }
     }

@@ -1,9 +1,10 @@
-//! A restart is a join with a past: merges the rows of a disk into a store that holds those of its sponsor, if any.
+//! A restart is a join with a past: merges the rows of a disk into a store that holds those of its contact node, if
+//! any.
 //!
 //! | A row is | Its dot is known to the other side | Its dot is unknown there |
 //! |---|---|---|
 //! | only on the disk | it was removed: dropped | merged by rank |
-//! | only at the sponsor | it was removed here: removed again | kept |
+//! | only at the contact node | it was removed here: removed again | kept |
 //!
 //! Rows keep their dots and ranks, so that the next disk that joins can be judged in the same way. The context of the
 //! disk also covers tables in memory, whose rows are lost here. It joins the store's context only when no member can
@@ -55,7 +56,7 @@ pub struct Restore {
     /// The names of the durable tables on the disk.
     tables: BTreeSet<RowKey>,
     has_begun: bool,
-    /// The shards of the sponsor that are not compared yet, without the rows that the disk has shown to hold too.
+    /// The shards of the contact node that are not compared yet, without the rows that the disk has shown to hold too.
     pulled: BTreeMap<TableName, Vec<Arc<Shard>>>,
     /// The context of the disk, if it has writes that the store did not know.
     news: CausalContext,
@@ -85,7 +86,7 @@ impl Restore {
         self.rows.sort_by_key_hash();
     }
 
-    /// Lets the rows of a sponsor share their memory with equal rows of the disk. Their content stays.
+    /// Lets the rows of a contact node share their memory with equal rows of the disk. Their content stays.
     pub fn deduplicate(&self, pulled: &mut [Row]) {
         self.rows.deduplicate(pulled);
     }
@@ -110,8 +111,8 @@ impl Restore {
 
     /// Whether the disk has stored this row or its removal.
     ///
-    /// A sponsor may know all writes of the disk and still hold a row that the disk has removed: an island learns the
-    /// context of another before a bucket repair removes such rows.
+    /// A contact node may know all writes of the disk and still hold a row that the disk has removed: an island learns
+    /// the context of another before a bucket repair removes such rows.
     fn has_stored(&self, row: &Row) -> bool {
         self.checkpoint.as_ref().is_some_and(|checkpoint| checkpoint.context.contains(row.entry.dot))
             && optional_table(&row.table, &row.key).is_none_or(|name| self.tables.contains(name))
@@ -288,7 +289,7 @@ impl Store {
         }
     }
 
-    /// Removes the rows of the sponsor that this replica had removed, and logs the others that the disk lacks.
+    /// Removes the rows of the contact node that this replica had removed, and logs the others that the disk lacks.
     fn compare_pulled_rows(
         &self,
         core: &mut StoreState,

@@ -7,14 +7,14 @@ use crate::crdt::Dot;
 use crate::store::Store;
 use crate::store::state::core::StoreState;
 
-/// Maximum number of deferred dots beyond two for each held row. Only a sponsor that repeats rows gets there.
+/// Maximum number of deferred dots beyond two for each held row. Only a contact node that repeats rows gets there.
 pub(in crate::store) const MAX_SURPLUS_DEFERRED_DOTS: usize = 4_096;
 
 #[doc(hidden)]
 impl Store {
-    /// Adds the dots of the rows of a [first pull](Self::merge_first_pull) to the context. Call this after the
-    /// sponsor's context is joined. That usually has all of them, but it may be truncated.
-    pub fn finish_first_pull(&self) {
+    /// Adds the dots of the rows of a [initial sync](Self::merge_initial_sync) to the context. Call this after the
+    /// contact node's context is joined. That usually has all of them, but it may be truncated.
+    pub fn finish_initial_sync(&self) {
         self.lock().add_deferred_dots();
     }
 

@@ -46,9 +46,9 @@ impl Store {
         self.merge_unseen_rows(now, rows, |core, row, _| core.add_row_dots(row))
     }
 
-    /// As [`merge`](Self::merge), for the first pull of a newcomer. No dot becomes known before
-    /// [`finish_first_pull`](Self::finish_first_pull), and none at all after [`start_over`](Self::start_over).
-    pub fn merge_first_pull(&self, now: Now, rows: Vec<Row>) -> MergeOutcome {
+    /// As [`merge`](Self::merge), for the initial sync of a joining node. No dot becomes known before
+    /// [`finish_initial_sync`](Self::finish_initial_sync), and none at all after [`start_over`](Self::start_over).
+    pub fn merge_initial_sync(&self, now: Now, rows: Vec<Row>) -> MergeOutcome {
         let is_new = |core: &mut StoreState, row: &Row, _| {
             let is_new = !core.context.contains(row.entry.dot);
             core.defer_dots(row.replaced_dots().chain([row.entry.dot]));

@@ -14,14 +14,14 @@
 //! 2. This replica has every write of `m` that is stamped up to `c`, and `m` has promised to make no further one.
 //!
 //! Take a tombstone up to the confirmed time. By the first fact every member has it, so none holds a row that it
-//! removed, and none learns its dot without it. That includes a newcomer that is unknown here: its sponsor had the
-//! roster of this replica when it reported, so it served its snapshot later. By the second fact, a write of a member
-//! that the tombstone outranks is known here, and is dropped if it is still in flight. Only an evicted replica can lack
-//! the tombstone, as with stable time, and it returns as an island.
+//! removed, and none learns its dot without it. That includes a joining node that is unknown here: its contact node had
+//! the roster of this replica when it reported, so it served its snapshot later. By the second fact, a write of a
+//! member that the tombstone outranks is known here, and is dropped if it is still in flight. Only an evicted replica
+//! can lack the tombstone, as with stable time, and it returns as an island.
 //!
-//! A newcomer has no note of its own for a member that was absent before it joined, so it inherits the confirmed time
-//! of a member that is present. Both facts carry over up to the time that both cover, if both have the same roster and
-//! the same context for absent and departed authors: they then know the same writes up to that time.
+//! A joining node has no note of its own for a member that was absent before it joined, so it inherits the confirmed
+//! time of a member that is present. Both facts carry over up to the time that both cover, if both have the same roster
+//! and the same context for absent and departed authors: they then know the same writes up to that time.
 
 use std::sync::Arc;
 

@@ -105,15 +105,15 @@ pub(in crate::store) enum RestorePhase {
 pub(in crate::store) struct DiskListProgress {
     pub(in crate::store) is_changed: bool,
     /// Whether another member has added a disk since the last commit began.
-    pub(in crate::store) has_newcomer: bool,
-    pub(in crate::store) is_committing_newcomer: bool,
+    pub(in crate::store) has_joiner: bool,
+    pub(in crate::store) is_committing_joiner: bool,
     pub(in crate::store) has_commit_failed: bool,
     pub(in crate::store) commits: u64,
 }
 
 impl DiskListProgress {
-    pub(in crate::store) fn lacks_newcomer(&self) -> bool {
-        (self.has_newcomer || self.is_committing_newcomer) && !self.has_commit_failed
+    pub(in crate::store) fn lacks_joiner(&self) -> bool {
+        (self.has_joiner || self.is_committing_joiner) && !self.has_commit_failed
     }
 }
 
@@ -178,10 +178,10 @@ impl DiskLog {
         }
     }
 
-    pub(in crate::store) fn on_list_changed(&mut self, is_newcomer: bool) {
+    pub(in crate::store) fn on_list_changed(&mut self, is_joiner: bool) {
         if self.phase == RestorePhase::Done {
             self.list.is_changed = true;
-            self.list.has_newcomer |= is_newcomer;
+            self.list.has_joiner |= is_joiner;
             self.mark_due();
         }
     }

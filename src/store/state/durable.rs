@@ -104,7 +104,7 @@ impl Row {
         [DURABLE_TABLES, FORGOTTEN_AUTHORS, RESTORED_CONTEXTS].contains(&self.table.as_str())
     }
 
-    /// Whether the author of this row has merged a disk with writes that its sponsor did not know.
+    /// Whether the author of this row has merged a disk with writes that its contact node did not know.
     pub(crate) fn announces_restored_disk(&self) -> bool {
         self.table.as_str() == RESTORED_CONTEXTS && !self.entry.is_tombstone()
     }

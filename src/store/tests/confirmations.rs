@@ -86,7 +86,7 @@ fn an_absent_member_confirms_nothing_while_it_lacks_a_write_of_another_absent_on
 }
 
 #[test]
-fn a_newcomer_collects_what_the_others_collect_and_no_more() {
+fn a_joiner_collects_what_the_others_collect_and_no_more() {
     let ([one, two, _], four) = (two_absences(), store(4));
     [&one, &four].iter().for_each(|store| store.set_roster(&members(4), 4));
     meet(&[&one, &four], &[2, 3], 7_000);
@@ -119,17 +119,17 @@ fn rows_are_adopted_and_authors_forgotten_while_some_member_is_always_absent() {
     let one = store(1);
     let mut failed = store(2);
     for next in 3..12 {
-        let (ms, newcomer) = (next * 100_000, store(next));
-        set_roster(&[&one, &newcomer], &[1, next - 1, next]);
-        put(&newcomer, ms, &next.to_string(), "in");
+        let (ms, joiner) = (next * 100_000, store(next));
+        set_roster(&[&one, &joiner], &[1, next - 1, next]);
+        put(&joiner, ms, &next.to_string(), "in");
         run_repair_session(at_ms(ms), &one, &failed);
-        meet(&[&one, &newcomer], &[next - 1], ms);
+        meet(&[&one, &joiner], &[next - 1], ms);
         one.tend_departed(at_ms(ms + 10), 1);
-        meet(&[&one, &newcomer], &[next - 1], ms + 20);
+        meet(&[&one, &joiner], &[next - 1], ms + 20);
         one.forget_departed();
-        newcomer.forget_departed();
+        joiner.forget_departed();
         assert_eq!(one.stable_time(), None);
-        failed = newcomer;
+        failed = joiner;
     }
     let stats = one.stats();
     assert!(stats.adopted >= 4 && stats.departed <= 4, "{stats:?}");

@@ -21,7 +21,7 @@ fn a_lone_replica_queues_only_system_rows() {
     assert_eq!(
         store.snapshot_for_repair(&CausalContext::new()).max_remaining_rows(),
         3,
-        "a newcomer receives all rows"
+        "a joining node receives all rows"
     );
 }
 

@@ -1,6 +1,6 @@
 //! Tests of the store, one file per subject, and their common helpers.
 
-mod first_pull;
+mod initial_sync;
 mod local_writes;
 mod merge_laws;
 mod restored_contexts;

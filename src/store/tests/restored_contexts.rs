@@ -39,20 +39,20 @@ fn a_disk_has_lost_no_write_that_it_never_knew() {
 }
 
 #[test]
-fn a_disk_and_a_sponsor_that_gave_one_dot_to_two_rows_keep_both() {
-    let sponsor = store(3);
-    sponsor.declare_durable(at_ms(100), "cars");
+fn a_disk_and_a_contact_node_that_gave_one_dot_to_two_rows_keep_both() {
+    let contact_node = store(3);
+    contact_node.declare_durable(at_ms(100), "cars");
     let mut disk = Restore::default();
-    disk.add_rows(all_rows(&sponsor));
+    disk.add_rows(all_rows(&contact_node));
     disk.add_rows(vec![row(&cars_table(), b"after the reset", entry(2, 1, 600, Some("red")))]);
     disk.finish_loading(|_| Vec::new());
-    sponsor.merge(at_ms(500), vec![row(&cars_table(), b"before", entry(2, 1, 500, Some("blue")))]);
+    contact_node.merge(at_ms(500), vec![row(&cars_table(), b"before", entry(2, 1, 500, Some("blue")))]);
     let stamp = Stamp::from_millis(1_000);
-    let context = sponsor.context();
+    let context = contact_node.context();
     disk.checkpoint = Some(Checkpoint { replica: replica_id(2), context, floor: stamp, stamp, addresses: Vec::new() });
-    let newcomer = Arc::new(Store::new(StoreConfig::new(replica_id(1), 77)));
-    run_repair_session(at_ms(2_000), &newcomer, &sponsor);
-    newcomer.raise_gc_floor(stamp);
-    assert!(newcomer.restore(at_ms(2_000), &mut disk));
-    assert_eq!(newcomer.table(&cars_table()).len(), 2);
+    let joiner = Arc::new(Store::new(StoreConfig::new(replica_id(1), 77)));
+    run_repair_session(at_ms(2_000), &joiner, &contact_node);
+    joiner.raise_gc_floor(stamp);
+    assert!(joiner.restore(at_ms(2_000), &mut disk));
+    assert_eq!(joiner.table(&cars_table()).len(), 2);
 }

@@ -201,8 +201,8 @@ impl StoreTransaction<'_> {
         self.core.confirmed_time().is_some_and(|stable| stamp <= stable)
     }
 
-    /// Whether tombstones were collected beyond this stamp. A newcomer knows that from its sponsor or its disk, before
-    /// it has a stable time of its own.
+    /// Whether tombstones were collected beyond this stamp. A joining node knows that from its contact node or its
+    /// disk, before it has a stable time of its own.
     pub(crate) fn is_collected_past(&self, stamp: Stamp) -> bool {
         stamp < self.core.gc_floor
     }

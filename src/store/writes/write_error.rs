@@ -7,7 +7,7 @@ use crate::util::text::Escaped;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StoreWriteError {
-    /// The node is not ready: it has not finished its first pull.
+    /// The node is not ready: it has not finished its initial sync.
     #[error("this node is not ready to write; wait until the node is ready")]
     NotReady,
     /// The node has left or is about to leave, so no other node would keep the write.

@@ -3,7 +3,7 @@
 //! So it is enough to compare the digests of causal contexts: nodes with equal contexts have nothing to repair. There
 //! is one exception: if parts of a cluster evicted each other from the roster, one part may have collected rows that
 //! the other still holds. Bucket repair exists for that case only.
-//! A newcomer is not compared during its first pull, which adds all dots at the end.
+//! A joining node is not compared during its initial sync, which adds all dots at the end.
 
 use super::{Invariant, InvariantResult, ObservedCluster, TrialGroundTruth};
 use crate::testkit::NodeIndex;

@@ -3,7 +3,7 @@
 //!
 //! Each start is checked against the voters that the simulator has counted. The number of instances is right only from
 //! convergence plus the stop grace on. Before that, a side may not know yet that it is cut off. Two sides with
-//! different rosters may both have the majority: each side admitted its own newcomers, or evicted the other side.
+//! different rosters may both have the majority: each side admitted its own joining nodes, or evicted the other side.
 
 use std::collections::BTreeMap;
 

@@ -68,7 +68,7 @@ fn count_surplus_instances(cluster: ObservedCluster<'_>, nodes: &[NodeIndex], ro
         let claims = oracle.input.claims_on_role(role).iter();
         let yielding = claims.filter(|holding| matches!(holding.claim.state, ClaimState::Yielding { .. })).count();
         let instances = match oracle.spec(role) {
-            Some(spec) if has_newcomer(cluster, order[0]) => oracle.permitted_instances(spec),
+            Some(spec) if has_joiner(cluster, order[0]) => oracle.permitted_instances(spec),
             Some(spec) => oracle.expected_instances(spec),
             None => 0,
         };
@@ -78,7 +78,7 @@ fn count_surplus_instances(cluster: ObservedCluster<'_>, nodes: &[NodeIndex], ro
 }
 
 /// Whether a process in the roster of this node still joins. Unlike a node of another island, it keeps a majority.
-fn has_newcomer(cluster: ObservedCluster<'_>, node: NodeIndex) -> bool {
+fn has_joiner(cluster: ObservedCluster<'_>, node: NodeIndex) -> bool {
     let simulation = cluster.simulation;
     let Some(engine) = simulation.engine(node) else { return false };
     simulation.alive().into_iter().any(|other| {

@@ -6,7 +6,7 @@ use crate::testkit::{Delay, NetworkRule};
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// The number of members before a newcomer joins.
+/// The number of members before a joining node joins.
 const MEMBERS: u64 = 24;
 
 /// A node of a cluster that is large, and whose members forward rows.
@@ -61,38 +61,38 @@ fn members_that_forward_rows_forward_no_reports() {
 
 #[cfg(feature = "slow-tests")]
 #[test]
-fn a_newcomer_to_a_large_cluster_opens_few_streams() {
+fn a_joiner_to_a_large_cluster_opens_few_streams() {
     let mut simulation = cluster_at_rest(forwarding_node);
     drop(join(&mut simulation));
-    let newcomer = *simulation.nodes().last().unwrap();
-    simulation.feed_engine(newcomer.0, Input::Command(Command::Vitals { request: RequestId(1) }));
-    let Some((_, Reply::Vitals(vitals))) = simulation.replies(newcomer).last() else { panic!("no vitals") };
-    // One to its sponsor, three to the members that it watches, and one before it knows them all.
+    let joiner = *simulation.nodes().last().unwrap();
+    simulation.feed_engine(joiner.0, Input::Command(Command::Vitals { request: RequestId(1) }));
+    let Some((_, Reply::Vitals(vitals))) = simulation.replies(joiner).last() else { panic!("no vitals") };
+    // One to its contact node, three to the members that it watches, and one before it knows them all.
     assert!(vitals.tally.streams_connected <= 5, "{}", vitals.tally.streams_connected);
 }
 
 #[cfg(feature = "slow-tests")]
 #[test]
-fn a_newcomer_in_a_burst_pulls_the_first_rows_that_it_missed() {
+fn a_joiner_in_a_burst_pulls_the_first_rows_that_it_missed() {
     for is_lost in [false, true] {
         let mut simulation = cluster_at_rest(|number| NodeOptions::named(&format!("n{number}")));
-        let mut newcomers = Vec::new();
+        let mut joiners = Vec::new();
         let mut cut = None;
         // The burst lasts, so that no digest shows the loss.
         for number in 0..26 {
-            newcomers.push(simulation.add(NodeOptions::named(&format!("new{number}"))));
+            joiners.push(simulation.add(NodeOptions::named(&format!("new{number}"))));
             if is_lost && number == 5 {
-                let admitted = simulation.roster_len(newcomers[4]) + 1;
-                simulation.run_until(SECOND, |all| all.roster_len(newcomers[4]) == admitted).unwrap();
-                let rule = NetworkRule::no_datagrams().to(&newcomers[4..5]);
+                let admitted = simulation.roster_len(joiners[4]) + 1;
+                simulation.run_until(SECOND, |all| all.roster_len(joiners[4]) == admitted).unwrap();
+                let rule = NetworkRule::no_datagrams().to(&joiners[4..5]);
                 cut = Some(simulation.network().add(rule));
             }
             simulation.run_for(SECOND / 10);
             drop(cut.take());
         }
-        let author = simulation.store(newcomers[5]).replica();
-        assert!(simulation.store(newcomers[4]).base_of(author) > 0, "{is_lost}");
-        assert_eq!(simulation.engine(newcomers[4]).unwrap().stats().pulls > 0, is_lost);
+        let author = simulation.store(joiners[5]).replica();
+        assert!(simulation.store(joiners[4]).base_of(author) > 0, "{is_lost}");
+        assert_eq!(simulation.engine(joiners[4]).unwrap().stats().pulls > 0, is_lost);
     }
 }
 
@@ -121,7 +121,7 @@ fn a_caller_that_waits_asks_no_member_before_they_agree() {
 
 #[cfg(feature = "slow-tests")]
 #[test]
-fn a_newcomer_in_a_burst_sends_no_declaration_to_hubs_if_a_member_lacks_the_feature() {
+fn a_joiner_in_a_burst_sends_no_declaration_to_hubs_if_a_member_lacks_the_feature() {
     let features = |number| if number == 7 { Features::NONE } else { Features::OURS };
     let mut simulation = cluster_at_rest(|number| NodeOptions::named(&format!("n{number}")).features(features(number)));
     for number in 0..6 {
@@ -134,15 +134,15 @@ fn a_newcomer_in_a_burst_sends_no_declaration_to_hubs_if_a_member_lacks_the_feat
 }
 
 #[test]
-fn a_newcomer_founds_no_cluster_for_a_while_beside_a_member_that_is_also_late_with_datagrams() {
+fn a_joiner_founds_no_cluster_for_a_while_beside_a_member_that_is_also_late_with_datagrams() {
     for (delay, founds_within) in [(1, 3..4), (50, 33..38)] {
         let mut simulation = Simulation::new(1);
         simulation.add(NodeOptions::named("seed"));
         simulation.run_until(SECOND, Simulation::all_converged).unwrap();
         simulation.network().add(NetworkRule::streams_unanswered()).keep();
         simulation.network().set_base_delay(Delay::Fixed(Duration::from_millis(delay)));
-        let newcomer = simulation.add(NodeOptions::named("newcomer"));
-        let took = simulation.run_until(60 * SECOND, |all| all.store(newcomer).is_open()).unwrap();
+        let joiner = simulation.add(NodeOptions::named("newcomer"));
+        let took = simulation.run_until(60 * SECOND, |all| all.store(joiner).is_open()).unwrap();
         assert!(founds_within.contains(&took.as_secs()), "{took:?} with a delay of {delay} ms");
     }
 }

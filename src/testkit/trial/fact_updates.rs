@@ -143,7 +143,7 @@ impl TrialRun {
     pub(super) fn mark_lost_writes(&mut self) -> Vec<Dot> {
         let alive = self.simulation.alive();
         let stores = alive.iter().map(|node| self.simulation.store(*node));
-        // Leave out newcomers: if its first pull breaks off, a newcomer forgets all rows and begins again.
+        // Leave out joining nodes: if its initial sync breaks off, a joining node forgets all rows and begins again.
         let others: Vec<_> = stores.filter(|store| store.is_open()).collect();
         self.history.mark_lost_writes(&others)
     }

@@ -43,7 +43,7 @@ fn a_pair_cut_since_the_last_tick_has_not_stayed_healthy() {
     assert!(trial_run.facts.pairs_healthy_since_tick.contains(&(one, other)));
 }
 
-/// If both attempts of a newcomer fall into short partitions, it could not reach the member all the time.
+/// If both attempts of a joining node fall into short partitions, it could not reach the member all the time.
 #[test]
 fn a_cut_between_two_ticks_is_a_disturbance() {
     let mut trial_run = TrialRun::new(&Trial::new(1).nodes(3).plan(Plan::Lossy));

@@ -54,7 +54,7 @@ fn a_pause_loses_nothing() {
         rules::host_and_witness_wake_together,
         rules::caller_of_the_frozen_host_gives_up,
         rules::host_is_frozen_within_a_call,
-        rules::newcomer_joins_the_replaced_host,
+        rules::joiner_joins_the_replaced_host,
     ]);
 }
 

@@ -57,7 +57,7 @@ fn a_watcher_has_an_entry_as_soon_as_the_node_holds_it() {
 }
 
 #[test]
-fn a_newcomer_lists_what_a_lone_node_has_tracked() {
+fn a_joiner_lists_what_a_lone_node_has_tracked() {
     TestCluster::run(1, |cluster| async move {
         let [larry] = nodes(&cluster, ["larry"]).await;
         let _entry = online(&larry).track("lobby", &1).unwrap();

@@ -38,7 +38,7 @@ fn the_entries_of_a_killed_node_are_gone_within_50_ms() {
         assert_eq!(lobby(&gary), [1]);
         let [harry] = nodes(&cluster, ["harry"]).await;
         linger(&harry, 60 * SECOND);
-        assert_eq!((rows(&cluster, "harry"), lobby(&harry)), (2, vec![1]), "a newcomer shows no dead node's entry");
+        assert_eq!((rows(&cluster, "harry"), lobby(&harry)), (2, vec![1]), "a joining node shows no dead node's entry");
     });
 }
 

@@ -17,76 +17,78 @@ fn distant(builder: Builder) -> Builder {
     builder.preset(Preset::Wan)
 }
 
-/// Starts a sponsor with this many bytes of rows, and then a newcomer. Returns the latter, and the number of rows.
+/// Starts a contact node with this many bytes of rows, and then a joining node. Returns the latter, and the number of
+/// rows.
 async fn begin_join(cluster: &TestCluster, preset: Preset, bytes: usize) -> (Cluster, usize) {
-    let sponsor = cluster.start("sponsor", move |builder| builder.preset(preset)).await.unwrap();
-    sponsor.wait_ready(LONG).await.unwrap();
-    let rows = write_burst(&sponsor, bytes);
+    let contact_node = cluster.start("sponsor", move |builder| builder.preset(preset)).await.unwrap();
+    contact_node.wait_ready(LONG).await.unwrap();
+    let rows = write_burst(&contact_node, bytes);
     (cluster.start("newcomer", move |builder| builder.preset(preset)).await.unwrap(), rows)
 }
 
 #[test]
 fn a_node_joins_over_64_kilobits() {
     TestCluster::run(1, |cluster| async move {
-        let (newcomer, rows) = begin_join(&cluster, Preset::Wan, 400_000).await;
+        let (joiner, rows) = begin_join(&cluster, Preset::Wan, 400_000).await;
         let _link = MODEM.attach(&cluster, "newcomer");
-        newcomer.wait_ready(LONG).await.unwrap();
-        assert_eq!(archive(&newcomer).len(), rows);
+        joiner.wait_ready(LONG).await.unwrap();
+        assert_eq!(archive(&joiner).len(), rows);
     });
 }
 
 #[test]
-fn a_node_that_leaves_during_its_first_pull_loses_no_row() {
+fn a_node_that_leaves_during_its_initial_sync_loses_no_row() {
     TestCluster::run(1, |cluster| async move {
-        let (newcomer, _) = begin_join(&cluster, Preset::Wan, 400_000).await;
+        let (joiner, _) = begin_join(&cluster, Preset::Wan, 400_000).await;
         let _link = MODEM.attach(&cluster, "newcomer");
         cluster.advance(Duration::from_secs(20)).await;
-        assert!(!newcomer.is_ready());
-        assert!(newcomer.leave().await.unwrap().is_empty());
+        assert!(!joiner.is_ready());
+        assert!(joiner.leave().await.unwrap().is_empty());
     });
 }
 
 #[test]
-fn a_first_pull_goes_on_although_it_starves_the_probes() {
+fn a_initial_sync_goes_on_although_it_starves_the_probes() {
     TestCluster::run(1, |cluster| async move {
-        let (newcomer, rows) = begin_join(&cluster, Preset::Wan, 400_000).await;
+        let (joiner, rows) = begin_join(&cluster, Preset::Wan, 400_000).await;
         let _link = cluster.network().add(NetworkRule::congested(MODEM.bytes_per_second, 8_000));
-        newcomer.wait_ready(LONG).await.unwrap();
-        assert_eq!(archive(&newcomer).len(), rows);
+        joiner.wait_ready(LONG).await.unwrap();
+        assert_eq!(archive(&joiner).len(), rows);
         cluster.settle_within(2 * LONG).await.unwrap();
     });
 }
 
-/// Lets something happen during a first pull. Returns when the newcomer was ready, and whether it had all rows then.
-fn break_first_pull(fault: impl AsyncFnOnce(&TestCluster) + 'static) -> (Duration, bool) {
+/// Lets something happen during an initial sync. Returns when the joining node was ready, and whether it had all rows
+/// then.
+fn break_initial_sync(fault: impl AsyncFnOnce(&TestCluster) + 'static) -> (Duration, bool) {
     TestCluster::run(1, |cluster| async move {
-        let (newcomer, rows) = begin_join(&cluster, Preset::Lan, 1_500_000).await;
+        let (joiner, rows) = begin_join(&cluster, Preset::Lan, 1_500_000).await;
         let _link = ThinLink { round_trip: SECOND / 100, ..ONE_MEGABIT }.attach(&cluster, "newcomer");
         cluster.advance(SECOND).await;
         let began = cluster.elapsed();
         let ready = async {
-            newcomer.wait_ready(2 * LONG).await.unwrap();
-            (cluster.elapsed() - began, archive(&newcomer).len() == rows)
+            joiner.wait_ready(2 * LONG).await.unwrap();
+            (cluster.elapsed() - began, archive(&joiner).len() == rows)
         };
         tokio::join!(ready, fault(&cluster)).0
     })
 }
 
 #[test]
-fn a_newcomer_keeps_trying_while_its_sponsor_may_be_alive() {
-    let (_, has_all_rows) = break_first_pull(async |cluster| {
+fn a_joiner_keeps_trying_while_its_contact_node_may_be_alive() {
+    let (_, has_all_rows) = break_initial_sync(async |cluster| {
         let _dropout = cluster.partition(&[&["newcomer"]]);
         cluster.advance(30 * SECOND).await;
     });
     assert!(has_all_rows);
-    let (waited, _) = break_first_pull(async |cluster| cluster.unplug("sponsor"));
+    let (waited, _) = break_initial_sync(async |cluster| cluster.unplug("sponsor"));
     assert!((LONG..LONG + 15 * SECOND).contains(&waited), "{waited:?}");
 }
 
 #[test]
-fn a_newcomer_does_not_wait_for_a_sponsor_that_has_ended() {
-    let (after_crash, _) = break_first_pull(async |cluster| cluster.crash("sponsor"));
-    let (after_restart, _) = break_first_pull(async |cluster| {
+fn a_joiner_does_not_wait_for_a_contact_node_that_has_ended() {
+    let (after_crash, _) = break_initial_sync(async |cluster| cluster.crash("sponsor"));
+    let (after_restart, _) = break_initial_sync(async |cluster| {
         cluster.unplug("sponsor");
         cluster.advance(2 * SECOND).await;
         cluster.restart("sponsor").await.unwrap();

@@ -317,7 +317,7 @@ fn the_disk_of_a_minority_does_not_stop_a_running_majority_of_members() {
 }
 
 #[test]
-fn a_stuck_disk_holds_up_a_newcomer_briefly_and_a_failed_one_not_at_all() {
+fn a_stuck_disk_holds_up_a_joiner_briefly_and_a_failed_one_not_at_all() {
     for (fault, limit, warnings) in [(DiskFault::Stuck, 2 * SECOND, 1), (DiskFault::Full, SECOND / 2, 0)] {
         at_site(Site::patient, async |site| {
             site.caller("a").data_dir("/data").start().await.unwrap();

@@ -106,7 +106,7 @@ fn a_publisher_that_was_cut_off_during_ready_reports_what_it_skipped() {
 }
 
 #[test]
-fn a_newcomer_reports_only_what_it_published_before_its_join() {
+fn a_joiner_reports_only_what_it_published_before_its_join() {
     TestCluster::run_seeds(sample(0..3), |cluster| async move {
         let [_, gary, _] = start_three(&cluster, |builder| builder).await;
         let mut early = subscribed(&numbers(&gary)).await;

@@ -138,7 +138,7 @@ impl Nodes {
         self.wait_until_all("views, rows and roles agree", agrees).await;
     }
 
-    /// The view is the same, earlier rows are intact, new ones get through, a newcomer joins, and all converge.
+    /// The view is the same, earlier rows are intact, new ones get through, a joining node joins, and all converge.
     pub(super) async fn assert_healthy(&mut self) {
         self.write_and_replicate().await;
         self.wait_converged().await;

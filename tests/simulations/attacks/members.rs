@@ -128,7 +128,7 @@ fn forged_members_keep_a_role_from_its_majority_only_for_a_minute() {
 }
 
 /// Former members were forgotten only when all members knew of them, and a Down member does not. From 16,384 entries
-/// on, no newcomer could decode the roster. Here the newcomer gets it in seven parts or more.
+/// on, no joining node could decode the roster. Here the joining node gets it in seven parts or more.
 #[test]
 fn many_process_starts_beside_a_down_member_leave_a_bounded_roster() {
     let mut simulation = Simulation::new(1);
@@ -139,7 +139,7 @@ fn many_process_starts_beside_a_down_member_leave_a_bounded_roster() {
     // harry has not reported under the roster with barry, so there is no stable time any more.
     let barry = simulation.add(NodeOptions::named("barry"));
     simulation.run_for(70 * SECOND);
-    // Whole processes would take minutes. This is what a sponsor tells of each: it was admitted, and has left.
+    // Whole processes would take minutes. This is what a contact node tells of each: it was admitted, and has left.
     let left = |number: u64| {
         let replica = ReplicaId(1_000 + number);
         entry(replica, &format!("n{number}"), 2, NodeNamePrecedence::for_first_holder(replica, Stamp(number)))
@@ -157,7 +157,7 @@ fn many_process_starts_beside_a_down_member_leave_a_bounded_roster() {
         simulation.restart(barry);
         simulation.run_until(20 * SECOND, |now| now.converged(&[larry, gary, barry])).unwrap();
     }
-    assert!(remembered(&simulation, barry) > 3_000, "the newcomer got only a part");
+    assert!(remembered(&simulation, barry) > 3_000, "the joining node got only a part");
     simulation.run_for(70 * SECOND);
     for node in [larry, gary] {
         assert_eq!(remembered(&simulation, node), 4 + 1_024, "forgetting waits for harry");

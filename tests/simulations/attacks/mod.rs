@@ -1,6 +1,6 @@
 //! Attacks by a sender without a key: it knows the format of datagrams, the name of the cluster and the ids of its
 //! members. After each attack the cluster is as before: the same views and digests, nothing more is stored, and
-//! newcomers join.
+//! joining nodes join.
 
 mod members;
 mod rows;
@@ -54,7 +54,7 @@ fn retained_state(simulation: &Simulation, node: NodeIndex) -> (usize, u64, usiz
     (tables, store.stats().live, simulation.engine(node).map_or(0, |engine| engine.remembered()))
 }
 
-/// Runs an attack, and requires that the cluster is as before within a minute, and that a newcomer joins.
+/// Runs an attack, and requires that the cluster is as before within a minute, and that a joining node joins.
 fn assert_survives(forgets: Duration, attack: impl Fn(&mut Simulation, [NodeIndex; 3])) {
     for seed in 0..5 {
         let (mut simulation, nodes) = cluster(seed, forgets);

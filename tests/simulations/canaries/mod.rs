@@ -27,7 +27,7 @@ use crate::rules::{fault_free, placement, scenarios};
 use crate::schedule;
 use crate::workloads::durable;
 use crate::workloads::jobs::rules as jobs;
-use crate::workloads::joining::silent_sponsor;
+use crate::workloads::joining::silent_contact_node;
 use crate::workloads::roles::lower_revision_came_later;
 use crate::workloads::saved::{addresses, finished_jobs, guarded_replies, rules as saved, starts};
 use crate::workloads::{SECOND, returning_disks, wrong_clocks};
@@ -132,7 +132,7 @@ const CANARIES: &[Canary] = &[
     canary(Rule::WallClockOnly, Workload::Map(0), "does not come after"),
     canary(Rule::HearsayTaken, Workload::Scenario(scenarios::partition_heals_without_false_downs), "was found Down"),
     canary(Rule::ForgetDown, Workload::Engines(Plan::Hurt), "heals"),
-    canary(Rule::OneSponsorAtATime, Workload::Scenario(silent_sponsor), "made a cluster of its own"),
+    canary(Rule::OneSponsorAtATime, Workload::Scenario(silent_contact_node), "made a cluster of its own"),
     canary(Rule::NamesOfTheDead, Workload::Engines(Plan::Hurt), "no other node has its name"),
     canary(
         Rule::SelfAgreement,
@@ -162,7 +162,7 @@ const CANARIES: &[Canary] = &[
     canary(Rule::SaveReplacesUnread, Nodes(Entities, saved::host_is_frozen_within_a_call), "is lost"),
     canary(Rule::LaterVersionWins, Nodes(Entities, saved::caller_of_the_frozen_host_gives_up), "is lost"),
     canary(Rule::RepeatedCallRunsAgain, Nodes(Entities, saved::host_dies_before_its_answer_has_left), "counts twice"),
-    canary(Rule::NewWitnessConfirms, Nodes(Wake, saved::newcomer_joins_the_replaced_host), "is lost"),
+    canary(Rule::NewWitnessConfirms, Nodes(Wake, saved::joiner_joins_the_replaced_host), "is lost"),
     canary(Rule::LowerTokensDropped, Nodes(Entities, saved::both_sides_answer), "is lost"),
     canary(Rule::TakeoverBeforeDisks, Nodes(ColdStart, saved::oldest_disk_starts_first), "is lost"),
     canary(Rule::ListsNotFetched, Nodes(ColdStart, starts::second_disk_names_a_third), "is lost"),
@@ -177,7 +177,7 @@ const CANARIES: &[Canary] = &[
     canary(Rule::MissingDisksNotCounted, Nodes(MajorityColdStart, starts::majority_saves_and_splits), "is lost"),
     canary(Rule::LeftDiskVotes, Nodes(MajorityColdStart, starts::two_leave_together_and_return_first), "is lost"),
     canary(Rule::EmptyDiskVotes, Nodes(MajorityColdStart, starts::old_disk_meets_empty_ones), "is lost"),
-    canary(Rule::FreshVersionWins, Nodes(Entities, starts::newcomer_is_behind_a_firewall), "is lost"),
+    canary(Rule::FreshVersionWins, Nodes(Entities, starts::joiner_is_behind_a_firewall), "is lost"),
     canary(Rule::SurvivorIsFresh, Nodes(Failover, starts::two_of_three_fail_before_the_first_save), "is lost"),
     // As on release 0.1.2, whose survivors do not mark their versions.
     Canary {

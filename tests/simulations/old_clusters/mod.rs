@@ -22,7 +22,7 @@ fn plates(node: &Cluster) -> BTreeSet<u32> {
     cars(node).iter().map(|(plate, _)| plate).collect()
 }
 
-/// A newcomer's `members` lacks those that were Down before it joined.
+/// A joining node's `members` lacks those that were Down before it joined.
 fn roster(cluster: &TestCluster, node: &Cluster) -> BTreeSet<ReplicaId> {
     let rows = store_of(cluster, node.node().as_str()).owner_rows(&TableName::new("@members").unwrap());
     rows.into_iter().map(|(owner, ..)| owner).collect()

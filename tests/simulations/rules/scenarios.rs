@@ -31,7 +31,7 @@ fn assert_no_member_down(simulation: &Simulation) {
 
 /// A process starts under the name of a live member. The member keeps its name.
 #[test]
-fn a_newcomer_does_not_take_the_name_of_a_live_member() {
+fn a_joiner_does_not_take_the_name_of_a_live_member() {
     for seed in 0..3 {
         let (mut simulation, nodes) = start(seed, 4);
         simulation.add(options("n1"));
@@ -39,7 +39,7 @@ fn a_newcomer_does_not_take_the_name_of_a_live_member() {
             simulation.run_for(SECOND / 10);
             assert_eq!(simulation.ousted(), [], "seed {seed}: an admission proves that a live member is gone");
         }
-        assert!(simulation.converged(&nodes), "seed {seed}: a newcomer that was refused disturbs the others");
+        assert!(simulation.converged(&nodes), "seed {seed}: a joining node that was refused disturbs the others");
     }
 }
 
@@ -281,7 +281,7 @@ fn a_stamp_from_the_future_does_not_advance_other_clocks() {
         let mut simulation = Simulation::new(seed);
         let wrong = simulation.add(options("n0").skew(Skew::from_millis(60_000)));
         let others = ["n1", "n2"].map(|name| simulation.add(options(name)));
-        // The others found a cluster of their own, because a newcomer takes the time of its sponsor.
+        // The others found a cluster of their own, because a joining node takes the time of its contact node.
         let cut = simulation.network().cut(&[wrong], &others);
         simulation.run_for(2 * SECOND);
         cut.heal();
@@ -298,31 +298,34 @@ fn a_stamp_from_the_future_does_not_advance_other_clocks() {
     }
 }
 
-/// Until its first pull is complete, a newcomer holds only rows from its sponsor, even if other
+/// Until its initial sync is complete, a joining node holds only rows from its contact node, even if other
 /// nodes write all the time.
 #[test]
-fn a_newcomer_takes_no_eager_rows_before_its_first_pull() {
+fn a_joiner_takes_no_eager_rows_before_its_initial_sync() {
     for seed in 0..3 {
         let (mut simulation, nodes) = start(seed, 3);
         let table = TableName::new("lot").unwrap();
         let slow = Delay::Uniform(Duration::from_millis(1), Duration::from_millis(30));
         simulation.network().set_base_delay(slow);
-        let newcomer = simulation.add(options("n9").role(RoleSpec::new("any")));
+        let joiner = simulation.add(options("n9").role(RoleSpec::new("any")));
         for number in 0..2_000_u16 {
             let node = nodes[usize::from(number) % 3];
             simulation.store(node).put(simulation.now_at(node), &table, &number.to_be_bytes(), b"v").unwrap();
             simulation.wrote(node);
             simulation.run_for(Duration::from_micros(500));
-            if simulation.status(newcomer).is_some_and(|status| status.phase != Phase::Joining) {
+            if simulation.status(joiner).is_some_and(|status| status.phase != Phase::Joining) {
                 break;
             }
-            let known = simulation.store(newcomer).context();
-            let mut sponsors = nodes.iter().map(|node| simulation.store(*node).context());
+            let known = simulation.store(joiner).context();
+            let mut contact_nodes = nodes.iter().map(|node| simulation.store(*node).context());
             let within = |of: &CausalContext| {
                 let mut joined = of.clone();
                 !joined.join(&known)
             };
-            assert!(sponsors.any(|sponsor| within(&sponsor)), "seed {seed}: it knows writes that no sponsor knows");
+            assert!(
+                contact_nodes.any(|contact_node| within(&contact_node)),
+                "seed {seed}: it knows writes that no contact node knows"
+            );
         }
     }
 }

@@ -13,10 +13,10 @@ fn token(simulation: &Simulation, node: NodeIndex) -> Option<FencingToken> {
     hosts.find(|host| host.replica == status.replica).map(|host| host.token)
 }
 
-/// Three nodes run a role, and the first is cut off. A newcomer takes its place and dies. Then a cut separates the
+/// Three nodes run a role, and the first is cut off. A joining node takes its place and dies. Then a cut separates the
 /// other two, and each considers the other's instance ended. The token of that instance is higher, so each removes the
-/// token of the dead newcomer; the row of the higher token stands for it. When all nodes meet again, the token of the
-/// first node must still rise above that of the newcomer.
+/// token of the dead joining node; the row of the higher token stands for it. When all nodes meet again, the token of
+/// the first node must still rise above that of the joining node.
 #[test]
 fn a_token_rises_above_a_removed_token() {
     for seed in 0..3 {
@@ -29,12 +29,12 @@ fn a_token_rises_above_a_removed_token() {
         simulation.run_until(20 * SECOND, runs(3)).unwrap();
         let alone = simulation.network().cut(&[first], &[second, third]);
         simulation.run_for(5 * SECOND);
-        let newcomer = simulation.add(options("n3"));
-        let apart = simulation.network().cut(&[first], &[newcomer]);
+        let joiner = simulation.add(options("n3"));
+        let apart = simulation.network().cut(&[first], &[joiner]);
         simulation.run_until(20 * SECOND, |simulation| simulation.running("r").len() == 4).unwrap();
         simulation.run_for(2 * SECOND);
-        let ended = token(&simulation, newcomer).unwrap();
-        simulation.kill(newcomer);
+        let ended = token(&simulation, joiner).unwrap();
+        simulation.kill(joiner);
         simulation.run_for(5 * SECOND);
         let other = simulation.network().cut(&[second], &[third]);
         simulation.run_for(5 * SECOND);

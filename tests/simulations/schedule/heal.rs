@@ -18,7 +18,7 @@ impl World {
             self.deliver(packet);
         }
         self.check("after late packets")?;
-        // A late roster may name a process that died together with its sponsor.
+        // A late roster may name a process that died together with its contact node.
         self.exchange_rosters();
         self.settle_reports();
         let collected = self.counts.collected;
@@ -33,7 +33,7 @@ impl World {
         self.check("after the last collection")
     }
 
-    /// Delivers the rosters to all replicas, and completes the first pulls of joiners.
+    /// Delivers the rosters to all replicas, and completes the initial syncs of joiners.
     pub(crate) fn exchange_rosters(&mut self) {
         let mut all = self.nodes[0].roster().clone();
         for node in &self.nodes {
@@ -44,8 +44,8 @@ impl World {
         }
         self.net.sessions.clear();
         for i in 0..self.nodes.len() {
-            let Some(sponsor) = self.nodes[i].sponsor else { continue };
-            let j = self.index_of(sponsor).expect("a joiner without sponsor was restarted");
+            let Some(contact_node) = self.nodes[i].contact_node else { continue };
+            let j = self.index_of(contact_node).expect("a joiner without contact node was restarted");
             pull(&mut self.rng, self.wall_ms, &mut self.nodes, i, j);
             self.nodes[i].become_ready();
         }

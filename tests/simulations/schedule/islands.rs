@@ -55,8 +55,8 @@ impl World {
     /// Joiners complete their pull within their island.
     fn finish_joiners(&mut self) {
         for i in 0..self.nodes.len() {
-            let Some(sponsor) = self.nodes[i].sponsor.and_then(|id| self.index_of(id)) else { continue };
-            pull(&mut self.rng, self.wall_ms, &mut self.nodes, i, sponsor);
+            let Some(contact_node) = self.nodes[i].contact_node.and_then(|id| self.index_of(id)) else { continue };
+            pull(&mut self.rng, self.wall_ms, &mut self.nodes, i, contact_node);
             self.nodes[i].become_ready();
         }
         self.net.sessions.clear();
@@ -159,7 +159,8 @@ fn halves_that_evicted_each_other_take_each_other_back() {
     assert!(total.came_back > 0, "nothing came back: this tests nothing");
 }
 
-/// While `sponsor` admits a joiner, another member evicts a dead node. A third member gets the two rosters only later.
+/// While `contact_node` admits a joiner, another member evicts a dead node. A third member gets the two rosters only
+/// later.
 #[test]
 fn a_joiner_comes_while_the_roster_changes_elsewhere() {
     let total = run_seeds(200, |mut rng| {

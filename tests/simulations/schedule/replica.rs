@@ -19,8 +19,9 @@ pub(crate) struct Replica {
     members: BTreeSet<ReplicaId>,
     /// The clock error of this host.
     pub(crate) skew_ms: i64,
-    /// The sponsor, until the first pull is complete. Until then the replica neither writes nor accepts eager rows.
-    pub(crate) sponsor: Option<ReplicaId>,
+    /// The contact node, until the initial sync is complete. Until then the replica neither writes nor accepts eager
+    /// rows.
+    pub(crate) contact_node: Option<ReplicaId>,
     /// Rows to send eagerly: its own, and new ones to forward.
     pub(crate) queue: Vec<Row>,
     /// The group in which it started. Only tests of islands have more than one.
@@ -38,7 +39,7 @@ impl Replica {
             members: BTreeSet::new(),
             roster: Roster::default(),
             skew_ms,
-            sponsor: None,
+            contact_node: None,
             queue: Vec::new(),
             island: 0,
             contexts: (is_broken(Rule::DotGc)).then(BTreeMap::new),
@@ -53,12 +54,12 @@ impl Replica {
     }
 
     pub(crate) fn is_ready(&self) -> bool {
-        self.sponsor.is_none()
+        self.contact_node.is_none()
     }
 
-    /// The first pull is complete: from now on the replica may write.
+    /// The initial sync is complete: from now on the replica may write.
     pub(crate) fn become_ready(&mut self) {
-        self.sponsor = None;
+        self.contact_node = None;
         self.store.open();
     }
 

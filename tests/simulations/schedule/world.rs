@@ -5,8 +5,8 @@
 //! ```
 //!
 //! This has the simplest form of what the engine does around the store: it refuses messages of non-members, admits a
-//! joiner at one sponsor, lets it write after one complete pull, and spreads rosters and reports in packets that may be
-//! lost or late.
+//! joiner at one contact node, lets it write after one complete pull, and spreads rosters and reports in packets that
+//! may be lost or late.
 
 use std::collections::BTreeMap;
 
@@ -287,8 +287,8 @@ impl World {
     }
 
     fn open_session(&mut self, i: usize) {
-        let sponsor = self.nodes[i].sponsor.and_then(|sponsor| self.index_of(sponsor));
-        let Some(j) = sponsor.or_else(|| self.peer(i)) else { return };
+        let contact_node = self.nodes[i].contact_node.and_then(|contact_node| self.index_of(contact_node));
+        let Some(j) = contact_node.or_else(|| self.peer(i)) else { return };
         let have = self.nodes[i].store.context();
         self.net.sessions.entry((self.nodes[i].id, self.nodes[j].id)).or_insert_with(|| Session::new(have));
     }
@@ -301,7 +301,7 @@ impl World {
         match session.step(&mut self.rng, self.wall_ms, requester, responder) {
             Progress::Going => return,
             Progress::Refused => self.counts.refused += 1,
-            Progress::Complete if self.nodes[a].sponsor == Some(ends.1) => self.nodes[a].become_ready(),
+            Progress::Complete if self.nodes[a].contact_node == Some(ends.1) => self.nodes[a].become_ready(),
             Progress::Complete => {}
         }
         self.net.sessions.remove(&ends);
@@ -345,33 +345,33 @@ impl World {
         }
         self.counts.crashes += 1;
         let gone = self.nodes[i].id;
-        let sponsor = *self.rng.pick(&others);
-        self.start(i, sponsor);
+        let contact_node = *self.rng.pick(&others);
+        self.start(i, contact_node);
         // A joiner that this node was admitting has parts of its state and no promise. It starts
-        // again at another sponsor.
+        // again at another contact node.
         for j in 0..self.nodes.len() {
-            if j != i && self.nodes[j].sponsor == Some(gone) {
-                let sponsor = *self.rng.pick(&others);
-                self.start(j, sponsor);
+            if j != i && self.nodes[j].contact_node == Some(gone) {
+                let contact_node = *self.rng.pick(&others);
+                self.start(j, contact_node);
             }
         }
     }
 
-    /// Adds a new node. Its sponsor is in the same island.
-    fn join(&mut self, sponsor: usize) {
-        if self.nodes.len() < self.profile.most_nodes && self.nodes[sponsor].is_ready() {
-            self.start(self.nodes.len(), sponsor);
+    /// Adds a new node. Its contact node is in the same island.
+    fn join(&mut self, contact_node: usize) {
+        if self.nodes.len() < self.profile.most_nodes && self.nodes[contact_node].is_ready() {
+            self.start(self.nodes.len(), contact_node);
         }
     }
 
-    /// Starts node `i`, again or for the first time. `sponsor` admits it.
-    pub(crate) fn start(&mut self, i: usize, sponsor: usize) {
+    /// Starts node `i`, again or for the first time. `contact_node` admits it.
+    pub(crate) fn start(&mut self, i: usize, contact_node: usize) {
         let old = self.nodes.get(i).map(|node| node.id);
         let reused = old.filter(|_| is_broken(Rule::ReuseId));
         let id = reused.unwrap_or_else(|| ReplicaId(self.rng.next()));
         self.boot += 1;
         let (boot, evict) = (self.boot, self.rng.percent(50));
-        self.nodes[sponsor].change_roster(|roster| {
+        self.nodes[contact_node].change_roster(|roster| {
             roster.admit(id, node_id(i), name_right(i, boot));
             // The new process supersedes the old one, which is enough. An operator may evict the old one anyway.
             if let Some(old) = old.filter(|old| evict && *old != id) {
@@ -379,9 +379,9 @@ impl World {
             }
         });
         let skew_ms = self.profile.skew(&mut self.rng);
-        let mut replica = Replica::new(id, self.nodes[sponsor].roster().clone(), skew_ms);
-        replica.island = self.nodes[sponsor].island;
-        replica.sponsor = Some(self.nodes[sponsor].id);
+        let mut replica = Replica::new(id, self.nodes[contact_node].roster().clone(), skew_ms);
+        replica.island = self.nodes[contact_node].island;
+        replica.contact_node = Some(self.nodes[contact_node].id);
         match old {
             None => self.nodes.push(replica),
             Some(old) => {

@@ -44,7 +44,7 @@ fn has_no_name(simulation: &Simulation, node: NodeIndex) -> bool {
 
 /// The result does not depend on whose clock is ahead, nor on a loss of a fifth of the datagrams.
 #[test]
-fn a_newcomer_with_a_name_in_use_is_refused_without_side_effects() {
+fn a_joiner_with_a_name_in_use_is_refused_without_side_effects() {
     for seed in 0..60 {
         let (mut simulation, nodes) = cluster(seed, 4, with_roles);
         balance(&mut simulation, &nodes);
@@ -57,7 +57,7 @@ fn a_newcomer_with_a_name_in_use_is_refused_without_side_effects() {
         let refused = |simulation: &Simulation| has_no_name(simulation, second);
         simulation.run_until(2 * SECOND, refused).unwrap();
         simulation.run_for(60 * SECOND);
-        assert_eq!(name_taken_events(&simulation, second), [false], "seed {seed}: the newcomer");
+        assert_eq!(name_taken_events(&simulation, second), [false], "seed {seed}: the joining node");
         assert_eq!(name_taken_events(&simulation, nodes[1]), [true], "seed {seed}: the one that has the name");
         assert_eq!(
             simulation.status(second).unwrap().phase,
@@ -105,9 +105,9 @@ fn two_restarting_processes_do_not_take_a_name_from_each_other() {
     }
 }
 
-/// A refused newcomer asks again once a second, and does not accumulate streams.
+/// A refused joining node asks again once a second, and does not accumulate streams.
 #[test]
-fn a_refused_newcomer_is_admitted_once_its_name_is_free() {
+fn a_refused_joiner_is_admitted_once_its_name_is_free() {
     for seed in 0..20 {
         let (mut simulation, nodes) = cluster(seed, 3, |options| options);
         let second = simulation.add(NodeOptions::named("n01").skew(Skew::from_millis(-60_000)));
@@ -126,10 +126,10 @@ fn a_refused_newcomer_is_admitted_once_its_name_is_free() {
     }
 }
 
-/// Exactly one of two simultaneous newcomers gets the name: without a cluster, and with two sponsors that do not know
-/// of each other's admission yet.
+/// Exactly one of two simultaneous joining nodes gets the name: without a cluster, and with two contact nodes that do
+/// not know of each other's admission yet.
 #[test]
-fn of_two_simultaneous_newcomers_one_gets_the_name() {
+fn of_two_simultaneous_joiners_one_gets_the_name() {
     for seed in 0..60 {
         let (mut simulation, mut nodes) = cluster(seed, (seed % 4) as usize, |options| options);
         let both = [0, 1].map(|_| simulation.add(NodeOptions::named("twin")));
@@ -176,7 +176,7 @@ fn a_paused_process_gives_way_to_its_successor() {
 /// A cut divides six hosts into two halves, and on each side a node starts under the same name.
 fn same_name_on_both_sides(seed: u64, earlier: usize) -> (Simulation, Vec<NodeIndex>, [NodeIndex; 2]) {
     let (mut simulation, nodes) = cluster(seed, 6, |options| options);
-    // The clocks of the two processes are wrong. That must not matter: the clocks of the sponsors decide.
+    // The clocks of the two processes are wrong. That must not matter: the clocks of the contact nodes decide.
     simulation.set_skew(nodes[2], Skew::from_millis(30_000));
     simulation.set_skew(nodes[5], Skew::from_millis(-30_000));
     let cut = simulation.network().cut(&nodes[..3], &nodes[3..]);
@@ -227,13 +227,13 @@ fn a_member_superseded_behind_a_cut_gives_way_after_the_heal() {
     }
 }
 
-/// The sponsor cannot reach the holder of the name, but all others can. They probe it for the sponsor.
+/// The contact node cannot reach the holder of the name, but all others can. They probe it for the contact node.
 #[test]
 fn a_member_that_one_other_cannot_reach_keeps_its_name() {
     for seed in 0..20 {
         let (mut simulation, nodes) = cluster(seed, 4, |options| options);
         let second = simulation.add(NodeOptions::named("n01").cluster("elsewhere"));
-        // The newcomer reaches only the sponsor.
+        // The joining node reaches only the contact node.
         simulation.network().cut(&[second], &nodes[1..]).keep();
         simulation.network().cut(&nodes[..1], &nodes[1..2]).keep();
         simulation.reconfigure(second, |options| options.cluster("simulated"));

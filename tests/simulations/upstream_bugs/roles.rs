@@ -96,13 +96,13 @@ fn a_failure_moves_only_its_roles_and_a_join_only_its_share() {
         let after = total(&simulation, &nodes[1..]);
         assert_eq!((after.0 - before.0, after.1 - before.1), (orphans, 0), "seed {seed}: a death");
 
-        let newcomer = simulation.add(with_roles(NodeOptions::named("newcomer")));
+        let joiner = simulation.add(with_roles(NodeOptions::named("newcomer")));
         simulation.run_for(SECOND);
         simulation.run_until(30 * SECOND, |simulation| all_run(simulation) && simulation.all_converged()).unwrap();
         simulation.run_for(5 * SECOND);
         let moved = |simulation: &Simulation| {
             let joined = total(simulation, &nodes[1..]);
-            (joined.0 - after.0, joined.1 - after.1, starts(simulation, newcomer).0)
+            (joined.0 - after.0, joined.1 - after.1, starts(simulation, joiner).0)
         };
         assert_eq!(moved(&simulation), (0, 0, 0), "seed {seed}: a join");
         simulation.run_for(10 * SECOND);

@@ -159,21 +159,21 @@ fn a_node_that_missed_writes_of_many_peers_gets_all_of_them() {
     }
 }
 
-/// A node serves sixteen newcomers at a time; the others ask again.
+/// A node serves sixteen joining nodes at a time; the others ask again.
 #[test]
-fn newcomers_around_the_limit_of_sessions_all_join() {
-    for newcomers in sizes_around(16) {
-        let mut simulation = Simulation::new(newcomers as u64);
+fn joiners_around_the_limit_of_sessions_all_join() {
+    for joiners in sizes_around(16) {
+        let mut simulation = Simulation::new(joiners as u64);
         let first = simulation.add(NodeOptions::named("first"));
         simulation.run_for(SECOND);
         for number in 0..50_u8 {
             simulation.put(first, &lot(), &[number], &[1; 10_000]).unwrap();
         }
-        for number in 0..newcomers {
+        for number in 0..joiners {
             simulation.add(NodeOptions::named(&format!("n{number}")));
         }
         simulation.run_until(20 * SECOND, Simulation::all_converged).unwrap();
-        assert_eq!(simulation.view(first).len(), newcomers + 1);
+        assert_eq!(simulation.view(first).len(), joiners + 1);
     }
 }
 

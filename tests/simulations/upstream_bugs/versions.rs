@@ -80,7 +80,7 @@ fn disjoint_version_ranges_stay_apart_and_report_it_once() {
     }
 }
 
-/// The member `both` has a version in common with the newcomer, but the member `old` has none.
+/// The member `both` has a version in common with the joining node, but the member `old` has none.
 #[test]
 fn a_node_without_a_version_in_common_with_each_member_is_kept_out() {
     for seed in 0..10 {

@@ -157,7 +157,7 @@ impl World {
     }
 
     /// A member restarts while the host is frozen. The new process meets the former host before the successor.
-    pub(super) async fn wake_beside_newcomer(&mut self) {
+    pub(super) async fn wake_beside_joiner(&mut self) {
         self.is_calm_within(10 * SECOND).await;
         let Some(host) = self.healthy_shard_host().filter(|_| self.side.is_empty()) else { return };
         if !self.freeze(host) {

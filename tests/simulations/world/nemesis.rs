@@ -19,7 +19,7 @@ pub(super) enum Fault {
     Split,
     BadLink,
     Failover,
-    WakeBesideNewcomer,
+    WakeBesideJoiner,
     CrashDuringDeliveries,
     /// Ends the faults of the network, or those of one host.
     Mend,
@@ -54,7 +54,7 @@ impl Fault {
             (Self::Split, 2),
             (Self::BadLink, 2 * entities),
             (Self::Failover, entities),
-            (Self::WakeBesideNewcomer, entities),
+            (Self::WakeBesideJoiner, entities),
             (Self::CrashDuringDeliveries, entities),
             (Self::Mend, 2),
             (Self::Calm, 2),
@@ -140,7 +140,7 @@ impl World {
             Fault::Split => self.split_for_a_while(host).await,
             Fault::BadLink => self.spoil_link(host).await,
             Fault::Failover => self.fail_over_with_bad_links().await,
-            Fault::WakeBesideNewcomer => self.wake_beside_newcomer().await,
+            Fault::WakeBesideJoiner => self.wake_beside_joiner().await,
             Fault::CrashDuringDeliveries => self.crash_during_deliveries(host).await,
             Fault::Mend => self.mend_some(),
             Fault::Calm => {

@@ -77,7 +77,7 @@ impl Focus {
         match self {
             Self::Entities | Self::Tables | Self::WrongClocks => None,
             Self::Failover => Some(Fault::Failover),
-            Self::Wake => Some(Fault::WakeBesideNewcomer),
+            Self::Wake => Some(Fault::WakeBesideJoiner),
             Self::LongFreeze => Some(Fault::Freeze),
             Self::Outbox => Some(Fault::CrashDuringDeliveries),
             Self::ColdStart | Self::MajorityColdStart | Self::Growth | Self::Shutdown => Some(Fault::StopAll),
@@ -167,11 +167,11 @@ impl Setup {
         let has_tables = !has_entities || (focus == Focus::Entities && rng.percent(40));
         let kinds = if has_tables { draw_kinds(rng) } else { Vec::new() };
         let grows = rng.percent(if focus.fault().is_none() || focus == Focus::ColdStart { 35 } else { 0 });
-        let newcomers = if grows { rng.between(1, nodes - 1) } else { usize::from(focus == Focus::Growth) };
+        let joiners = if grows { rng.between(1, nodes - 1) } else { usize::from(focus == Focus::Growth) };
         let mut setup = Self {
             focus,
             nodes,
-            founders: nodes - newcomers,
+            founders: nodes - joiners,
             callers,
             disks,
             has_entities,

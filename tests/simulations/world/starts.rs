@@ -209,10 +209,10 @@ impl World {
             if is_calm && has_heir && self.faults.any_risk(Harm::Conflict).is_none() {
                 older.extend(first);
             }
-            if let Some(newcomer) = self.pick_host(|host| !host.has_run).filter(|_| self.rng.percent(60)) {
-                self.start(newcomer).await;
+            if let Some(joiner) = self.pick_host(|host| !host.has_run).filter(|_| self.rng.percent(60)) {
+                self.start(joiner).await;
                 self.check_that_calls_are_answered().await;
-                rest.push(newcomer);
+                rest.push(joiner);
             }
         }
         if leaves && self.rng.percent(70) {
@@ -236,14 +236,14 @@ impl World {
                 self.set_disk_fault(host, DiskFault::Stuck);
             }
         }
-        let mut newcomer = self.pick_host(|host| !host.has_run).filter(|_| self.rng.percent(90));
-        if let Some(host) = newcomer {
+        let mut joiner = self.pick_host(|host| !host.has_run).filter(|_| self.rng.percent(90));
+        if let Some(host) = joiner {
             if is_lagging {
                 // Only its disk may get the saves that wait for the others.
                 self.faults.note_churn_in_failover();
             }
             self.start(host).await;
-            newcomer = self.node(host).wait_ready(5 * SECOND).await.ok().map(|()| host);
+            joiner = self.node(host).wait_ready(5 * SECOND).await.ok().map(|()| host);
         }
         if let Some(host) = spared {
             self.deposit_at_each_key(host, SECOND);
@@ -252,7 +252,7 @@ impl World {
         self.pass(span).await;
         let mut known_callers = Vec::new();
         if !is_lagging && span > 50 * MS {
-            if let Some(host) = newcomer {
+            if let Some(host) = joiner {
                 self.hosts[host].knows_no_cluster = !self.setup.has_disk(host);
             }
             known_callers = self.hosts_where(Host::is_ready);

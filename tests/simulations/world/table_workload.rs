@@ -59,9 +59,9 @@ pub(super) struct TableUser {
     /// Whether it was found ready, and its tables were compared with the promises of its disk.
     is_checked: bool,
     /// The processes that it can join, and the promised removals that all of them show.
-    sponsors: Vec<u32>,
+    contact_nodes: Vec<u32>,
     known_removals: BTreeSet<usize>,
-    are_sponsors_current: bool,
+    are_contact_nodes_current: bool,
 }
 
 pub(super) fn with_roles(builder: Builder, setup: &Setup, host: usize, tokens: Sender<SeenToken>) -> Builder {
@@ -80,19 +80,21 @@ impl World {
         let allowed = &self.hosts[host].promises.local;
         assert!(allowed.as_ref().is_none_or(|it| it.contains(&local)), "n{host} has {local:?}, none of {allowed:?}");
         let neighbours = self.ready_neighbours(host).into_iter().map(|other| &self.hosts[other]);
-        let sponsors: Vec<_> = neighbours.clone().flat_map(|other| &other.process).collect();
+        let contact_nodes: Vec<_> = neighbours.clone().flat_map(|other| &other.process).collect();
         let is_known_removal = |index: &usize| {
             let Write { kind, added, removed, .. } = &self.tables.history.writes[*index];
             added.is_none()
-                && sponsors.iter().all(|it| it.user.tables.read(*kind).iter().all(|item| !removed.contains(item)))
+                && contact_nodes.iter().all(|it| it.user.tables.read(*kind).iter().all(|item| !removed.contains(item)))
         };
-        let promised = sponsors.first().and(neighbours.clone().next()).map(|sponsor| &sponsor.promises.writes);
-        // A frozen node may wake in time to be the sponsor.
+        let promised =
+            contact_nodes.first().and(neighbours.clone().next()).map(|contact_node| &contact_node.promises.writes);
+        // A frozen node may wake in time to be the contact node.
         let is_any_frozen = self.processes().any(Process::is_frozen);
         // So may a node that is still pulling, and with latency it lacks the latest writes then.
         let may_lag = !self.setup.zone_latency.is_zero() && self.processes().any(|it| !it.is_ready());
-        let are_united =
-            !is_any_frozen && !may_lag && (sponsors.iter().all(|sponsor| sponsor.holds_all) || sponsors.len() == 1);
+        let are_united = !is_any_frozen
+            && !may_lag
+            && (contact_nodes.iter().all(|contact_node| contact_node.holds_all) || contact_nodes.len() == 1);
         TableUser {
             known_removals: promised
                 .into_iter()
@@ -100,8 +102,8 @@ impl World {
                 .copied()
                 .filter(|it| are_united && is_known_removal(it))
                 .collect(),
-            sponsors: sponsors.iter().map(|sponsor| sponsor.number).collect(),
-            are_sponsors_current: neighbours.clone().all(|other| other.promises.age == DiskAge::Current),
+            contact_nodes: contact_nodes.iter().map(|contact_node| contact_node.number).collect(),
+            are_contact_nodes_current: neighbours.clone().all(|other| other.promises.age == DiskAge::Current),
             tables,
             unacknowledged: Vec::new(),
             token: None,
@@ -151,7 +153,7 @@ impl World {
         for host in self.hosts_where(Host::runs) {
             self.note_stale_disk(host);
         }
-        // A released node takes no notes of removals, and tells no newcomer to. They last for the grace.
+        // A released node takes no notes of removals, and tells no joining node to. They last for the grace.
         let keeps_notes = !self.setup.is_mixed() && !self.tables.has_stale_disks;
         for host in self.hosts_where(Host::is_ready) {
             self.check_first_look(host);
@@ -203,22 +205,22 @@ impl World {
             return;
         };
         process.user.is_checked = true;
-        let sponsors = std::mem::take(&mut process.user.sponsors);
-        let are_sponsors_current = process.user.are_sponsors_current;
+        let contact_nodes = std::mem::take(&mut process.user.contact_nodes);
+        let are_contact_nodes_current = process.user.are_contact_nodes_current;
         let known_removals = std::mem::take(&mut process.user.known_removals);
         let status = process.node.status();
         let is_there = |number: &u32| self.processes().any(|it| it.number == *number && it.is_ready());
         // Without discovery, it may have joined another node that has just started.
         let is_member = |node: &Cluster| status.members.iter().any(|member| member.replica == node.replica());
-        let knows_sponsor = self.processes().any(|it| sponsors.contains(&it.number) && is_member(&it.node));
-        let has_joined = knows_sponsor && sponsors.iter().all(is_there) && self.side.is_empty();
+        let knows_contact_node = self.processes().any(|it| contact_nodes.contains(&it.number) && is_member(&it.node));
+        let has_joined = knows_contact_node && contact_nodes.iter().all(is_there) && self.side.is_empty();
         if has_joined {
             self.check_writes(host, &known_removals);
         }
         let promises = &mut self.hosts[host].promises;
         if promises.age == DiskAge::Stale {
             let is_merged =
-                promises.knows_other_node && !promises.writes.is_empty() && has_joined && are_sponsors_current;
+                promises.knows_other_node && !promises.writes.is_empty() && has_joined && are_contact_nodes_current;
             assert!(!is_merged, "the stale disk of n{host} is merged");
             // It has founded a cluster, and is written anew.
             promises.age = DiskAge::Unknown;

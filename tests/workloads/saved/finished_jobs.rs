@@ -42,7 +42,7 @@ async fn leave_one_by_one_during_jobs(site: &Site, jobs: u32) {
     site.cluster.node("c").leave().await.unwrap();
 }
 
-/// The old disk is merged beside a sponsor that may not have the context of the last disk yet.
+/// The old disk is merged beside a contact node that may not have the context of the last disk yet.
 pub fn old_disk_joins_just_after_the_last_one(seed: u64) -> Result<(), String> {
     const JOBS: u32 = 10;
     at_site(seed, Site::patient, async |site| {

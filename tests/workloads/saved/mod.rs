@@ -3,7 +3,7 @@
 pub mod addresses;
 pub mod finished_jobs;
 pub mod guarded_replies;
-pub mod newcomers;
+pub mod joiners;
 pub mod rules;
 pub mod site;
 pub mod starts;

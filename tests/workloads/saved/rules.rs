@@ -280,7 +280,7 @@ pub fn host_dies_before_its_answer_has_left(seed: u64) -> Result<(), String> {
 }
 
 /// The new process stands for a member that has restarted, and has forgotten its promise.
-pub fn newcomer_joins_the_replaced_host(seed: u64) -> Result<(), String> {
+pub fn joiner_joins_the_replaced_host(seed: u64) -> Result<(), String> {
     in_bank(seed, async |bank| {
         bank.cluster.freeze("host");
         let apart = bank.cluster.partition(&[&["host"]]);

@@ -19,7 +19,7 @@ async fn deposit_as_stranger(site: &Site, node: &str) {
     ledger(&site.cluster.node(node), KEY).call_within(Order::Deposit(1_000), LONG).await.unwrap();
 }
 
-pub fn newcomer_is_behind_a_firewall(seed: u64) -> Result<(), String> {
+pub fn joiner_is_behind_a_firewall(seed: u64) -> Result<(), String> {
     at_site(seed, std::convert::identity, async |site| {
         site.open(&NAMES).await;
         // In every other seed, the long history has had one host only, which began alone.
@@ -178,7 +178,7 @@ pub fn second_disk_names_a_third(seed: u64) -> Result<(), String> {
     })
 }
 
-/// The first node hosts nothing at first, so that the newcomer makes the deposit at once.
+/// The first node hosts nothing at first, so that the joining node makes the deposit at once.
 pub fn power_fails_just_after_a_join(seed: u64) -> Result<(), String> {
     at_site(seed, Site::patient, async |site| {
         site.caller("a").data_dir("/data").start().await.unwrap();
@@ -259,7 +259,7 @@ pub fn old_disk_meets_empty_ones(seed: u64) -> Result<(), String> {
     })
 }
 
-/// The survivor begins the state from nothing, and alone. But it is no newcomer.
+/// The survivor begins the state from nothing, and alone. But it is no joining node.
 pub fn two_of_three_fail_before_the_first_save(seed: u64) -> Result<(), String> {
     at_site(seed, std::convert::identity, async |site| {
         for name in ["founder", "a", "b", "c"] {
@@ -283,7 +283,7 @@ pub fn two_of_three_fail_before_the_first_save(seed: u64) -> Result<(), String> 
     })
 }
 
-/// The newcomer is the only witness, and has never seen the dead member alive.
+/// The joining node is the only witness, and has never seen the dead member alive.
 pub fn node_joins_beside_a_dead_one(seed: u64) -> Result<(), String> {
     at_site(seed, Site::patient, async |site| {
         site.open(&["a", "b"]).await;
@@ -294,7 +294,7 @@ pub fn node_joins_beside_a_dead_one(seed: u64) -> Result<(), String> {
         let began = site.cluster.elapsed();
         site.deposit("a").await;
         let took = site.cluster.elapsed() - began;
-        assert!(took < 50 * MS, "the newcomer holds up a save for {took:?}");
+        assert!(took < 50 * MS, "the joining node holds up a save for {took:?}");
         site.unplug(&["a"]);
         site.cluster.advance(5 * SECOND).await;
         site.deposit("c").await;

@@ -1,4 +1,4 @@
-//! Decides from the answers of members whether a newcomer founds a cluster.
+//! Decides from the answers of members whether a joining node founds a cluster.
 //!
 //! Several nodes that start at once would otherwise wait for each other permanently, so one of them has to be first. If
 //! two found a cluster, because they did not discover each other in time, they are islands, and islands merge.
@@ -24,17 +24,17 @@ const FORCED_FOUNDING_WAIT_FACTOR: u32 = 10;
 /// In a large group, if this many members have no cluster, or do not answer, the same is assumed of all.
 const JOIN_ANSWER_SAMPLE_SIZE: usize = 64;
 
-/// For how long after a broken first pull a node founds no cluster, unless its sponsor is known to have ended.
-const LOST_SPONSOR_WAIT: Duration = Duration::from_secs(60);
+/// For how long after a broken initial sync a node founds no cluster, unless its contact node is known to have ended.
+const LOST_CONTACT_NODE_WAIT: Duration = Duration::from_secs(60);
 
 impl JoinState {
-    pub(super) fn awaits_lost_sponsor(&self, now: Instant, members: &Members) -> bool {
-        let Some((sponsor, lost_at)) = self.lost_sponsor else { return false };
-        let has_ended = members.swim.member(sponsor).is_none()
-            || members.known_dead.contains(&sponsor)
-            || members.leavers.contains_key(&sponsor)
-            || members.reports.left.contains(&sponsor);
-        !has_ended && now.since(lost_at) < LOST_SPONSOR_WAIT
+    pub(super) fn awaits_lost_contact_node(&self, now: Instant, members: &Members) -> bool {
+        let Some((contact_node, lost_at)) = self.lost_contact_node else { return false };
+        let has_ended = members.swim.member(contact_node).is_none()
+            || members.known_dead.contains(&contact_node)
+            || members.leavers.contains_key(&contact_node)
+            || members.reports.left.contains(&contact_node);
+        !has_ended && now.since(lost_at) < LOST_CONTACT_NODE_WAIT
     }
 
     pub(super) fn set_founding_deadlines(&mut self, cx: &mut Context) {
@@ -81,7 +81,7 @@ impl JoinState {
         // Lost packets look like an overload. It hides no cluster if each member has just answered.
         let has_all_answers = !is_large && there.iter().all(|(replica, _)| is_new(*replica));
         let delay = if has_all_answers { Duration::ZERO } else { self.backoff.founding_delay() };
-        // A node that was already admitted must not found a cluster: its sponsors would meet it
+        // A node that was already admitted must not found a cluster: its contact nodes would meet it
         // as an island without rows.
         if now < self.forced_founding_at + delay || !members.live_roster_peers().is_empty() {
             return false;

@@ -68,13 +68,13 @@ impl RoleManager {
     ) -> ViewChange {
         let next = View::of_live_members(cx, members, parts.system);
         parts.voters.update_voting_rule(members, parts.system, &next);
-        let had_majority_only_with_newcomers = parts.voters.has_majority_only_with_newcomers();
+        let had_majority_only_with_joiners = parts.voters.has_majority_only_with_joiners();
         let candidates = build_candidates(parts.system, &next, parts.voters);
         let is_calm = parts.local.is_rebalancing_allowed(cx, members, parts.system, &candidates);
         parts.voters.update_electorate(cx, members, parts.system, parts.view, &next);
 
         let has_same_rules = next.has_role_agreement() == parts.view.has_role_agreement()
-            && parts.voters.has_majority_only_with_newcomers() == had_majority_only_with_newcomers
+            && parts.voters.has_majority_only_with_joiners() == had_majority_only_with_joiners
             // The first member removes the obsolete tokens of all roles.
             && (!next.is_first(cx) || parts.view.is_first(cx));
         let changed = parts.view.members_that_differ_in(&next);

@@ -79,7 +79,7 @@ impl RoleManager {
         for role in due {
             self.await_absent_host(cx, parts.system, parts.view, &role);
             let must_wait = if self.supervisor.has_instance(&role) {
-                self.awaits_newcomers(parts.voters, &role)
+                self.awaits_joiners(parts.voters, &role)
             } else {
                 self.should_delay_start(cx, &role)
             };
@@ -112,8 +112,8 @@ impl RoleManager {
         self.propose_due_role_actions(cx, members, parts) || voted
     }
 
-    /// The permit that a role waits for. One that waits for the writes of the previous host, or for newcomers, needs
-    /// none yet.
+    /// The permit that a role waits for. One that waits for the writes of the previous host, or for joining nodes,
+    /// needs none yet.
     pub(super) fn permit_awaited_by_role(&self, parts: &PlacementParts<'_>, role: &str) -> Option<AllowedRoleActions> {
         let placement = self.input.placement_input();
         let assignment = self.input.assignment();
@@ -127,20 +127,20 @@ impl RoleManager {
         );
         match self.supervisor.permit_needed_for_next_action(role, &input)? {
             AllowedRoleActions::Start if self.awaits_previous_host(role) => None,
-            AllowedRoleActions::Move if self.awaits_newcomers(parts.voters, role) => None,
+            AllowedRoleActions::Move if self.awaits_joiners(parts.voters, role) => None,
             permit => Some(permit),
         }
     }
 
     /// Whether a role lacks its majority only until the members that join have pulled the rows.
-    fn awaits_newcomers(&self, voters: &Voters, role: &str) -> bool {
-        voters.has_majority_only_with_newcomers() && self.input.needs_majority(role)
+    fn awaits_joiners(&self, voters: &Voters, role: &str) -> bool {
+        voters.has_majority_only_with_joiners() && self.input.needs_majority(role)
     }
 
-    /// Whether a lack of the majority ends work that has begun. That is not so if it may only be due to newcomers.
+    /// Whether a lack of the majority ends work that has begun. That is not so if it may only be due to joining nodes.
     pub(in crate::engine) fn may_stop_for_minority(&self, voters: &Voters) -> bool {
         let is_confirmed = self.majority_loss != MajorityLoss::None || self.is_converged();
-        is_confirmed && !voters.has_majority_only_with_newcomers()
+        is_confirmed && !voters.has_majority_only_with_joiners()
     }
 
     fn awaits_previous_host(&self, role: &str) -> bool {

@@ -278,7 +278,7 @@ impl RoleManager {
     /// The roles whose steps are to be proposed now. Sets the deadline for the others.
     fn role_actions_due_for_proposal(&mut self, cx: &Context, members: &Members) -> Vec<String> {
         let (now, RoleActionProposals { steps, changed_at, .. }) = (cx.now.instant, &self.proposals);
-        // While members keep joining, the next newcomer would make the proposal useless.
+        // While members keep joining, the next joining node would make the proposal useless.
         let rest = cx.coalescer.join_burst_end(now).unwrap_or(now);
         let (mut ripe, mut next) = (Vec::new(), None::<Instant>);
         for (role, step) in

@@ -56,7 +56,7 @@ impl<'a> RoleObservation<'a> {
     fn from_input(input: &'a RoleAssignmentInput, spec: &'a RoleSpec) -> Self {
         let claims = input.claims_of(&spec.name);
         let mut hosts = input.assignment().hosts(&spec.name).len();
-        // On every node, the instance of a newcomer does not replace that of a node that has just died.
+        // On every node, the instance of a joining node does not replace that of a node that has just died.
         if spec.is_on_every_node() {
             hosts = hosts.min(claims.len().max(1));
         }

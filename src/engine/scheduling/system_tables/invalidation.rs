@@ -63,7 +63,7 @@ impl SystemTables {
         self.invalidate_members();
     }
 
-    /// Invalidates what depends on these changed rows. Only reports, loads, tokens and the first rows of newcomers
+    /// Invalidates what depends on these changed rows. Only reports, loads, tokens and the first rows of joining nodes
     /// may wait for the end of a join burst.
     pub(in crate::engine) fn on_rows_changed(&mut self, cx: &mut Context, rows: &[Row], view: &BTreeSet<ReplicaId>) {
         for row in rows.iter().filter(|row| row.table.is_reserved()) {
@@ -89,9 +89,9 @@ impl SystemTables {
                 RoleManagerDirtyFlags::Roles
             };
             self.dirty = self.dirty.max(level);
-            let is_newcomer = |owner: ReplicaId| !view.contains(&owner);
+            let is_joiner = |owner: ReplicaId| !view.contains(&owner);
             let joins = row.table == tables.disks
-                || (level == RoleManagerDirtyFlags::Members && row.owner().is_some_and(is_newcomer));
+                || (level == RoleManagerDirtyFlags::Members && row.owner().is_some_and(is_joiner));
             if level >= RoleManagerDirtyFlags::Roles && !joins && cx.is_ready() {
                 cx.coalescer.on_urgent_change(cx.now.instant);
             }

@@ -34,7 +34,7 @@ pub(super) struct DiskWaitProgress {
     pub(super) lists: ListFetch,
     /// Whether a takeover has had to wait in this state.
     pub(super) has_held_takeover: bool,
-    /// Until then, this node has only the rows of its sponsor, and has not been an island.
+    /// Until then, this node has only the rows of its contact node, and has not been an island.
     pub(super) has_taken_census: bool,
     pub(super) wake_at: Option<Instant>,
     deadline: Option<Instant>,

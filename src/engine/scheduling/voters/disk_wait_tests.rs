@@ -45,7 +45,7 @@ type State = (DiskWait, [Option<Instant>; 3]);
 fn checked_step((mut wait, mut arrivals): State, now: Instant, seen: &Observation<'_>) -> State {
     let before = wait.with(());
     let has_lists = wait.progress().unwrap().lists == ListFetch::Done;
-    let is_newcomer = !wait.progress().unwrap().has_taken_census;
+    let is_joiner = !wait.progress().unwrap().has_taken_census;
     let places: Vec<_> = seen.census.entries.iter().map(|entry| (entry.whereabouts, entry.is_current)).collect();
     for (arrival, place) in arrivals.iter_mut().zip(&places) {
         if [HERE, JOINING].contains(place) {
@@ -55,7 +55,7 @@ fn checked_step((mut wait, mut arrivals): State, now: Instant, seen: &Observatio
     let deadline = arrivals.into_iter().flatten().max().unwrap() + BOUND;
     let has_all = !places.contains(&MISSING);
     let has_most = has_all || places.iter().filter(|place| **place == HERE).count() >= 2;
-    let would_follow = seen.others > before && (is_newcomer || seen.is_view_complete);
+    let would_follow = seen.others > before && (is_joiner || seen.is_view_complete);
     let awaits_answers = would_follow && seen.roster_beside_non_voters.is_some() && !has_lists;
     let reasons = [
         (true, before),

@@ -44,7 +44,7 @@ pub(in crate::engine) struct Voters {
     missing: Vec<NodeId>,
     /// The members of `View::live_outside` that belong to another island, and since when that is known.
     islanders: SortedMap<ReplicaId, Instant>,
-    has_majority_only_with_newcomers: bool,
+    has_majority_only_with_joiners: bool,
     absent: absent_nodes::EvictedNodesInQuorum,
     disks: disks::Disks,
 }
@@ -68,8 +68,8 @@ impl Voters {
     }
 
     /// Whether the view lacks a majority, but has one with the live members that still pull the rows.
-    pub(super) fn has_majority_only_with_newcomers(&self) -> bool {
-        self.has_majority_only_with_newcomers
+    pub(super) fn has_majority_only_with_joiners(&self) -> bool {
+        self.has_majority_only_with_joiners
     }
 
     /// How many nodes count beside the roster.
@@ -116,9 +116,9 @@ impl Voters {
         self.electorate = self.count_electorate(members, self.absent.counted.len(), in_view);
         self.islanders.retain(|member, _| view.live_outside().contains(member));
         let admitted = view.live_outside().iter().filter(|member| members.roster.is_admitted(**member));
-        let newcomers = admitted.filter(|member| self.is_voter(**member) && !self.stays_apart(cx, **member)).count();
-        self.has_majority_only_with_newcomers =
-            !self.electorate.is_majority(in_view) && self.electorate.is_majority(in_view + newcomers);
+        let joiners = admitted.filter(|member| self.is_voter(**member) && !self.stays_apart(cx, **member)).count();
+        self.has_majority_only_with_joiners =
+            !self.electorate.is_majority(in_view) && self.electorate.is_majority(in_view + joiners);
         let mut roster = self.roster_voters(members).fold(MemberSetId::empty_roster(), MemberSetId::with);
         for node in &self.absent.counted {
             roster = roster.with_named(node.as_str().as_bytes());
@@ -150,7 +150,7 @@ impl Voters {
         if view.live_outside().contains(&sender) {
             self.islanders.entry(sender).or_insert(cx.now.instant);
         }
-        if self.has_majority_only_with_newcomers && self.stays_apart(cx, sender) {
+        if self.has_majority_only_with_joiners && self.stays_apart(cx, sender) {
             system.invalidate_members();
         }
     }

@@ -94,7 +94,8 @@ fn many_rows(lab: &Lab, side: Side) -> Result<Vec<Figure>> {
     Ok(figures)
 }
 
-/// Starts a node from the data directory and a node that pulls, in turns. The processor time includes the sponsor's.
+/// Starts a node from the data directory and a node that pulls, in turns. The processor time includes the contact
+/// node's.
 fn starts(fleet: &mut Fleet, rows: u64) -> Result<[Figure; 3]> {
     let commands = ["open".into(), format!("start {}", fleet.found()?)];
     fleet.nodes[0].ask(&format!("put {rows} 1"))?;
@@ -117,7 +118,7 @@ fn starts(fleet: &mut Fleet, rows: u64) -> Result<[Figure; 3]> {
     Ok([0, 1, 2].map(|at| Figure::new(usual(0, at)).against(usual(1, at))))
 }
 
-/// The node reads its disk, and then pulls the same rows from its sponsor.
+/// The node reads its disk, and then pulls the same rows from its contact node.
 fn rejoin(fleet: &mut Fleet, rows: u64) -> Result<[Figure; 2]> {
     fleet.nodes.clear();
     for _ in 0..3 {

@@ -1,4 +1,4 @@
-//! Rows of a table: their delay, their rate, the first pull, and the put alone.
+//! Rows of a table: their delay, their rate, the initial sync, and the put alone.
 
 use anyhow::{Result, ensure};
 use unisono_benches::KEYS;

@@ -1,7 +1,8 @@
 //! The floor: the same work with plain sockets and a `HashMap` of byte strings behind a lock.
 //!
-//! A single write is a datagram to each member, and buffered writes go over a stream to each. A newcomer gets members
-//! and rows from the first node, and greets each member with a datagram. Nothing handles loss, conflicts or failures.
+//! A single write is a datagram to each member, and buffered writes go over a stream to each. A joining node gets
+//! members and rows from the first node, and greets each member with a datagram. Nothing handles loss, conflicts or
+//! failures.
 
 #![allow(clippy::disallowed_types, reason = "the floor is a plain HashMap")]
 
@@ -130,12 +131,12 @@ impl Shared {
         if connection.inbox.take(|rest| rest.split_off_first().copied()).await? == ROWS {
             return self.receive_rows(connection.inbox).await;
         }
-        let (newcomer, mut output) = (connection.inbox.take(Member::take).await?, Vec::new());
+        let (joiner, mut output) = (connection.inbox.take(Member::take).await?, Vec::new());
         self.members.send_modify(|members| {
             put_frame(&mut output, &members.iter().flat_map(|member| member.encode()).collect::<Vec<_>>());
-            members.push(newcomer);
+            members.push(joiner);
         });
-        // The rows leave in batches while the table is locked, so that the newcomer works at the same time.
+        // The rows leave in batches while the table is locked, so that the joining node works at the same time.
         let mut send = |bytes: &[u8]| Handle::current().block_on(connection.send(bytes));
         tokio::task::block_in_place(|| {
             let table = self.table();

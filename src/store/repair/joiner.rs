@@ -1,4 +1,4 @@
-//! Support for a newcomer: it can start over, and it never writes below what other members have already collected.
+//! Support for a joining node: it can start over, and it never writes below what other members have already collected.
 
 use crate::crdt::{CausalContext, Record};
 use crate::store::Store;
@@ -13,9 +13,9 @@ impl Store {
     /// The highest floor that is accepted: a day before [`Row::MAX_STAMP`].
     pub(in crate::store) const MAX_GC_FLOOR: Stamp = Stamp::from_millis(Row::MAX_STAMP.as_millis() - 86_400_000);
 
-    /// Forgets everything that was pulled; for a newcomer that lost its sponsor half-way. The next sponsor may not know
-    /// this replica yet, and may have collected removals of rows that the newcomer already holds: these rows would come
-    /// back. Does nothing once the store is open for writes.
+    /// Forgets everything that was pulled; for a joining node that lost its contact node half-way. The next contact
+    /// node may not know this replica yet, and may have collected removals of rows that the joining node already holds:
+    /// these rows would come back. Does nothing once the store is open for writes.
     #[doc(alias = "reset")]
     pub fn start_over(&self) {
         if self.is_open() {
@@ -41,7 +41,7 @@ impl Store {
         self.lock().gc_floor
     }
 
-    /// Raises the clock above a floor, so that a newcomer with a slow clock writes no rows that win here and lose
+    /// Raises the clock above a floor, so that a joining node with a slow clock writes no rows that win here and lose
     /// elsewhere. Where a tombstone was collected, nothing shows any more that a write stamped below it is too late. A
     /// replica that has not collected it yet still knows. No bound on drift applies: a floor is the least of what all
     /// members have promised, so a single clock cannot push it ahead. A floor above `MAX_GC_FLOOR` is ignored: it is
@@ -75,44 +75,44 @@ mod tests {
     }
 
     #[test]
-    fn a_newcomer_that_starts_over_is_like_new() {
-        let (sponsor, newcomer) = (new_store(1), new_store(2));
+    fn a_joiner_that_starts_over_is_like_new() {
+        let (contact_node, joiner) = (new_store(1), new_store(2));
         let cars = TableName::new("cars").unwrap();
-        sponsor.open();
+        contact_node.open();
         for number in 0_u64..100 {
-            sponsor.put(at_ms(1_000), &cars, &number.to_be_bytes(), b"in").unwrap();
+            contact_node.put(at_ms(1_000), &cars, &number.to_be_bytes(), b"in").unwrap();
         }
-        let empty = newcomer.digest();
-        let mut serving = sponsor.snapshot_for_repair(&newcomer.context());
-        newcomer.merge(at_ms(1_000), serving.next_rows(1_000).unwrap());
-        assert_ne!(newcomer.digest(), empty);
-        newcomer.start_over();
-        assert_eq!(newcomer.digest(), empty);
-        assert_eq!(newcomer.table(&cars).len(), 0);
-        assert!(newcomer.context().is_empty());
-        newcomer.open();
-        newcomer.put(at_ms(1_000), &cars, b"own", b"in").unwrap();
-        newcomer.start_over();
-        assert_eq!(newcomer.table(&cars).len(), 1, "what was written after that stays");
+        let empty = joiner.digest();
+        let mut serving = contact_node.snapshot_for_repair(&joiner.context());
+        joiner.merge(at_ms(1_000), serving.next_rows(1_000).unwrap());
+        assert_ne!(joiner.digest(), empty);
+        joiner.start_over();
+        assert_eq!(joiner.digest(), empty);
+        assert_eq!(joiner.table(&cars).len(), 0);
+        assert!(joiner.context().is_empty());
+        joiner.open();
+        joiner.put(at_ms(1_000), &cars, b"own", b"in").unwrap();
+        joiner.start_over();
+        assert_eq!(joiner.table(&cars).len(), 1, "what was written after that stays");
     }
 
     #[test]
     fn a_slow_clock_does_not_write_below_the_floor() {
-        let newcomer = new_store(2);
-        newcomer.open();
-        newcomer.raise_gc_floor(Stamp::from_millis(5_000_000));
-        assert!(newcomer.tick(at_ms(1_000)) > Stamp::from_millis(5_000_000));
-        assert_eq!(newcomer.floor(), Stamp::from_millis(5_000_000));
+        let joiner = new_store(2);
+        joiner.open();
+        joiner.raise_gc_floor(Stamp::from_millis(5_000_000));
+        assert!(joiner.tick(at_ms(1_000)) > Stamp::from_millis(5_000_000));
+        assert_eq!(joiner.floor(), Stamp::from_millis(5_000_000));
     }
 
     #[test]
-    fn no_floor_makes_a_newcomer_write_what_others_refuse() {
+    fn no_floor_makes_a_joiner_write_what_others_refuse() {
         for floor in [Store::MAX_GC_FLOOR, Row::MAX_STAMP, Stamp(u64::MAX)] {
-            let (member, newcomer) = (new_store(1), new_store(2));
-            newcomer.raise_gc_floor(floor);
-            newcomer.open();
-            newcomer.put(at_ms(1_000), &TableName::new("cars").unwrap(), b"own", b"in").unwrap();
-            let merged = member.merge(at_ms(1_000), newcomer.take_outbox(1).rows);
+            let (member, joiner) = (new_store(1), new_store(2));
+            joiner.raise_gc_floor(floor);
+            joiner.open();
+            joiner.put(at_ms(1_000), &TableName::new("cars").unwrap(), b"own", b"in").unwrap();
+            let merged = member.merge(at_ms(1_000), joiner.take_outbox(1).rows);
             assert_eq!((merged.refused, merged.new_rows.len()), (0, 1), "above {floor:?}");
         }
     }

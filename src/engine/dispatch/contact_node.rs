@@ -1,7 +1,7 @@
-//! Admits newcomers as their sponsor.
+//! Admits joining nodes as their contact node.
 //!
-//! Each admission wakes every member, which costs more than the admission itself. So in a large cluster, newcomers that
-//! were welcomed together are admitted together. A newcomer that comes alone waits for nothing.
+//! Each admission wakes every member, which costs more than the admission itself. So in a large cluster, joining nodes
+//! that were welcomed together are admitted together. A joining node that comes alone waits for nothing.
 
 use std::time::Duration;
 
@@ -16,34 +16,34 @@ use crate::id::ReplicaId;
 use crate::membership::{Identity, MemberRecord};
 use crate::wire::{self, MAX_DATAGRAM_BODY_BYTES};
 
-/// A newcomer waits for the requests of others for at most this long for each member.
+/// A joining node waits for the requests of others for at most this long for each member.
 const MAX_ADMISSION_DELAY_PER_MEMBER: Duration = Duration::from_micros(250);
 
-/// What the admission of a newcomer changed in the roster, and its record if its address is validated.
+/// What the admission of a joining node changed in the roster, and its record if its address is validated.
 type Admission = (Roster, Option<MemberRecord>);
 
 impl Engine {
-    /// Admits the newcomers that have requested rows, unless the requests of others are about to arrive.
-    pub(super) fn admit_newcomers_unless_more_follow(&mut self) {
+    /// Admits the joining nodes that have requested rows, unless the requests of others are about to arrive.
+    pub(super) fn admit_joiners_unless_more_follow(&mut self) {
         let is_welcomed = |phase: &StreamPhase| matches!(phase, StreamPhase::AwaitingPull(Some(_)));
         if self.can_announce_admissions_together() && self.streams.open.values().any(|state| is_welcomed(&state.phase))
         {
             let delay = self.cx.coalescer.scale_delay_by_cluster_size(Duration::ZERO, MAX_ADMISSION_DELAY_PER_MEMBER);
-            self.cx.timers.set_if_earlier(EngineTimer::AdmitNewcomers, self.cx.now.instant + delay);
+            self.cx.timers.set_if_earlier(EngineTimer::AdmitJoiners, self.cx.now.instant + delay);
         } else {
-            self.admit_waiting_newcomers();
+            self.admit_waiting_joiners();
         }
     }
 
-    /// Admits the newcomers that have requested rows, tells the other members, and then serves the rows.
-    pub(super) fn admit_waiting_newcomers(&mut self) {
-        self.cx.timers.stop(EngineTimer::AdmitNewcomers);
+    /// Admits the joining nodes that have requested rows, tells the other members, and then serves the rows.
+    pub(super) fn admit_waiting_joiners(&mut self) {
+        self.cx.timers.stop(EngineTimer::AdmitJoiners);
         let (mut admissions, mut pulls) = (Vec::new(), Vec::new());
         for (stream, request) in self.streams.take_join_requests() {
-            let (newcomer, proved) = request.newcomer;
-            match hello_policy::check_newcomer_still_admissible(&self.cx, &self.members, &newcomer, proved) {
+            let (joiner, proved) = request.joiner;
+            match hello_policy::check_joiner_still_admissible(&self.cx, &self.members, &joiner, proved) {
                 Some(proof) => {
-                    admissions.push(self.admit_newcomer(&newcomer, proof));
+                    admissions.push(self.admit_joiner(&joiner, proof));
                     pulls.push((stream, request.pull));
                 }
                 None => {
@@ -56,21 +56,21 @@ impl Engine {
         pulls.into_iter().for_each(|(stream, pull)| self.serve_pull_of_member(stream, &pull));
     }
 
-    /// A newcomer of a release without the feature counts only once its declaration has arrived. Until then it may get
-    /// a datagram that it cannot read, which is repaired like a lost one.
+    /// A joining node of a release without the feature counts only once its declaration has arrived. Until then it may
+    /// get a datagram that it cannot read, which is repaired like a lost one.
     fn can_announce_admissions_together(&self) -> bool {
-        self.members.is_newcomer_announced_by_sponsor() && self.members.all_have_direct_joins()
+        self.members.is_joiner_announced_by_contact_node() && self.members.all_have_direct_joins()
     }
 
-    fn admit_newcomer(&mut self, newcomer: &Identity, proof: DepartureProof) -> Admission {
-        let admitted = self.members.admission_delta(&self.cx, newcomer, proof);
+    fn admit_joiner(&mut self, joiner: &Identity, proof: DepartureProof) -> Admission {
+        let admitted = self.members.admission_delta(&self.cx, joiner, proof);
         let delta = self.merge_roster(&admitted).unwrap_or_default();
-        (delta, member_changes::mark_newcomer_alive(net!(self), newcomer))
+        (delta, member_changes::mark_joiner_alive(net!(self), joiner))
     }
 
-    /// One datagram tells each member of an admission and where the newcomer listens. So a member that misses it lacks
-    /// both, and its next digest shows that. A member lists the newcomer at once if it knows the token of the datagram,
-    /// and otherwise once the newcomer has answered a ping of that member.
+    /// One datagram tells each member of an admission and where the joining node listens. So a member that misses it
+    /// lacks both, and its next digest shows that. A member lists the joining node at once if it knows the token of the
+    /// datagram, and otherwise once the joining node has answered a ping of that member.
     fn announce_admissions(&mut self, admissions: Vec<Admission>) {
         let has_token = !admissions.is_empty() && self.members.uses_admission_tokens();
         let token = if has_token { self.transport.admission_tokens.for_announcement(&mut self.cx) } else { None };
@@ -85,20 +85,20 @@ impl Engine {
         }
         let Self { cx, members, transport, .. } = self;
         for (delta, records) in batches {
-            // A newcomer that comes alone has nothing to learn, and may be of a release that cannot read this.
-            let lone_newcomer = Some(records[0].identity.replica).filter(|_| token.is_some() && records.len() == 1);
+            // A joining node that comes alone has nothing to learn, and may be of a release that cannot read this.
+            let lone_joiner = Some(records[0].identity.replica).filter(|_| token.is_some() && records.len() == 1);
             let message = match token {
-                Some(token) => DatagramMessage::NewcomersValidated(delta, records, token),
-                None => DatagramMessage::NewcomersAdmitted(delta, records),
+                Some(token) => DatagramMessage::JoinersValidated(delta, records, token),
+                None => DatagramMessage::JoinersAdmitted(delta, records),
             };
-            transport.send_to_members(cx, members, &members.all_targets(lone_newcomer), &message);
+            transport.send_to_members(cx, members, &members.all_targets(lone_joiner), &message);
         }
     }
 
-    /// Asks the sponsor of this node for its token, so that the next announcement needs no pings.
-    pub(super) fn inherit_admission_token(&mut self, sponsor: ReplicaId) {
+    /// Asks the contact node of this node for its token, so that the next announcement needs no pings.
+    pub(super) fn inherit_admission_token(&mut self, contact_node: ReplicaId) {
         if self.cx.is_ready() && self.members.uses_admission_tokens() {
-            self.transport.request_admission_token(&mut self.cx, &self.members, sponsor);
+            self.transport.request_admission_token(&mut self.cx, &self.members, contact_node);
         }
     }
 }

@@ -17,10 +17,10 @@ fn during_pull(seed: u64, rows: u32, story: impl AsyncFnOnce(&Site)) -> Result<(
             table.insert(&key, &"x".repeat(2_000)).unwrap();
         }
         let slow = site.cluster.network().add(NetworkRule::congested(200_000, 64_000));
-        let newcomer = site.host("b").start().await.unwrap();
+        let joiner = site.host("b").start().await.unwrap();
         site.cluster.advance(SECOND / 2).await;
-        assert!(!newcomer.is_ready());
-        // Or the queued frames would delay the probes, and the newcomer would be Down.
+        assert!(!joiner.is_ready());
+        // Or the queued frames would delay the probes, and the joining node would be Down.
         drop(slow);
         story(site).await;
     })
@@ -35,7 +35,7 @@ pub fn pull_outlasts_the_agreement(seed: u64) -> Result<(), String> {
     })
 }
 
-pub fn newcomer_freezes(seed: u64) -> Result<(), String> {
+pub fn joiner_freezes(seed: u64) -> Result<(), String> {
     during_pull(seed, 100, async |site| {
         assert_eq!(site.gate_hosts(), ["a"]);
         site.cluster.freeze("b");
@@ -62,7 +62,7 @@ pub fn island_arrives_from_afar(seed: u64) -> Result<(), String> {
     })
 }
 
-pub fn newcomer_gives_up_and_founds(seed: u64) -> Result<(), String> {
+pub fn joiner_gives_up_and_founds(seed: u64) -> Result<(), String> {
     during_pull(seed, 1_000, async |site| {
         let _firewall = site.cluster.network().add(NetworkRule::no_streams());
         site.cluster.freeze("a");
