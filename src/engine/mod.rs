@@ -8,7 +8,7 @@
 //!        │                            ▲                                                 │         │ one turn,
 //!        │                            │ system tables                                   ▼ claims  │ repeated until
 //!        └────▶ datagrams      store ─┴─◀─────────────────────────────────────────── own rows     ┘ nothing changes
-//!                                │ outbox ─▶ eager rows
+//!                                │ outbox ─▶ deltas
 //!               ┌────────────────┘
 //!   Output ◀── poll_output()      poll_timeout() ──▶ when to call handle(now, Input::Deadline)
 //! ```
@@ -334,7 +334,7 @@ impl Engine {
     #[cfg(feature = "testkit")]
     #[doc(hidden)]
     pub fn set_packing(&mut self, datagram_bytes: usize, frame_bytes: usize) {
-        self.replication.packing = sync::eager_rows::RowPackingByteLimits::capped_at(datagram_bytes, frame_bytes);
+        self.replication.packing = sync::deltas::RowPackingByteLimits::capped_at(datagram_bytes, frame_bytes);
     }
 
     /// Returns the id of this replica.

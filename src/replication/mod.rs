@@ -1,4 +1,4 @@
-//! The transport of rows: eagerly in datagrams, and in repair sessions over streams if that failed.
+//! The transport of rows: as deltas in datagrams, and in repair sessions over streams if that failed.
 //!
 //! ```text
 //!   local writes ─▶ pack_rows ───▶ datagrams to all members, or to a few that forward new rows
@@ -14,7 +14,7 @@
 
 mod cluster_time;
 mod codec;
-mod eager;
+mod delta;
 mod peer_clock;
 mod push;
 mod scheduler;
@@ -22,13 +22,13 @@ mod session;
 
 pub use cluster_time::ClusterTime;
 pub use codec::RowDecoder;
-pub use eager::{
+pub use delta::{
     GOSSIP_FANOUT, MAX_PEERS_FOR_DIRECT_BROADCAST, MAX_PUSHERS_IN_REPAIR_REQUEST, PackedRows, gossip_targets,
     pack_rows, pack_rows_unbounded, unpack_rows,
 };
-pub(crate) use eager::{indivisible_runs, pack_row_runs, pack_rows_in_frame};
+pub(crate) use delta::{indivisible_runs, pack_row_runs, pack_rows_in_frame};
 pub use peer_clock::PeerClockEstimator;
-pub(crate) use push::EAGER_DATAGRAM_RATE;
+pub(crate) use push::DELTA_DATAGRAM_RATE;
 pub use push::{MAX_PUSH_BACKLOG_BYTES, PushBacklog, PushCursor};
 pub use scheduler::{RepairKind, RepairScheduler, StateDigests};
 pub use session::{MAX_ROW_FRAMES_IN_FLIGHT, RepairFrame, RepairRequester, RepairResponder, TARGET_ROW_FRAME_BYTES};

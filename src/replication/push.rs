@@ -21,14 +21,14 @@ pub const MAX_PUSH_BACKLOG_BYTES: usize = 8 << 20;
 
 /// How many datagrams of rows may go to each peer at once. The socket's buffer holds that many on most systems (208 KiB
 /// on Linux, of which a datagram takes more than its length).
-const EAGER_DATAGRAM_BURST: u64 = 64;
+const DELTA_DATAGRAM_BURST: u64 = 64;
 
 /// How many datagrams of rows may go to each peer per second in the long run.
-const EAGER_DATAGRAMS_PER_SECOND: u64 = 4_000;
+const DELTA_DATAGRAMS_PER_SECOND: u64 = 4_000;
 
 /// The limit on datagrams of own rows. Beyond it, rows are pushed.
-pub(crate) const EAGER_DATAGRAM_RATE: TokenBucketRate =
-    TokenBucketRate { per_second: EAGER_DATAGRAMS_PER_SECOND, burst: EAGER_DATAGRAM_BURST };
+pub(crate) const DELTA_DATAGRAM_RATE: TokenBucketRate =
+    TokenBucketRate { per_second: DELTA_DATAGRAMS_PER_SECOND, burst: DELTA_DATAGRAM_BURST };
 
 /// Frames that some peers do not have yet. The numbers of frames only grow.
 #[derive(Debug, Default)]
@@ -159,7 +159,7 @@ mod tests {
 
     #[test]
     fn the_token_bucket_limits_bursts_and_sustained_rates() {
-        let (start, rate) = (Instant::ZERO, EAGER_DATAGRAM_RATE);
+        let (start, rate) = (Instant::ZERO, DELTA_DATAGRAM_RATE);
         let mut allowance = TokenBucket::new_full(start, rate);
         assert!(allowance.try_take(start, rate, 64) && !allowance.try_take(start, rate, 1));
         let second = start + Duration::from_secs(1);

@@ -119,9 +119,9 @@ pub struct StoreStats {
     pub ahead: u64,
     /// Rows of departed authors that got a new dot here.
     pub adopted: u64,
-    /// Eager rows that were dropped because their author is unknown.
+    /// Deltas that were dropped because their author is unknown.
     pub forgotten: u64,
-    /// Eager rows that were left to repair because they would have created one more table, and there are many.
+    /// Deltas that were left to repair because they would have created one more table, and there are many.
     pub tables_refused: u64,
     /// The same for one more row in a table of the system.
     pub system_rows_refused: u64,

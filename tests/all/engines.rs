@@ -23,7 +23,7 @@ fn two_engines_find_each_other_and_share_a_table() {
     println!("converged after {took:?}");
     put(&mut simulation, nodes[0], "ABC 123", "gate 1");
     let took = simulation.run_until(SECOND, |simulation| get(simulation, nodes[1], "ABC 123").is_some()).unwrap();
-    assert!(took < Duration::from_millis(2), "an eager row took {took:?}");
+    assert!(took < Duration::from_millis(2), "a delta took {took:?}");
     simulation.run_until(SECOND, Simulation::all_converged).unwrap();
 }
 

@@ -10,7 +10,7 @@ use unisono::{Cluster, ReplicaId};
 
 use crate::workloads::tables::nodes;
 
-/// Above this number of rows in a system table, eager rows are left to repair. Release 0.1.0 applies it to all
+/// Above this number of rows in a system table, deltas are left to repair. Release 0.1.0 applies it to all
 /// owner tables.
 const MAX_SYSTEM_TABLE_ROWS: usize = 65_536;
 
@@ -42,7 +42,7 @@ fn a_large_presence_fills_no_table_beyond_the_limit_of_released_nodes() {
 }
 
 #[test]
-fn the_eager_limit_of_system_tables_does_not_apply_to_a_presence() {
+fn the_delta_limit_of_system_tables_does_not_apply_to_a_presence() {
     for (table, refused) in [("@claims", 1), ("@online|live1", 0)] {
         let table = TableName::new(table).unwrap();
         let [owner, member] = [1, 2].map(|id| Store::new(StoreConfig::new(ReplicaId(id), 0)));
@@ -50,7 +50,7 @@ fn the_eager_limit_of_system_tables_does_not_apply_to_a_presence() {
         owner.open();
         for name in 0..=MAX_SYSTEM_TABLE_ROWS {
             owner.put_own(Now::default(), &table, &name.to_be_bytes(), b"").unwrap();
-            member.merge_eager(Now::default(), owner.take_outbox(1).rows);
+            member.merge_deltas(Now::default(), owner.take_outbox(1).rows);
         }
         assert_eq!(member.stats().system_rows_refused, refused, "{table}");
     }

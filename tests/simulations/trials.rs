@@ -84,7 +84,7 @@ fn deployments_lose_no_row() {
 }
 
 #[test]
-fn clusters_around_the_size_where_eager_rows_are_passed_on_heal() {
+fn clusters_around_the_size_where_deltas_are_passed_on_heal() {
     sweep(3, |seed| {
         let nodes = [17, 16, 18, 24, 32, 40][usize::try_from(seed % 6).unwrap()];
         (Trial::new(seed).nodes(nodes), nodes, None)

@@ -59,7 +59,7 @@ impl Engine {
         self.members.swim.record_heard_from(self.cx.now.instant, envelope.sender);
         let outcome = match envelope.kind {
             kind::SWIM => wire::parse_padded_body(body).and_then(|body| self.on_swim_datagram(envelope.sender, body)),
-            kind::ROWS => self.replication.on_eager_rows(
+            kind::ROWS => self.replication.on_deltas(
                 &mut self.cx,
                 &self.members,
                 &mut self.system,

@@ -116,13 +116,13 @@ impl Replication {
         body: &[u8],
     ) -> Result<(), Malformed> {
         if !cx.has_joined_or_founded_cluster() || !members.roster.is_admitted(sender) {
-            return self.on_eager_rows(cx, members, system, view, sender, body);
+            return self.on_deltas(cx, members, system, view, sender, body);
         }
         let mut rows = replication::unpack_rows(body)?;
         let came = rows.len();
         rows.retain(|row| is_report(row) && row.owner() == Some(sender));
         cx.stats.rows_refused += (came - rows.len()) as u64;
-        let merged = cx.store.merge_eager(cx.now, rows);
+        let merged = cx.store.merge_deltas(cx.now, rows);
         self.on_rows_merged(cx, members, system, view, &merged);
         self.queue_reports(cx, members, merged.new_rows);
         Ok(())

@@ -1,9 +1,9 @@
-//! Replication of rows between nodes: digests, eager push, push streams and repair sessions.
+//! Replication of rows between nodes: digests, deltas, push streams and repair sessions.
 
 mod acked_writes;
 mod ages;
 mod audits;
-pub(super) mod eager_rows;
+pub(super) mod deltas;
 pub(super) mod gossip;
 mod hubs;
 pub(super) mod peers;
@@ -37,7 +37,7 @@ pub(in crate::engine) struct Replication {
     pub(in crate::engine) pending: pending_rows::RowsAwaitingAdmission,
     /// When this node, a joining node, checks that it has the first rows of the other members.
     pub(in crate::engine) first_rows_check_at: Option<Instant>,
-    pub(in crate::engine) packing: eager_rows::RowPackingByteLimits,
+    pub(in crate::engine) packing: deltas::RowPackingByteLimits,
     pub(in crate::engine) pushing: push::RowPushState,
     pub(in crate::engine) sent: resends::SentRows,
     acked_writes: acked_writes::AckedWriteCheckpoints,
@@ -62,7 +62,7 @@ impl Replication {
             gossip: gossip::DigestGossipState::new(),
             pending: pending_rows::RowsAwaitingAdmission::default(),
             first_rows_check_at: None,
-            packing: eager_rows::RowPackingByteLimits::default(),
+            packing: deltas::RowPackingByteLimits::default(),
             pushing: push::RowPushState::new(now),
             sent: resends::SentRows::default(),
             acked_writes: acked_writes::AckedWriteCheckpoints::default(),

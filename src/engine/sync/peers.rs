@@ -37,7 +37,7 @@ pub(in crate::engine) struct PeerSyncState {
     pub(in crate::engine) knows_all_admissions: bool,
     pub(super) resend_requested_at: Option<Instant>,
     /// When a datagram last brought its next write, and how many of its writes this node held then.
-    last_eager_write: Option<(Instant, u64)>,
+    last_delta_write: Option<(Instant, u64)>,
 }
 
 /// This node knows all writes that the peer knew at the time of the request, except those of some authors.
@@ -123,11 +123,11 @@ impl PeerSyncStates {
     }
 
     /// Takes how many writes of a peer this node holds after a datagram with rows. It may only have forwarded some.
-    pub(in crate::engine) fn record_eager_rows(&mut self, now: Instant, from: ReplicaId, held: u64) {
+    pub(in crate::engine) fn record_deltas(&mut self, now: Instant, from: ReplicaId, held: u64) {
         if let Some(peer) = self.known.get_mut(&from)
-            && peer.last_eager_write.is_none_or(|(_, before)| held > before)
+            && peer.last_delta_write.is_none_or(|(_, before)| held > before)
         {
-            peer.last_eager_write = Some((now, held));
+            peer.last_delta_write = Some((now, held));
         }
     }
 
@@ -135,7 +135,7 @@ impl PeerSyncStates {
     pub(super) fn authors_of_recent_datagrams(&self, now: Instant) -> Vec<ReplicaId> {
         let mut authors = Vec::new();
         for (author, peer) in self.known.iter() {
-            if let Some((at, _)) = peer.last_eager_write
+            if let Some((at, _)) = peer.last_delta_write
                 && now.since(at) < DATAGRAM_ACTIVITY_TIMEOUT
             {
                 authors.push((now.since(at), *author));

@@ -162,7 +162,7 @@ impl Replication {
         }
         for replica in admitted {
             if let Some(rows) = self.pending.take_for_admitted_replica(*replica) {
-                self.merge_eager_rows(cx, members, system, view, rows);
+                self.merge_deltas(cx, members, system, view, rows);
             }
         }
     }

@@ -19,11 +19,11 @@ use crate::engine::net_context::NetContext;
 use crate::engine::protocol::message::{StreamPurpose, kind};
 use crate::engine::scheduling::{SystemTables, View};
 use crate::engine::sync::Replication;
-use crate::engine::sync::eager_rows::RowPackingByteLimits;
+use crate::engine::sync::deltas::RowPackingByteLimits;
 use crate::engine::timers::EngineTimer;
 use crate::engine::transport::stream_table::{StreamPhase, StreamTable};
 use crate::id::ReplicaId;
-use crate::replication::{self, EAGER_DATAGRAM_RATE, MAX_PUSHERS_IN_REPAIR_REQUEST, PushBacklog, PushCursor};
+use crate::replication::{self, DELTA_DATAGRAM_RATE, MAX_PUSHERS_IN_REPAIR_REQUEST, PushBacklog, PushCursor};
 use crate::store::{Row, RowGroups};
 use crate::time::{Instant, TokenBucket, TokenBucketRate};
 use crate::util::sorted_map::SortedMap;
@@ -78,7 +78,7 @@ impl RowPushState {
         Self {
             dense: false,
             was_dense: false,
-            allowance: TokenBucket::new_full(now, EAGER_DATAGRAM_RATE),
+            allowance: TokenBucket::new_full(now, DELTA_DATAGRAM_RATE),
             extra_allowance: TokenBucket::new_full(now, EXTRA_DATAGRAM_RATE),
             batch_until: now,
             backlog: PushBacklog::default(),
@@ -101,7 +101,7 @@ impl RowPushState {
 
     /// Returns whether rows may be sent now in this many datagrams. If not, switches to push streams.
     pub(in crate::engine) fn try_use_datagrams(&mut self, now: Instant, datagrams: usize, all_fit: bool) -> bool {
-        let sparse = all_fit && self.allowance.try_take(now, EAGER_DATAGRAM_RATE, datagrams as u64);
+        let sparse = all_fit && self.allowance.try_take(now, DELTA_DATAGRAM_RATE, datagrams as u64);
         self.was_dense |= !sparse;
         self.dense |= !sparse;
         !self.dense
@@ -309,7 +309,7 @@ impl Replication {
             net.streams.close(net.cx, stream);
             return Ok(());
         }
-        self.decode_and_merge_eager(net.cx, net.members, system, view, body)
+        self.decode_and_merge_deltas(net.cx, net.members, system, view, body)
     }
 
     /// The authors whose missing writes are about to arrive, over push streams or in datagrams. No responder reads its

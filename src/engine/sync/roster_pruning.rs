@@ -145,7 +145,7 @@ impl Replication {
             cx.store.tend_departed(cx.now, cx.config.departed_authors);
         }
         self.roster_pruner.track_departed_authors(now, cx.store.digest().departed);
-        // Pushed rows are eager rows: the store drops those of forgotten authors.
+        // Pushed rows are deltas: the store drops those of forgotten authors.
         let open = streams.open.values();
         let mut sessions = open.filter(|stream| matches!(stream.purpose, StreamPurpose::Join | StreamPurpose::Repair));
         if sessions.any(|session| session.opened_at <= self.roster_pruner.changed_at) {

@@ -64,7 +64,7 @@ fn sent_and_claimed(expected: &[ReplicaId], of_own: bool) -> (usize, u64) {
     parts.cx.store.put(NOW, &TableName::new("cars").unwrap(), b"own", b"value").unwrap();
     let mut have = if of_own { parts.cx.store.context() } else { crdt::CausalContext::new() };
     let EngineParts { cx, members, system, view, replication, .. } = &mut parts;
-    replication.merge_eager_rows(cx, members, system, view, vec![peer_write(1), peer_write(2)]);
+    replication.merge_deltas(cx, members, system, view, vec![peer_write(1), peer_write(2)]);
     have.add(Dot { replica: PEER, seq: 1 });
     let knows = parts.members.roster.fingerprint();
     let (mut rows, mut claims) = (0, None);

@@ -14,7 +14,7 @@ use crate::engine::protocol::message::{
 };
 use crate::engine::scheduling::{SystemTables, View};
 use crate::engine::sync::Replication;
-use crate::engine::sync::eager_rows::EAGER_ROW_MERGE_BATCH;
+use crate::engine::sync::deltas::DELTA_MERGE_BATCH;
 use crate::engine::sync::peers::CompletePull;
 use crate::engine::timers::EngineTimer;
 use crate::engine::transport::stream_table::{PullMode, PullRequest, StreamPhase, StreamTable};
@@ -105,7 +105,7 @@ impl Replication {
     ) -> Result<(), Malformed> {
         let mut rows = replication::RowDecoder::new(body);
         loop {
-            let mut some = rows.next_batch(EAGER_ROW_MERGE_BATCH)?;
+            let mut some = rows.next_batch(DELTA_MERGE_BATCH)?;
             if some.is_empty() {
                 return Ok(());
             }

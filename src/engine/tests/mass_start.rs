@@ -383,7 +383,7 @@ fn declare_all_members(member: &mut Engine) {
     for node in others.chain([0, 1, 2].map(joiner)).chain([gary()]) {
         let mut row = row("@members", node.replica, &encode_owner_row_key(node.replica, b""));
         row.entry.value = Some(wire::encode(&MemberInfo { node: node.node.clone(), ..own.clone() })[..].into());
-        let merged = member.cx.store.merge_eager(member.cx.now, vec![row]);
+        let merged = member.cx.store.merge_deltas(member.cx.now, vec![row]);
         member.replication.on_rows_merged(&mut member.cx, &member.members, &mut member.system, &member.view, &merged);
         member.members.swim.apply_records(member.cx.now.instant, vec![alive_record(node)]);
     }

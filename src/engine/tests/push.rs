@@ -145,7 +145,7 @@ fn rows_are_expected_while_the_datagrams_of_their_author_leave_no_hole() {
         engine.handle(now, Input::StoreChanged);
         let body = crate::replication::pack_rows_unbounded(&[numbered_write(PEER, seq)], Vec::new());
         let Engine { replication, cx, members, system, view, streams, .. } = &mut engine;
-        replication.on_eager_rows(cx, members, system, view, PEER, &body).unwrap();
+        replication.on_deltas(cx, members, system, view, PEER, &body).unwrap();
         assert_eq!(replication.actively_pushing_authors(cx, streams) == [PEER], is_expected, "at {at_ms} ms");
     }
 }
@@ -158,7 +158,7 @@ fn of_many_authors_those_with_a_stream_and_the_most_recent_ones_are_expected() {
     for author in &authors {
         engine.cx.now.instant = NOW.instant + Duration::from_millis(author.0);
         engine.replication.peers.record_digest_request(NOW.instant, *author);
-        engine.replication.peers.record_eager_rows(engine.cx.now.instant, *author, 1);
+        engine.replication.peers.record_deltas(engine.cx.now.instant, *author, 1);
     }
     let expected = engine.replication.actively_pushing_authors(&engine.cx, &engine.streams);
     assert_eq!(expected, [&[PEER], &authors[25..]].concat());

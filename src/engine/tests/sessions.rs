@@ -154,7 +154,7 @@ fn a_session_with_a_row_that_was_refused_commits_nothing() {
 }
 
 #[test]
-fn before_its_initial_sync_a_node_takes_no_eager_rows() {
+fn before_its_initial_sync_a_node_takes_no_deltas() {
     for formed in [false, true] {
         let mut engine = engine(formed);
         let envelope = Envelope { kind: kind::ROWS, cluster: wire::cluster_name_hash("parking"), sender: PEER };

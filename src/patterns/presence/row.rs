@@ -6,7 +6,7 @@
 //!   value   the encoded value
 //! ```
 //!
-//! Nodes of release 0.1.0 take every `@` table for a system table: above 65,536 rows they drop the eager rows that
+//! Nodes of release 0.1.0 take every `@` table for a system table: above 65,536 rows they drop the deltas that
 //! add a key, and fetch them by repair. So a large presence is spread over several tables.
 
 use serde::{Deserialize, Serialize};

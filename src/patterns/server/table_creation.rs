@@ -42,7 +42,7 @@ use crate::store::TableCreationRecord;
 use crate::util::log::log;
 use crate::util::text::Escaped;
 
-/// How often to check whether the initial rows have arrived, which were written before the creation record. Eager rows
+/// How often to check whether the initial rows have arrived, which were written before the creation record. Deltas
 /// arrive in any order, so the rest arrives within moments, or with the next repair.
 const INITIAL_ROWS_POLL_INTERVAL: Duration = Duration::from_millis(10);
 

@@ -17,8 +17,8 @@
 //! comparisons. Every member drops that author from its context as soon as no entry and no session needs it. The marker
 //! is removed a minute after all members have it.
 //!
-//! A datagram that was delayed for long may still bring back a row of a forgotten author. So eager rows of unknown
-//! authors are dropped ([`Store::merge_eager`]).
+//! A datagram that was delayed for long may still bring back a row of a forgotten author. So deltas of unknown
+//! authors are dropped ([`Store::merge_deltas`]).
 //!
 //! Rows that are never written again would keep their authors permanently. If too many authors have such rows, the
 //! lowest member *adopts* the rows. An adopted row has the same rank and value, a new dot of the lowest member, and a

@@ -61,17 +61,17 @@ impl Store {
         })
     }
 
-    /// Merges the rows of an eager push. Drops the rows of an author that does not belong to the cluster and of which
+    /// Merges deltas. Drops the rows of an author that does not belong to the cluster and of which
     /// nothing is known. That author may have been forgotten: then the row was delayed and replaced long ago, and the
     /// tombstones that would show this are collected. If the author is new, a session brings its rows. Also drops the
-    /// rows that are beyond the limits in `eager_limits.rs`.
-    pub fn merge_eager(&self, now: Now, rows: Vec<Row>) -> MergeOutcome {
+    /// rows that are beyond the limits in `delta_limits.rs`.
+    pub fn merge_deltas(&self, now: Now, rows: Vec<Row>) -> MergeOutcome {
         self.merge_unseen_rows(now, rows, |core, row, table_exists| {
             if !core.is_known_author(row.entry.dot.replica) {
                 core.stats.forgotten += 1;
                 return false;
             }
-            if let Some(limit) = self.exceeded_eager_limit(now, core, row, table_exists) {
+            if let Some(limit) = self.exceeded_delta_limit(now, core, row, table_exists) {
                 core.stats.count_exceeded_limit(limit);
                 return false;
             }

@@ -2,7 +2,7 @@
 
 pub(super) mod bulk;
 pub(super) mod deferred_dots;
-pub(super) mod eager_limits;
+pub(super) mod delta_limits;
 pub(super) mod import;
 pub(super) mod joiner;
 pub(super) mod merge;

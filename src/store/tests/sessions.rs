@@ -93,7 +93,7 @@ fn rows_that_are_dropped_create_no_tables() {
     let again = Row { table: table_name("invented"), ..known.clone() };
     let departed = row(&table_name("other"), b"k", entry(9, 1, 1_000, Some("v")));
     store.merge(at_ms(1_000), vec![known]);
-    assert_eq!(store.merge_eager(at_ms(1_000), vec![again, departed]), MergeOutcome::default());
+    assert_eq!(store.merge_deltas(at_ms(1_000), vec![again, departed]), MergeOutcome::default());
     assert_eq!((store.tables(), store.stats().forgotten), (vec![cars_table()], 1));
 }
 

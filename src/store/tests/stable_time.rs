@@ -307,6 +307,6 @@ fn a_late_row_of_a_forgotten_author_is_dropped() {
     assert_eq!(store.merge(at_ms(30), vec![fading]).refused, 0);
     assert_eq!(store.merge(at_ms(30), vec![row(&cars_table(), b"other", entry(9, 7, 10, None))]).refused, 0);
     let late = row(&cars_table(), b"car", entry(9, 3, 5, Some("removed long ago")));
-    store.merge_eager(at_ms(40), vec![late]);
+    store.merge_deltas(at_ms(40), vec![late]);
     assert_eq!((get(&store, "car"), store.stats().forgotten), (None, 1));
 }

@@ -83,7 +83,7 @@ fn planted_methods_in_other_parts_are_found() {
         file("engine/members/mod.rs", "struct Members;"),
         file("engine/members/roster.rs", "impl Members {}"),
         file("engine/sync/gossip.rs", "impl Members {}\nimpl<'a> super::Context<'a> {}\nimpl Clone for Members {}"),
-        file("engine/sync/eager_rows.rs", "impl Store {}\n#[cfg(test)]\nmod tests {\n    impl Members {}\n}"),
+        file("engine/sync/deltas.rs", "impl Store {}\n#[cfg(test)]\nmod tests {\n    impl Members {}\n}"),
         file("engine/sync/serve_tests.rs", "impl Members {}"),
     ];
     let found = [

@@ -36,7 +36,7 @@ impl Stores {
         self.author.put(self.now(), &lot(), b"key", b"value").unwrap();
         let rows = self.author.take_outbox(9).rows;
         for member in &self.members {
-            assert_eq!(member.merge_eager(self.now(), rows.clone()).new_rows.len(), 1);
+            assert_eq!(member.merge_deltas(self.now(), rows.clone()).new_rows.len(), 1);
             member.set_roster(&[1, 2, 3].map(ReplicaId).into(), 2);
         }
         rows
@@ -54,7 +54,7 @@ impl Stores {
     /// All members receive what the members wrote.
     fn replicate_all(&self) {
         let rows: Vec<Row> = self.members.iter().flat_map(|member| member.take_outbox(99).rows).collect();
-        self.members.iter().for_each(|member| drop(member.merge_eager(self.now(), rows.clone())));
+        self.members.iter().for_each(|member| drop(member.merge_deltas(self.now(), rows.clone())));
     }
 
     fn maintain(&self) {
@@ -88,7 +88,7 @@ fn a_late_copy_of_a_forgotten_author_does_not_bring_a_row_back() {
         stores.members.iter().for_each(|member| _ = member.forget_departed());
         assert!(stores.second <= 100, "the author is not forgotten");
     }
-    stores.members[2].merge_eager(stores.now(), copy);
+    stores.members[2].merge_deltas(stores.now(), copy);
     stores.assert_row_is_gone();
 }
 
@@ -100,20 +100,20 @@ fn an_adoption_does_not_bring_a_removed_row_back() {
     stores.depart();
     stores.members[1].remove(stores.now(), &lot(), b"key").unwrap();
     let removal = stores.members[1].take_outbox(9).rows;
-    stores.members[2].merge_eager(stores.now(), removal.clone());
+    stores.members[2].merge_deltas(stores.now(), removal.clone());
     // The promise of the lowest member covers the removal, which that member lacks.
     stores.exchange_reports();
     stores.maintain();
     let (slow, others): (Vec<Row>, Vec<Row>) =
         stores.members[0].take_outbox(9).rows.into_iter().partition(|row| row.table == lot());
-    stores.members[1..].iter().for_each(|member| drop(member.merge_eager(stores.now(), others.clone())));
-    stores.members[0].merge_eager(stores.now(), removal);
+    stores.members[1..].iter().for_each(|member| drop(member.merge_deltas(stores.now(), others.clone())));
+    stores.members[0].merge_deltas(stores.now(), removal);
     let removed = |member: &Arc<Store>| member.stats().tombstones == 0;
     while !stores.members.iter().all(removed) {
         stores.exchange_reports();
         assert!(stores.second <= 100, "the removal is never collected");
     }
-    stores.members[2].merge_eager(stores.now(), slow);
+    stores.members[2].merge_deltas(stores.now(), slow);
     stores.assert_row_is_gone();
 }
 

@@ -301,7 +301,7 @@ fn a_stamp_from_the_future_does_not_advance_other_clocks() {
 /// Until its initial sync is complete, a joining node holds only rows from its contact node, even if other
 /// nodes write all the time.
 #[test]
-fn a_joiner_takes_no_eager_rows_before_its_initial_sync() {
+fn a_joiner_takes_no_deltas_before_its_initial_sync() {
     for seed in 0..3 {
         let (mut simulation, nodes) = start(seed, 3);
         let table = TableName::new("lot").unwrap();

@@ -75,7 +75,7 @@ impl Profile {
                 Action::Crash if growing => &[0],
                 Action::Join if growing => &[8],
                 Action::OpenSession | Action::Gossip if growing => &[1, 2],
-                // In many runs there are no joins and crashes, or almost no repair, so that eager rows must be enough.
+                // In many runs there are no joins and crashes, or almost no repair, so that deltas must be enough.
                 Action::Crash | Action::Join => &[0, 2, 8, 16],
                 Action::OpenSession => &[2, 4, 8, 16],
                 _ => &[4, 8, 16],

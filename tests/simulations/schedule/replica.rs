@@ -22,7 +22,7 @@ pub(crate) struct Replica {
     /// The contact node, until the initial sync is complete. Until then the replica neither writes nor accepts eager
     /// rows.
     pub(crate) contact_node: Option<ReplicaId>,
-    /// Rows to send eagerly: its own, and new ones to forward.
+    /// Rows to send as deltas: its own, and new ones to forward.
     pub(crate) queue: Vec<Row>,
     /// The group in which it started. Only tests of islands have more than one.
     pub(crate) island: usize,

@@ -1,6 +1,6 @@
-//! Limits on what eager rows may add to a store.
+//! Limits on what deltas may add to a store.
 //!
-//! Any sender can put any rows into a datagram, and a few bytes are enough to name a new table. So eager rows beyond
+//! Any sender can put any rows into a datagram, and a few bytes are enough to name a new table. So deltas beyond
 //! the limits below are left to repair. A row that a member holds still arrives, by a session, only a moment later. A
 //! row that no member holds was invented, and is gone.
 //!
@@ -15,21 +15,21 @@ use crate::store::{Store, StoreStats};
 use crate::time::Now;
 use crate::util::sync::IgnorePoison as _;
 
-/// With this many tables that are not in use here, eager rows that would create another table are dropped. Each table
+/// With this many tables that are not in use here, deltas that would create another table are dropped. Each table
 /// takes 1 kB. A table that the application opens exists already, so its rows are never dropped for this.
 const MAX_UNUSED_TABLES: usize = 128;
 
-/// With this many rows in a system table, eager rows that would add a key to it are dropped. It allows for 10,000 roles
+/// With this many rows in a system table, deltas that would add a key to it are dropped. It allows for 10,000 roles
 /// with six claims each.
 const MAX_SYSTEM_TABLE_ROWS: usize = 65_536;
 
-/// With this many intervals in the causal context, eager rows that would add one are dropped. A context with twice as
+/// With this many intervals in the causal context, deltas that would add one are dropped. A context with twice as
 /// many is the largest that can be sent.
-const MAX_EAGER_CONTEXT_INTERVALS: usize = 32_768;
+const MAX_DELTA_CONTEXT_INTERVALS: usize = 32_768;
 
-/// The limit that an eager row would exceed.
+/// The limit that a delta would exceed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::store) enum ExceededEagerRowLimit {
+pub(in crate::store) enum ExceededDeltaLimit {
     /// It needs a new table.
     Table,
     /// It adds a key to a table of the system.
@@ -41,7 +41,7 @@ pub(in crate::store) enum ExceededEagerRowLimit {
 }
 
 impl Store {
-    /// Whether a table exists, or eager rows may create it.
+    /// Whether a table exists, or deltas may create it.
     fn has_capacity_for_table(&self, table: &TableName) -> bool {
         self.journaled_read(|| {
             let tables = self.tables.read().ignore_poison();
@@ -52,21 +52,21 @@ impl Store {
         })
     }
 
-    /// The limit that an eager row would exceed, if there is one. `table_exists` saves a lookup.
-    pub(in crate::store) fn exceeded_eager_limit(
+    /// The limit that a delta would exceed, if there is one. `table_exists` saves a lookup.
+    pub(in crate::store) fn exceeded_delta_limit(
         &self,
         now: Now,
         core: &StoreState,
         row: &Row,
         table_exists: bool,
-    ) -> Option<ExceededEagerRowLimit> {
+    ) -> Option<ExceededDeltaLimit> {
         // The limit rises with the clock. So a write over the highest accepted row is itself accepted a moment later.
         let beyond = row.entry.rank_time.0.saturating_sub(Row::MAX_STAMP.0);
         if beyond > 0 && beyond > core.clock.estimated_cluster_time(now).0 {
-            return Some(ExceededEagerRowLimit::Rank);
+            return Some(ExceededDeltaLimit::Rank);
         }
         if !table_exists && !self.has_capacity_for_table(&row.table) {
-            return Some(ExceededEagerRowLimit::Table);
+            return Some(ExceededDeltaLimit::Table);
         }
         if core.stats.live >= MAX_SYSTEM_TABLE_ROWS as u64 && row.table.is_system() {
             let tables = self.tables.read().ignore_poison();
@@ -74,23 +74,23 @@ impl Store {
                 .get(&row.table)
                 .is_some_and(|table| table.len() >= MAX_SYSTEM_TABLE_ROWS && !table.contains(&row.key))
             {
-                return Some(ExceededEagerRowLimit::SystemRow);
+                return Some(ExceededDeltaLimit::SystemRow);
             }
         }
-        let is_full = core.context.interval_count() >= MAX_EAGER_CONTEXT_INTERVALS;
+        let is_full = core.context.interval_count() >= MAX_DELTA_CONTEXT_INTERVALS;
         let needs_interval =
             || row.replaced_dots().chain([row.entry.dot]).any(|dot| core.context.needs_new_interval(dot));
-        (is_full && needs_interval()).then_some(ExceededEagerRowLimit::Interval)
+        (is_full && needs_interval()).then_some(ExceededDeltaLimit::Interval)
     }
 }
 
 impl StoreStats {
-    pub(in crate::store) fn count_exceeded_limit(&mut self, surplus: ExceededEagerRowLimit) {
+    pub(in crate::store) fn count_exceeded_limit(&mut self, surplus: ExceededDeltaLimit) {
         match surplus {
-            ExceededEagerRowLimit::Table => self.tables_refused += 1,
-            ExceededEagerRowLimit::SystemRow => self.system_rows_refused += 1,
-            ExceededEagerRowLimit::Interval => self.gaps_refused += 1,
-            ExceededEagerRowLimit::Rank => self.ranks_refused += 1,
+            ExceededDeltaLimit::Table => self.tables_refused += 1,
+            ExceededDeltaLimit::SystemRow => self.system_rows_refused += 1,
+            ExceededDeltaLimit::Interval => self.gaps_refused += 1,
+            ExceededDeltaLimit::Rank => self.ranks_refused += 1,
         }
     }
 }
@@ -125,16 +125,16 @@ mod tests {
     }
 
     #[test]
-    fn eager_rows_create_a_limited_number_of_tables_and_sessions_any() {
+    fn deltas_create_a_limited_number_of_tables_and_sessions_any() {
         let store = store();
         let rows: Vec<Row> = (1..=40_000).map(|seq| row(&format!("t{seq}"), 0, seq)).collect();
         for some in rows.chunks(256) {
-            store.merge_eager(Now::default(), some.to_vec());
+            store.merge_deltas(Now::default(), some.to_vec());
         }
         let stats = store.stats();
         assert_eq!((stats.tables, stats.tables_refused, stats.refused), (128, 40_000 - 128, 0));
         assert!(!store.knows(rows[5_000].entry.dot), "a session may still bring it");
-        assert_eq!(store.merge_eager(Now::default(), vec![row("t1", 1, 4_097)]).new_rows.len(), 1, "the table exists");
+        assert_eq!(store.merge_deltas(Now::default(), vec![row("t1", 1, 4_097)]).new_rows.len(), 1, "the table exists");
         assert_eq!(store.merge(Now::default(), rows[4_097..5_097].to_vec()).new_rows.len(), 1_000);
         assert_eq!(store.stats().tables, 1_128);
     }
@@ -144,27 +144,27 @@ mod tests {
         let store = store();
         let name = |number| TableName::new(format!("open{number}")).unwrap();
         let _in_use: Vec<_> = (0..1_024).map(|number| store.table(&name(number))).collect();
-        assert_eq!(store.merge_eager(Now::default(), vec![row("new", 0, 1)]).new_rows.len(), 1);
+        assert_eq!(store.merge_deltas(Now::default(), vec![row("new", 0, 1)]).new_rows.len(), 1);
     }
 
     #[cfg(feature = "slow-tests")]
     #[test]
-    fn eager_rows_fill_the_tables_of_the_system_to_a_limit() {
+    fn deltas_fill_the_tables_of_the_system_to_a_limit() {
         let store = store();
         let rows: Vec<Row> = (1..=66_000).map(|seq| row("_roles", seq, seq)).collect();
-        store.merge_eager(Now::default(), rows);
+        store.merge_deltas(Now::default(), rows);
         assert_eq!((store.stats().live, store.stats().system_rows_refused), (65_536, 66_000 - 65_536));
         let others = vec![row("_roles", 7, 65_537), row("cars", 7, 65_538)];
-        assert_eq!(store.merge_eager(Now::default(), others).new_rows.len(), 2, "a known key, and a table of others");
+        assert_eq!(store.merge_deltas(Now::default(), others).new_rows.len(), 2, "a known key, and a table of others");
     }
 
     #[test]
-    fn eager_rows_with_a_rank_too_high_to_overwrite_are_dropped() {
+    fn deltas_with_a_rank_too_high_to_overwrite_are_dropped() {
         let store = store();
         let is_taken = |wall_ms, seq, beyond: u64| {
             let mut row = row("cars", 0, seq);
             row.entry.rank_time = Stamp(Row::MAX_STAMP.0 + beyond);
-            !store.merge_eager(Now { wall_ms, ..Now::default() }, vec![row]).new_rows.is_empty()
+            !store.merge_deltas(Now { wall_ms, ..Now::default() }, vec![row]).new_rows.is_empty()
         };
         let limit = Stamp::from_millis(1_000).0;
         let taken = [is_taken(1_000, 1, limit + 1), is_taken(1_000, 1, limit), is_taken(1_001, 2, limit + 1)];
@@ -172,12 +172,12 @@ mod tests {
     }
 
     #[test]
-    fn eager_rows_make_a_limited_number_of_gaps() {
+    fn deltas_make_a_limited_number_of_gaps() {
         let store = store();
         let rows: Vec<Row> = (1..=40_000).map(|number| row("cars", number, 2 * number)).collect();
-        store.merge_eager(Now::default(), rows);
+        store.merge_deltas(Now::default(), rows);
         assert_eq!((store.context().interval_count(), store.stats().gaps_refused), (32_768, 40_000 - 32_767));
         let closes = vec![row("cars", 0, 1), row("cars", 0, 3)];
-        assert_eq!(store.merge_eager(Now::default(), closes).new_rows.len(), 2, "what closes holes is taken");
+        assert_eq!(store.merge_deltas(Now::default(), closes).new_rows.len(), 2, "what closes holes is taken");
     }
 }

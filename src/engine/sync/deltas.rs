@@ -19,7 +19,7 @@ use crate::wire::{MAX_DATAGRAM_BODY_BYTES, Malformed};
 const OUTBOX_DRAIN_BATCH_ROWS: usize = 512;
 
 /// How many rows of a frame are merged at a time.
-pub(in crate::engine) const EAGER_ROW_MERGE_BATCH: usize = 256;
+pub(in crate::engine) const DELTA_MERGE_BATCH: usize = 256;
 
 /// How long new rows are collected before they are passed on.
 const ROW_FORWARD_BATCH_DELAY: Duration = Duration::from_millis(1);
@@ -82,7 +82,7 @@ impl Replication {
     }
 
     /// Handles rows that a member sends because they are new to it.
-    pub(in crate::engine) fn on_eager_rows(
+    pub(in crate::engine) fn on_deltas(
         &mut self,
         cx: &mut Context,
         members: &Members,
@@ -100,14 +100,14 @@ impl Replication {
             }
             return Ok(());
         }
-        self.decode_and_merge_eager(cx, members, system, view, body)?;
-        self.peers.record_eager_rows(cx.now.instant, sender, cx.store.base_of(sender));
+        self.decode_and_merge_deltas(cx, members, system, view, body)?;
+        self.peers.record_deltas(cx.now.instant, sender, cx.store.base_of(sender));
         Ok(())
     }
 
     /// Merges the rows in a body, a few at a time, so that a writer never waits for all of them. The rows of a
     /// datagram are merged in one step, because they may be a transaction.
-    pub(in crate::engine) fn decode_and_merge_eager(
+    pub(in crate::engine) fn decode_and_merge_deltas(
         &mut self,
         cx: &mut Context,
         members: &Members,
@@ -116,18 +116,18 @@ impl Replication {
         body: &[u8],
     ) -> Result<(), Malformed> {
         let mut rows = replication::RowDecoder::new(body);
-        let batch = if body.len() <= MAX_DATAGRAM_BODY_BYTES { usize::MAX } else { EAGER_ROW_MERGE_BATCH };
+        let batch = if body.len() <= MAX_DATAGRAM_BODY_BYTES { usize::MAX } else { DELTA_MERGE_BATCH };
         loop {
             let some = rows.next_batch(batch)?;
             if some.is_empty() {
                 return Ok(());
             }
-            self.merge_eager_rows(cx, members, system, view, some);
+            self.merge_deltas(cx, members, system, view, some);
         }
     }
 
-    /// Merges eager rows. In a large cluster, passes on those that were new.
-    pub(in crate::engine) fn merge_eager_rows(
+    /// Merges deltas. In a large cluster, passes on those that were new.
+    pub(in crate::engine) fn merge_deltas(
         &mut self,
         cx: &mut Context,
         members: &Members,
@@ -136,7 +136,7 @@ impl Replication {
         rows: Vec<Row>,
     ) {
         let rows = self.buffer_rows_of_unadmitted_owners(cx, members, rows);
-        let mut merged = cx.store.merge_eager(cx.now, rows);
+        let mut merged = cx.store.merge_deltas(cx.now, rows);
         self.on_rows_merged(cx, members, system, view, &merged);
         if members.uses_direct_broadcast() {
             return;

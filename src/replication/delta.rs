@@ -1,4 +1,4 @@
-//! Eager deltas: whole rows, each with its own dot, as many to a datagram as fit.
+//! Deltas: whole rows, each with its own dot, as many to a datagram as fit.
 
 use bytes::Bytes;
 use rand::RngExt;
