@@ -18,11 +18,11 @@
 //! of randomness is the seed. The same inputs at the same times give the same outputs.
 //!
 //! [`Engine`] owns the state of all parts. A part imports and borrows only the parts before it in this order: context,
-//! members, transport, scheduling, sync, witnesses, messaging, admission, lifecycle, queries, doctor. `NetContext`
-//! lends the first three, with the streams, as one value. The methods of a type stand in the part that defines it, but
-//! many fields are open to the whole engine: later parts and `dispatch` read them and write them. The sets that
-//! `Members` derives are private. `dispatch` passes inputs, and the results of each part, to the parts that they
-//! concern. No part has a method on the whole engine.
+//! members, transport, scheduling, replication, witnesses, messaging, admission, lifecycle, queries, doctor.
+//! `NetContext` lends the first three, with the streams, as one value. The methods of a type stand in the part that
+//! defines it, but many fields are open to the whole engine: later parts and `dispatch` read them and write them. The
+//! sets that `Members` derives are private. `dispatch` passes inputs, and the results of each part, to the parts that
+//! they concern. No part has a method on the whole engine.
 
 mod admission;
 mod api;
@@ -40,8 +40,8 @@ mod messaging;
 mod net_context;
 mod protocol;
 mod queries;
+mod replication;
 mod scheduling;
-mod sync;
 mod timers;
 mod transport;
 mod witnesses;
@@ -109,7 +109,7 @@ pub struct Engine {
     cx: Context,
     backoff: backoff::TimerBackoff,
     members: members::Members,
-    replication: sync::Replication,
+    replication: replication::Replication,
     witnesses: witnesses::Witnesses,
     streams: transport::stream_table::StreamTable,
     join: lifecycle::join::JoinState,
@@ -156,7 +156,7 @@ impl Engine {
         let mut engine = Self {
             backoff: backoff::TimerBackoff::new(config.timing.clone()),
             members: members::Members::new(&config),
-            replication: sync::Replication::new(now.instant, &config),
+            replication: replication::Replication::new(now.instant, &config),
             witnesses: witnesses::Witnesses::default(),
             streams: transport::stream_table::StreamTable::default(),
             join: lifecycle::join::JoinState::default(),
@@ -334,7 +334,7 @@ impl Engine {
     #[cfg(feature = "testkit")]
     #[doc(hidden)]
     pub fn set_packing(&mut self, datagram_bytes: usize, frame_bytes: usize) {
-        self.replication.packing = sync::deltas::RowPackingByteLimits::capped_at(datagram_bytes, frame_bytes);
+        self.replication.packing = replication::deltas::RowPackingByteLimits::capped_at(datagram_bytes, frame_bytes);
     }
 
     /// Returns the id of this replica.

@@ -1,7 +1,7 @@
 //! Passes inputs to the doctor, also in a process that is no node.
 
 use crate::engine::doctor::DoctorIo;
-use crate::engine::sync::timekeeping::wrong_time_problem;
+use crate::engine::replication::timekeeping::wrong_time_problem;
 use crate::engine::{Engine, Event, Input, Output};
 use crate::time::{Instant, Now};
 

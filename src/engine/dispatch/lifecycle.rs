@@ -6,8 +6,8 @@ use crate::engine::lifecycle::join::JoinState;
 use crate::engine::lifecycle::leave::LeaveStep;
 use crate::engine::net_context::net;
 use crate::engine::protocol::message::DIRECTORY_ROW_KEY;
+use crate::engine::replication::pending_rows::FIRST_ROWS_TIMEOUT;
 use crate::engine::scheduling::parts;
-use crate::engine::sync::pending_rows::FIRST_ROWS_TIMEOUT;
 use crate::engine::timers::EngineTimer;
 use crate::engine::{Engine, Event, EvictionReason, Features};
 

@@ -5,7 +5,7 @@ use crate::engine::cluster_size;
 use crate::engine::lifecycle::confirmation::is_founding_unconfirmed;
 use crate::engine::net_context::net;
 use crate::engine::protocol::message::StreamPurpose;
-use crate::engine::sync::sessions::PullOutcome;
+use crate::engine::replication::sessions::PullOutcome;
 use crate::engine::transport::address_validation::JoinerDissemination;
 use crate::engine::transport::stream_table::{JoinRequest, PullMode, PullRequest, StreamPhase};
 use crate::engine::{Engine, StreamId};

@@ -16,7 +16,7 @@ use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::net_context::NetContext;
 use crate::engine::protocol::features::{Features, PROTOCOL_FEATURES_ROW_KEY};
-use crate::engine::sync::Replication;
+use crate::engine::replication::Replication;
 use crate::engine::timers::EngineTimer;
 use crate::id::ReplicaId;
 use crate::replication::RepairKind;

@@ -11,7 +11,7 @@ use crate::engine::members::roster::MAX_ROSTER_ENTRIES_PER_DATAGRAM;
 use crate::engine::messaging::Messaging;
 use crate::engine::net_context::NetContext;
 use crate::engine::protocol::message::DatagramMessage;
-use crate::engine::sync::Replication;
+use crate::engine::replication::Replication;
 use crate::engine::timers::EngineTimer;
 use crate::engine::{Event, Reply};
 use crate::id::ReplicaId;

@@ -14,8 +14,8 @@ use super::leave_stages::{LeaveProgress, LeaveStage, LeaveTimeouts};
 use super::unsaved_rows::find_unreplicated_rows;
 use crate::engine::context::{Context, OwnDepartureState};
 use crate::engine::members::Members;
+use crate::engine::replication::Replication;
 use crate::engine::scheduling::{RoleManager, SystemTables};
-use crate::engine::sync::Replication;
 use crate::engine::timers::EngineTimer;
 use crate::engine::{Reply, RequestId};
 

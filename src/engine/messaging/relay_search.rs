@@ -9,7 +9,7 @@ use crate::engine::context::Context;
 use crate::engine::messaging::Messaging;
 use crate::engine::net_context::NetContext;
 use crate::engine::protocol::message::DatagramMessage;
-use crate::engine::sync::Replication;
+use crate::engine::replication::Replication;
 use crate::id::ReplicaId;
 
 /// Number of members that get each relay query.

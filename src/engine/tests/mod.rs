@@ -34,10 +34,10 @@ use super::messaging::Messaging;
 use super::protocol::message::{
     DatagramMessage, DigestMessage, PullRequesterState, StreamMessage, StreamPurpose, encode_message_frame, kind,
 };
+use super::replication::Replication;
 use super::scheduling::{
     LocalMember, RoleManager, RoleRegistry, RoleReporter, SystemTable, SystemTables, View, Voters,
 };
-use super::sync::Replication;
 use super::transport::Transport;
 use super::transport::stream_table::{Stream, StreamPhase, StreamTable};
 use super::*;

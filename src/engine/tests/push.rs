@@ -7,7 +7,7 @@ use crate::crdt::{CausalContext, Dot};
 use crate::engine::protocol::message::{
     Hello, PullRequesterState, StreamMessage, StreamPurpose, encode_message_frame, kind,
 };
-use crate::engine::sync::push::RowPushTarget;
+use crate::engine::replication::push::RowPushTarget;
 use crate::engine::transport::stream_table::{Stream, StreamPhase};
 use crate::id::NodeId;
 use crate::membership::Identity;

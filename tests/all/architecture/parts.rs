@@ -22,7 +22,7 @@ const ORDER: &[&str] = &[
     "transport",
     "net_context",
     "scheduling",
-    "sync",
+    "replication",
     "witnesses",
     "messaging",
     "admission",
@@ -82,14 +82,17 @@ fn planted_methods_in_other_parts_are_found() {
         file("engine/context.rs", "struct Context<'a>(&'a u8);"),
         file("engine/members/mod.rs", "struct Members;"),
         file("engine/members/roster.rs", "impl Members {}"),
-        file("engine/sync/gossip.rs", "impl Members {}\nimpl<'a> super::Context<'a> {}\nimpl Clone for Members {}"),
-        file("engine/sync/deltas.rs", "impl Store {}\n#[cfg(test)]\nmod tests {\n    impl Members {}\n}"),
-        file("engine/sync/serve_tests.rs", "impl Members {}"),
+        file(
+            "engine/replication/gossip.rs",
+            "impl Members {}\nimpl<'a> super::Context<'a> {}\nimpl Clone for Members {}",
+        ),
+        file("engine/replication/deltas.rs", "impl Store {}\n#[cfg(test)]\nmod tests {\n    impl Members {}\n}"),
+        file("engine/replication/serve_tests.rs", "impl Members {}"),
     ];
     let found = [
-        "engine/sync/gossip.rs: impl Members",
-        "engine/sync/gossip.rs: impl Context",
-        "engine/sync/eager_rows.rs: impl Store",
+        "engine/replication/gossip.rs: impl Members",
+        "engine/replication/gossip.rs: impl Context",
+        "engine/replication/eager_rows.rs: impl Store",
     ];
     assert_eq!(foreign_impls(&sources), found);
 }

@@ -13,7 +13,7 @@ use crate::crdt::Dot;
 use crate::engine::context::Context;
 use crate::engine::net_context::NetContext;
 use crate::engine::protocol::message::{DatagramMessage, kind};
-use crate::engine::sync::Replication;
+use crate::engine::replication::Replication;
 use crate::engine::transport::stream_table::Stream;
 use crate::id::ReplicaId;
 use crate::store::{Row, RowGroups};

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use crate::engine::context::Context;
-use crate::engine::sync::Replication;
+use crate::engine::replication::Replication;
 use crate::engine::transport::stream_table::{StreamPhase, StreamTable};
 
 /// For how long after its last slow frame a transfer counts as slow.

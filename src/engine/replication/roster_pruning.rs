@@ -10,7 +10,7 @@ use crate::crdt::Roster;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::protocol::message::StreamPurpose;
-use crate::engine::sync::Replication;
+use crate::engine::replication::Replication;
 use crate::engine::transport::stream_table::StreamTable;
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::SwimState;

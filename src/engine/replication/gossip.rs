@@ -10,7 +10,7 @@ use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::net_context::NetContext;
 use crate::engine::protocol::message::{DatagramMessage, DigestMessage};
-use crate::engine::sync::Replication;
+use crate::engine::replication::Replication;
 use crate::engine::timers::EngineTimer;
 use crate::id::ReplicaId;
 use crate::membership::SwimState;

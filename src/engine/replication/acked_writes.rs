@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::engine::context::Context;
 use crate::engine::members::Members;
-use crate::engine::sync::{Replication, push};
+use crate::engine::replication::{Replication, push};
 use crate::id::ReplicaId;
 use crate::time::Instant;
 
