@@ -18,7 +18,7 @@
 //! of randomness is the seed. The same inputs at the same times give the same outputs.
 //!
 //! [`Engine`] owns the state of all parts. A part imports and borrows only the parts before it in this order: context,
-//! members, transport, scheduling, replication, witnesses, messaging, admission, lifecycle, queries, doctor.
+//! members, transport, placement, replication, witnesses, messaging, admission, lifecycle, queries, doctor.
 //! `NetContext` lends the first three, with the streams, as one value. The methods of a type stand in the part that
 //! defines it, but many fields are open to the whole engine: later parts and `dispatch` read them and write them. The
 //! sets that `Members` derives are private. `dispatch` passes inputs, and the results of each part, to the parts that
@@ -38,10 +38,10 @@ mod lifecycle;
 mod members;
 mod messaging;
 mod net_context;
+mod placement;
 mod protocol;
 mod queries;
 mod replication;
-mod scheduling;
 mod timers;
 mod transport;
 mod witnesses;
@@ -77,6 +77,7 @@ pub(crate) use dispatch::doctor::DoctorOnlyEngine;
 pub use gate::EngineEncryptionLayer;
 #[cfg(feature = "testkit")]
 pub use messaging::delivery::split_app_messages;
+pub(crate) use placement::describe_spec_differences;
 pub use protocol::features::Features;
 #[cfg(feature = "testkit")]
 #[doc(hidden)]
@@ -86,7 +87,6 @@ pub(crate) use protocol::probe::StreamConnectResult;
 #[doc(hidden)]
 pub use protocol::traffic_labels::datagram_traffic_label;
 pub use protocol::witness::Term;
-pub(crate) use scheduling::describe_spec_differences;
 
 pub use crate::roles::{RoleReport, RoleStart};
 
@@ -97,7 +97,7 @@ use admission::member_changes;
 use coalescer::MemberAndRoleCounts;
 use context::Context;
 use net_context::net;
-use scheduling::{cluster_state, parts};
+use placement::{cluster_state, parts};
 use timers::EngineTimer;
 
 /// The engine is called at least once per [`HOUSEKEEPING_INTERVAL`]. A longer gap than this means that the process was
@@ -117,13 +117,13 @@ pub struct Engine {
     past: Option<lifecycle::past::Past>,
     gathering: Option<lifecycle::gathering::Gathering>,
     confirmation: lifecycle::confirmation::FoundingConfirmation,
-    system: scheduling::SystemTables,
-    view: scheduling::View,
-    voters: scheduling::Voters,
-    local: scheduling::LocalMember,
-    registry: scheduling::RoleRegistry,
-    reporter: scheduling::RoleReporter,
-    roles: scheduling::RoleManager,
+    system: placement::SystemTables,
+    view: placement::View,
+    voters: placement::Voters,
+    local: placement::LocalMember,
+    registry: placement::RoleRegistry,
+    reporter: placement::RoleReporter,
+    placement: placement::PlacementController,
     queries: queries::Queries,
     lasting_problems: queries::lasting_problems::LastingProblems,
     leave: lifecycle::leave::LeaveState,
@@ -164,13 +164,13 @@ impl Engine {
             gathering: None,
             lasting_problems: Default::default(),
             confirmation: Default::default(),
-            system: scheduling::SystemTables::new(),
-            view: scheduling::View::default(),
-            voters: scheduling::Voters::default(),
-            local: scheduling::LocalMember::default(),
-            registry: scheduling::RoleRegistry::new(&config),
-            reporter: scheduling::RoleReporter::default(),
-            roles: scheduling::RoleManager::new(&config),
+            system: placement::SystemTables::new(),
+            view: placement::View::default(),
+            voters: placement::Voters::default(),
+            local: placement::LocalMember::default(),
+            registry: placement::RoleRegistry::new(&config),
+            reporter: placement::RoleReporter::default(),
+            placement: placement::PlacementController::new(&config),
             queries: queries::Queries::default(),
             leave: lifecycle::leave::LeaveState::default(),
             names: admission::NameOwnership::default(),
@@ -267,7 +267,7 @@ impl Engine {
                 if let RoleReport::Stopped { role, aborted_after: Some(after), .. } = &report {
                     self.leave.record_aborted_role(role, *after);
                 }
-                self.roles.on_role_task_report(&mut self.cx, report);
+                self.placement.on_role_task_report(&mut self.cx, report);
             }
             Input::Command(command) => self.on_command(command),
             Input::Application(pulse) => {
@@ -299,7 +299,7 @@ impl Engine {
             self.cx.timers.next_deadline(),
             self.members.swim.poll_timeout(),
             self.members.watchers.poll_timeout(),
-            self.roles.poll_timeout(&self.voters),
+            self.placement.poll_timeout(&self.voters),
             self.doctor.next_round_at,
         ]
         .into_iter()
@@ -362,7 +362,7 @@ impl Engine {
         loop {
             let moved = self.drain_membership_outputs()
                 | self.send_locally_written_rows()
-                | self.roles.reconcile(&mut self.cx, &mut self.members, parts!(self))
+                | self.placement.reconcile(&mut self.cx, &mut self.members, parts!(self))
                 | self.poll_witnesses()
                 | self.poll_name_holder_checks();
             if !moved {
@@ -377,8 +377,8 @@ impl Engine {
         // Publish the status before the answers: a caller that learns of convergence must not read an older status.
         self.publish_status();
         self.advance_leave();
-        let Self { roles, replication, messaging, names, queries, .. } = self;
-        queries.answer_convergence_waiters(net!(self), roles, cluster_state!(self), replication, messaging, names);
+        let Self { placement, replication, messaging, names, queries, .. } = self;
+        queries.answer_convergence_waiters(net!(self), placement, cluster_state!(self), replication, messaging, names);
         self.publish_status();
         self.end_turn();
     }
@@ -386,13 +386,13 @@ impl Engine {
     /// Returns whether the other parts have new work.
     fn poll_witnesses(&mut self) -> bool {
         let needs = witnesses::RoleNeeds {
-            awaits_absent_writes: self.roles.awaits_absent_writes(),
-            has_shards: crate::roles::has_shards(&self.roles.assignment_input().roles),
+            awaits_absent_writes: self.placement.awaits_absent_writes(),
+            has_shards: crate::roles::has_shards(&self.placement.assignment_input().roles),
         };
         let Self { system, view, voters, replication, .. } = self;
         let progress = self.witnesses.poll(net!(self), system, view, voters, replication, needs);
         if progress.has_fetched {
-            self.roles.on_absent_writes_fetched(system);
+            self.placement.on_absent_writes_fetched(system);
             voters.on_disk_lists_fetched(system);
         }
         progress.has_new_work
@@ -416,11 +416,11 @@ impl Engine {
     /// converged, which is the case for each change of a series but the first. A node that joins cannot know yet
     /// whether the cluster is small, and would open watch streams to each member that answers early.
     fn begin_turn(&mut self, input: &Input) {
-        let roles = self.roles.role_count_if_batched();
+        let roles = self.placement.role_count_if_batched();
         let are_many = self.members.is_large_cluster();
         let at_once = match input {
             Input::Command(Command::AddRole { .. } | Command::RemoveRole { .. }) => {
-                roles.is_none() || self.roles.is_converged()
+                roles.is_none() || self.placement.is_converged()
             }
             Input::Command(_) => true,
             Input::Role(_) => roles.is_none(),

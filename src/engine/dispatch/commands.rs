@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::engine::lifecycle::leave_stages::LeaveTimeouts;
-use crate::engine::scheduling::parts;
+use crate::engine::placement::parts;
 use crate::engine::{Command, Denial, Engine, ImportBatch, MemberKeys, Reply, RequestId, Timing, cluster_size};
 use crate::roles::{RoleChange, first_shard_role_name};
 use crate::store::ImportCounts;
@@ -30,8 +30,8 @@ impl Engine {
                 self.reporter.on_explain_request(
                     &mut self.cx,
                     &self.system,
-                    self.roles.assignment_input(),
-                    self.roles.agreement(),
+                    self.placement.assignment_input(),
+                    self.placement.agreement(),
                     request,
                     &role,
                 );
@@ -44,13 +44,13 @@ impl Engine {
                     &self.system,
                     &self.view,
                     &self.voters,
-                    self.roles.assignment_input(),
+                    self.placement.assignment_input(),
                 );
                 self.cx.reply_to_command(request, Reply::Problems(Vec::from_iter(pending)));
             }
             Command::WhatIf { request } => {
                 self.place_changed_roles();
-                self.reporter.on_placement_what_if_request(&mut self.cx, self.roles.assignment_input(), request);
+                self.reporter.on_placement_what_if_request(&mut self.cx, self.placement.assignment_input(), request);
             }
             Command::AskWitnesses { request, term, goal, quorum, replies } => {
                 self.witnesses.add_request(&mut self.cx, request, term, (goal, quorum), replies);
@@ -79,8 +79,8 @@ impl Engine {
                     stop_grace: Duration::from_millis(stop_grace_ms),
                     deadline: deadline_ms.map(Duration::from_millis),
                 };
-                let Self { cx, members, roles, replication, leave, .. } = self;
-                leave.begin(cx, members, roles, parts!(self), replication, request, timeouts);
+                let Self { cx, members, placement, replication, leave, .. } = self;
+                leave.begin(cx, members, placement, parts!(self), replication, request, timeouts);
             }
             Command::AddRole { request, spec } => {
                 let role = spec.name.clone();
@@ -88,7 +88,7 @@ impl Engine {
                 self.reply_with_role_change(request, &role, done);
             }
             Command::RemoveRole { request, role } => {
-                let runs_here = self.roles.locally_running_roles().any(|(running, ..)| running == role);
+                let runs_here = self.placement.locally_running_roles().any(|(running, ..)| running == role);
                 let done = self.registry.remove_role(&mut self.cx, &mut self.system, &role, runs_here);
                 self.reply_with_role_change(request, &role, done);
             }
@@ -100,7 +100,7 @@ impl Engine {
                 let done = self.registry.remove_entity_type(
                     &mut self.cx,
                     &mut self.system,
-                    self.roles.assignment_input(),
+                    self.placement.assignment_input(),
                     &entity,
                 );
                 self.reply_with_role_change(request, &first_shard_role_name(&entity), done);
@@ -140,7 +140,7 @@ impl Engine {
     /// Publishes the status before the answer: the caller may read it on another thread as soon as it has the answer.
     fn reply_with_role_change(&mut self, request: RequestId, role: &str, done: Result<RoleChange, Denial>) {
         if done.is_ok() && !self.cx.coalescer.can_process_now() {
-            self.reporter.preview_role_status(&mut self.cx, &mut self.system, self.roles.assignment_input(), role);
+            self.reporter.preview_role_status(&mut self.cx, &mut self.system, self.placement.assignment_input(), role);
         }
         self.process_pending_changes();
         let reply = done.map_or_else(Reply::Denied, |change| Reply::Role(Box::new(change)));
@@ -179,7 +179,7 @@ impl Engine {
     fn apply_timing(&mut self, timing: Timing) {
         self.members.swim.set_timing(timing.membership.clone());
         self.replication.scheduler.set_min_mismatch_age(timing.min_digest_spacing());
-        self.roles.set_timing(&timing);
+        self.placement.set_timing(&timing);
         self.cx.config.timing = timing;
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::engine::net_context::net;
-use crate::engine::scheduling::{cluster_state, parts};
+use crate::engine::placement::{cluster_state, parts};
 use crate::engine::timers::EngineTimer;
 use crate::engine::{Engine, Event, Features, HOUSEKEEPING_INTERVAL};
 use crate::id::ReplicaId;
@@ -28,7 +28,7 @@ impl Engine {
         self.members.watchers.on_deadline(now);
         // The housekeeping below counts the Down members, so report those that were found just now before it.
         self.drain_membership_outputs();
-        self.roles.on_deadline(&mut self.cx, &mut self.system, &mut self.voters);
+        self.placement.on_deadline(&mut self.cx, &mut self.system, &mut self.voters);
         if self.cx.timers.take_due(EngineTimer::RowExpiry, now) {
             self.cx.store.expire(self.cx.now);
         }
@@ -61,8 +61,8 @@ impl Engine {
             if self.cx.is_leaving() {
                 self.leave.poll_members_for_acks(net!(self), &mut self.replication);
             }
-            let Self { roles, replication, messaging, queries, .. } = self;
-            queries.request_digests_for_waiters(net!(self), roles, cluster_state!(self), replication, messaging);
+            let Self { placement, replication, messaging, queries, .. } = self;
+            queries.request_digests_for_waiters(net!(self), placement, cluster_state!(self), replication, messaging);
         }
         // The end of the turn polls the witnesses.
         self.cx.timers.take_due(EngineTimer::Witnesses, now);
@@ -103,13 +103,13 @@ impl Engine {
         self.replication.pull_missed_first_rows(net!(self));
         self.replication.keep_time(&mut self.cx, &self.members);
         self.replication.record_acked_writes(&self.cx, &self.members);
-        self.local.publish_load_signals(&mut self.cx, &self.members, &mut self.system, self.roles.agreement());
+        self.local.publish_load_signals(&mut self.cx, &self.members, &mut self.system, self.placement.agreement());
         self.local.allow_rebalance_if_due(
             &mut self.cx,
             &self.members,
             &mut self.system,
             &self.view,
-            self.roles.assignment_input(),
+            self.placement.assignment_input(),
         );
         self.reporter.emit_delayed_availability_events(&mut self.cx);
         self.fold_shares_of_ended_replicas();
@@ -119,13 +119,19 @@ impl Engine {
         self.members.prune_reports();
         self.members.mark_silent_members_missing(&self.cx);
         self.queries.publish_and_compare_schemas(&mut self.cx, &self.members);
-        self.registry.compact_role_rows(&self.cx, &self.members, &mut self.system, &self.view, self.roles.agreement());
+        self.registry.compact_role_rows(
+            &self.cx,
+            &self.members,
+            &mut self.system,
+            &self.view,
+            self.placement.agreement(),
+        );
         debug_assert!(
             self.system.matches_store(&self.cx.store),
             "a row of a system table changed, and was not read again"
         );
         if self.cx.is_ready() {
-            self.roles.prune_tokens_of_removed_roles(&mut self.cx, &mut self.system, &self.view);
+            self.placement.prune_tokens_of_removed_roles(&mut self.cx, &mut self.system, &self.view);
             let (replication, members) = (&self.replication, &self.members);
             let is_roster_shared = || replication.do_all_know_all_admissions(members);
             self.voters.maintain_absent_nodes(
@@ -133,7 +139,7 @@ impl Engine {
                 members,
                 &mut self.system,
                 &self.view,
-                self.roles.assignment_input(),
+                self.placement.assignment_input(),
                 is_roster_shared,
             );
             self.registry.follow_configurations(
@@ -141,7 +147,7 @@ impl Engine {
                 &mut self.system,
                 &self.view,
                 &self.voters,
-                self.roles.assignment_input(),
+                self.placement.assignment_input(),
             );
             self.report_lasting_problems();
             self.remove_late_initial_rows();
@@ -167,7 +173,7 @@ impl Engine {
             return;
         }
         let mut problems = self.replication.audits.problems(&self.members);
-        problems.extend(self.voters.majority_problems(&self.cx, &self.system, self.roles.assignment_input()));
+        problems.extend(self.voters.majority_problems(&self.cx, &self.system, self.placement.assignment_input()));
         self.lasting_problems.update(&mut self.cx, problems);
     }
 
@@ -226,7 +232,7 @@ impl Engine {
     /// Processes waiting changes before a deadline of the agreement or
     /// of the roles: these must not act on outdated assignment input.
     fn flush_changes_before_role_deadline(&mut self) {
-        let due = self.roles.poll_timeout(&self.voters).is_some_and(|due| due <= self.cx.now.instant);
+        let due = self.placement.poll_timeout(&self.voters).is_some_and(|due| due <= self.cx.now.instant);
         if due && !self.cx.coalescer.can_process_now() {
             self.flush_batched_changes();
         }
@@ -238,7 +244,7 @@ impl Engine {
             self.cx.coalescer.skip_pause();
             self.drain_membership_outputs();
             self.send_locally_written_rows();
-            self.roles.reconcile(&mut self.cx, &mut self.members, parts!(self));
+            self.placement.reconcile(&mut self.cx, &mut self.members, parts!(self));
         }
     }
 }

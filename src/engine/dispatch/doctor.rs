@@ -19,7 +19,7 @@ impl Engine {
         if cx.has_joined_or_founded_cluster() && !cx.is_leaving() {
             problems.extend(members.down_in_roster(cx));
             problems.extend(wrong_time_problem(cx, members));
-            let input = self.roles.assignment_input();
+            let input = self.placement.assignment_input();
             problems.extend(reporter.role_problems(cx, system, &self.local, &self.registry, input));
             problems.extend(voters.voter_problems(cx, system, input));
             problems.extend(reporter.failing_disk_problems(system, input));

@@ -3,7 +3,7 @@
 //!
 //! 1. The eviction of a member that is live here is never adopted. That member gets the entry, and readmits itself.
 //! 2. From a session, the eviction of a Down member is adopted only at the end of this node's own pull, after the
-//!    sender's rows of [absent nodes](crate::engine::scheduling).
+//!    sender's rows of [absent nodes](crate::engine::placement).
 //!
 //! Nothing else is kept: rosters that differ lead to another session.
 

@@ -5,9 +5,9 @@ use crate::engine::lifecycle::gathering::Gathering;
 use crate::engine::lifecycle::join::JoinState;
 use crate::engine::lifecycle::leave::LeaveStep;
 use crate::engine::net_context::net;
+use crate::engine::placement::parts;
 use crate::engine::protocol::message::DIRECTORY_ROW_KEY;
 use crate::engine::replication::pending_rows::FIRST_ROWS_TIMEOUT;
-use crate::engine::scheduling::parts;
 use crate::engine::timers::EngineTimer;
 use crate::engine::{Engine, Event, EvictionReason, Features};
 
@@ -116,15 +116,15 @@ impl Engine {
 
     /// Takes the next steps of leaving, as far as they are possible now.
     pub(in crate::engine) fn advance_leave(&mut self) {
-        let Self { roles, replication, messaging, witnesses, leave, .. } = self;
-        let step = leave.advance(net!(self), roles, parts!(self), replication, witnesses, messaging);
+        let Self { placement, replication, messaging, witnesses, leave, .. } = self;
+        let step = leave.advance(net!(self), placement, parts!(self), replication, witnesses, messaging);
         self.apply_leave_step(step);
     }
 
     /// Ends the current stage of leaving, because its timeout is over.
     pub(in crate::engine) fn on_leave_timeout(&mut self) {
-        let Self { roles, replication, messaging, witnesses, leave, .. } = self;
-        let step = leave.on_stage_timeout(net!(self), roles, parts!(self), replication, witnesses, messaging);
+        let Self { placement, replication, messaging, witnesses, leave, .. } = self;
+        let step = leave.on_stage_timeout(net!(self), placement, parts!(self), replication, witnesses, messaging);
         self.apply_leave_step(step);
     }
 
@@ -142,7 +142,7 @@ impl Engine {
                 self.cx.reply_to_command(request, reply);
             }
             Some(LeaveStep::Withdraw(answer)) => {
-                self.leave.withdraw_after_being_superseded(&mut self.cx, &mut self.members, &mut self.roles);
+                self.leave.withdraw_after_being_superseded(&mut self.cx, &mut self.members, &mut self.placement);
                 self.drain_membership_outputs();
                 if let Some((request, reply)) = answer {
                     self.publish_status();

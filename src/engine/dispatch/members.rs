@@ -197,9 +197,9 @@ impl Engine {
             return;
         }
         if self.names.has_changed_replica_id() {
-            self.leave.begin_yielding_name(&mut self.cx, &mut self.system, &mut self.roles);
+            self.leave.begin_yielding_name(&mut self.cx, &mut self.system, &mut self.placement);
         } else {
-            self.leave.withdraw_after_being_superseded(&mut self.cx, &mut self.members, &mut self.roles);
+            self.leave.withdraw_after_being_superseded(&mut self.cx, &mut self.members, &mut self.placement);
         }
     }
 

@@ -56,7 +56,7 @@ impl Engine {
         self.cx.config.identity.replica = new;
         self.members.watchers = TcpLivenessWatcher::new(new);
         self.members.swim.change_replica_id(now.instant, new);
-        self.roles.on_replica_id_changed(&self.cx, &mut self.system, &mut self.voters);
+        self.placement.on_replica_id_changed(&self.cx, &mut self.system, &mut self.voters);
         self.queries.on_replica_id_changed(&self.cx);
         self.witnesses.on_replica_id_changed(&self.cx);
         self.cx.status.mark_urgent();

@@ -110,7 +110,7 @@ impl Engine {
         let Some(node) = self.members.node_id_of_replica(sender) else { return };
         self.cx.emit_event(Event::DirectoryCopied { node });
         net!(self).broadcast(&DatagramMessage::Leave, None);
-        self.leave.withdraw_after_being_superseded(&mut self.cx, &mut self.members, &mut self.roles);
+        self.leave.withdraw_after_being_superseded(&mut self.cx, &mut self.members, &mut self.placement);
     }
 
     /// The housekeeping of a node with a data directory.

@@ -58,7 +58,7 @@ impl Engine {
             &self.members,
             &mut self.system,
             &self.view,
-            self.roles.agreement(),
+            self.placement.agreement(),
         ) {
             self.evict_from_roster(replica, EvictionReason::DirectoryMoved);
         }
@@ -210,7 +210,7 @@ impl Engine {
         }
         if !news.evicted.is_empty() {
             // This reads the rows that say that a member is leaving, which the store is about to delete.
-            self.roles.on_evictions(&self.cx, &self.members, &mut self.system, &news.evicted);
+            self.placement.on_evictions(&self.cx, &self.members, &mut self.system, &news.evicted);
             self.voters.forget_absent_leavers(&mut self.cx, &self.members, &mut self.system, &news.evicted);
             for member in news.evicted.iter().filter(|member| self.system.is_member_leaving(**member)) {
                 self.members.report_evicted_leaver(&mut self.cx, *member);

@@ -1,8 +1,8 @@
 //! What the driver and tests can read from an engine.
 
 use crate::convergence::Fingerprint;
+use crate::engine::placement::cluster_state;
 use crate::engine::queries::status::build_status;
-use crate::engine::scheduling::cluster_state;
 use crate::engine::timers::EngineTimer;
 use crate::engine::{Engine, EngineStats, Features, Output, Status};
 use crate::id::ReplicaId;
@@ -24,14 +24,14 @@ impl Engine {
     #[cfg(feature = "testkit")]
     #[doc(hidden)]
     pub fn planned_roles(&self) -> usize {
-        self.roles.assignment_input().cached_assignment.planned_roles()
+        self.placement.assignment_input().cached_assignment.planned_roles()
     }
 
     /// The number of entries that the caches of scheduling keep under the name of a role.
     #[cfg(feature = "testkit")]
     #[doc(hidden)]
     pub fn cached_role_names(&self) -> usize {
-        self.roles.cached_role_names(&self.system)
+        self.placement.cached_role_names(&self.system)
     }
 
     /// Whether a replica is known and not Down.
@@ -81,20 +81,20 @@ impl Engine {
     /// The fingerprint of the assignment input, and the assignment that this node computed from it.
     #[doc(hidden)]
     pub fn assignment(&self) -> (Fingerprint, &Assignment) {
-        let input = self.roles.assignment_input();
+        let input = self.placement.assignment_input();
         (input.fingerprint, input.assignment())
     }
 
     /// Whether all members of the view report the same fingerprint, even if only since a moment ago.
     #[cfg(feature = "testkit")]
     pub(crate) fn has_agreement(&self) -> bool {
-        self.roles.has_agreement(&self.system)
+        self.placement.has_agreement(&self.system)
     }
 
     /// The assignment input.
     #[cfg(feature = "testkit")]
     pub(crate) fn placement_input(&self) -> PlacementInput<'_> {
-        self.roles.assignment_input().placement_input()
+        self.placement.assignment_input().placement_input()
     }
 
     /// The admitted members that are not Down, and not in the view.
@@ -117,7 +117,7 @@ impl Engine {
             &self.members,
             &self.transport,
             &self.names,
-            &self.roles,
+            &self.placement,
             &self.reporter,
             cluster_state!(self),
         )
@@ -125,7 +125,7 @@ impl Engine {
 
     /// Shards must learn of a freeze before they get the calls that have waited in the sockets.
     pub(in crate::engine) fn publish_resumption(&mut self) {
-        if has_shards(&self.roles.assignment_input().roles) {
+        if has_shards(&self.placement.assignment_input().roles) {
             self.cx.status.resumed_at = Some(self.cx.now.instant);
             self.cx.status.mark_urgent();
             self.publish_status();

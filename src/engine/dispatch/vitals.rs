@@ -10,7 +10,7 @@ impl Engine {
         let Self { cx, members, transport, replication, names, .. } = self;
         let all = members.swim.members().map(|(identity, _)| identity).chain([members.swim.identity()]);
         let blocker = if cx.is_ready() {
-            cx.founding.wait_reason_if_unconfirmed().or_else(|| self.roles.agreement_blocker(&self.system))
+            cx.founding.wait_reason_if_unconfirmed().or_else(|| self.placement.agreement_blocker(&self.system))
         } else {
             Some(reason_node_not_ready(cx, members, transport, names))
         };

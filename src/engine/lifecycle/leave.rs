@@ -8,9 +8,9 @@ use crate::engine::context::{Context, OwnDepartureState};
 use crate::engine::members::Members;
 use crate::engine::messaging::Messaging;
 use crate::engine::net_context::NetContext;
+use crate::engine::placement::cluster_state;
+use crate::engine::placement::{PlacementController, PlacementParts};
 use crate::engine::replication::Replication;
-use crate::engine::scheduling::cluster_state;
-use crate::engine::scheduling::{PlacementParts, RoleManager};
 use crate::engine::timers::EngineTimer;
 use crate::engine::witnesses::Witnesses;
 use crate::engine::{Event, Output, Reply, RequestId};
@@ -54,7 +54,7 @@ impl LeaveState {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        roles: &mut RoleManager,
+        placement: &mut PlacementController,
         parts: &mut PlacementParts<'_>,
         replication: &Replication,
         request: RequestId,
@@ -79,7 +79,7 @@ impl LeaveState {
         cx.status.mark_urgent();
         let others = parts.view.members().any(|member| member != cx.own_id);
         if !(cx.has_joined_or_founded_cluster() && others) {
-            return self.stop_roles(cx, roles);
+            return self.stop_roles(cx, placement);
         }
         self.set_stage_timeout(cx, since + timeouts.hand_over / 2);
         parts.local.publish_member_info(cx, members, parts.system);
@@ -106,22 +106,22 @@ impl LeaveState {
 
     /// Asks the tasks that still run here to end, each within its own stop grace. A handover that is under way
     /// continues. The other roles start elsewhere once this node is gone.
-    fn stop_roles(&mut self, cx: &mut Context, roles: &mut RoleManager) {
-        roles.stop_all(cx.now);
+    fn stop_roles(&mut self, cx: &mut Context, placement: &mut PlacementController) {
+        placement.stop_all(cx.now);
         let Some(leaving) = &mut self.progress else { return };
         leaving.stage = LeaveStage::Stopping { aborting: false };
         let grace = leaving.timeouts.stop_grace;
-        let graces = roles.locally_running_roles().map(|(_, _, spec)| spec.stop_grace.unwrap_or(grace));
+        let graces = placement.locally_running_roles().map(|(_, _, spec)| spec.stop_grace.unwrap_or(grace));
         let until = cx.now.instant + graces.max().unwrap_or_default() + ROLE_STOP_GRACE_MARGIN;
         self.set_stage_timeout(cx, until);
     }
 
     /// Aborts the tasks that still run when their stop grace is over, and waits up to [`ROLE_ABORT_TIMEOUT`] for
     /// their reports. Returns whether that wait is over, too.
-    fn abort_roles(&mut self, cx: &mut Context, roles: &RoleManager) -> bool {
+    fn abort_roles(&mut self, cx: &mut Context, placement: &PlacementController) -> bool {
         let Some(leaving) = &mut self.progress else { return false };
         let unfinished: Vec<_> =
-            roles.locally_running_roles().map(|(role, started, _)| (role.to_owned(), started)).collect();
+            placement.locally_running_roles().map(|(role, started, _)| (role.to_owned(), started)).collect();
         if matches!(leaving.stage, LeaveStage::Stopping { aborting: false }) && leaving.deadline.is_some() {
             leaving.stage = LeaveStage::Stopping { aborting: true };
             for (role, started) in unfinished {
@@ -160,14 +160,14 @@ impl LeaveState {
         &mut self,
         cx: &mut Context,
         members: &mut Members,
-        roles: &mut RoleManager,
+        placement: &mut PlacementController,
     ) {
         let timeouts = LeaveTimeouts { hand_over: Duration::ZERO, stop_grace: Duration::ZERO, deadline: None };
         self.progress = Some(LeaveProgress::new(RequestId(0), cx.now.instant, timeouts, LeaveStage::Gone));
         self.has_withdrawn = true;
         cx.departure = OwnDepartureState::Gone;
         cx.store.close();
-        roles.stop_all(cx.now);
+        placement.stop_all(cx.now);
         members.swim.leave(cx.now.instant);
         cx.status.mark_urgent();
     }
@@ -176,7 +176,7 @@ impl LeaveState {
     pub(in crate::engine) fn advance(
         &mut self,
         net: &mut NetContext<'_>,
-        roles: &mut RoleManager,
+        placement: &mut PlacementController,
         parts: &mut PlacementParts<'_>,
         replication: &mut Replication,
         witnesses: &mut Witnesses,
@@ -184,9 +184,9 @@ impl LeaveState {
     ) -> Option<LeaveStep> {
         loop {
             match &self.progress.as_ref()?.stage {
-                LeaveStage::Draining if roles.are_all_roles_handed_over() => self.stop_roles(net.cx, roles),
-                LeaveStage::Stopping { .. } if roles.has_no_local_roles() => self.enter_handover_stage(net.cx),
-                LeaveStage::HandingOver if roles.are_all_roles_handed_over() => {
+                LeaveStage::Draining if placement.are_all_roles_handed_over() => self.stop_roles(net.cx, placement),
+                LeaveStage::Stopping { .. } if placement.has_no_local_roles() => self.enter_handover_stage(net.cx),
+                LeaveStage::HandingOver if placement.are_all_roles_handed_over() => {
                     self.enter_replicate_writes_stage(net, replication);
                 }
                 LeaveStage::SavingRows(until) => {
@@ -226,7 +226,7 @@ impl LeaveState {
     pub(in crate::engine) fn on_stage_timeout(
         &mut self,
         net: &mut NetContext<'_>,
-        roles: &mut RoleManager,
+        placement: &mut PlacementController,
         parts: &mut PlacementParts<'_>,
         replication: &mut Replication,
         witnesses: &mut Witnesses,
@@ -235,14 +235,14 @@ impl LeaveState {
         match &self.progress.as_ref()?.stage {
             LeaveStage::Draining => {
                 let after = net.cx.now.instant.since(self.progress.as_ref()?.since);
-                for role in roles.yielding_roles() {
+                for role in placement.yielding_roles() {
                     net.cx.emit_event(Event::HandoverTimedOut { role: role.clone(), after });
                 }
-                self.stop_roles(net.cx, roles);
+                self.stop_roles(net.cx, placement);
                 return None;
             }
             LeaveStage::Stopping { .. } => {
-                if !self.abort_roles(net.cx, roles) {
+                if !self.abort_roles(net.cx, placement) {
                     return None;
                 }
                 self.enter_handover_stage(net.cx);
@@ -258,7 +258,7 @@ impl LeaveState {
             }
             LeaveStage::Goodbye { .. } | LeaveStage::Gone => {}
         }
-        self.advance(net, roles, parts, replication, witnesses, messaging)
+        self.advance(net, placement, parts, replication, witnesses, messaging)
     }
 
     /// Asks again for what the present stage waits for.

@@ -6,8 +6,8 @@ use super::leave::{LeaveState, LeaveStep};
 use super::leave_stages::LeaveTimeouts;
 use crate::crdt::DepartureProof;
 use crate::engine::net_context::net;
+use crate::engine::placement::parts;
 use crate::engine::protocol::message::DigestMessage;
-use crate::engine::scheduling::parts;
 use crate::engine::tests::{
     EngineParts, NOW, OUTSIDER, OWN, PEER, digest_message, engine_parts, gary, identity, now_plus_millis,
 };
@@ -27,8 +27,8 @@ struct LeaveHarness {
 impl LeaveHarness {
     fn new(mut parts: EngineParts) -> Self {
         let mut leave = LeaveState::default();
-        let EngineParts { ref mut cx, ref members, ref mut roles, ref replication, .. } = parts;
-        leave.begin(cx, members, roles, parts!(parts), replication, RequestId(7), TIMEOUTS);
+        let EngineParts { ref mut cx, ref members, ref mut placement, ref replication, .. } = parts;
+        leave.begin(cx, members, placement, parts!(parts), replication, RequestId(7), TIMEOUTS);
         Self { parts, leave }
     }
 
@@ -36,7 +36,7 @@ impl LeaveHarness {
         let parts = &mut self.parts;
         self.leave.advance(
             net!(parts),
-            &mut parts.roles,
+            &mut parts.placement,
             parts!(parts),
             &mut parts.replication,
             &mut Default::default(),
@@ -48,7 +48,7 @@ impl LeaveHarness {
         let parts = &mut self.parts;
         self.leave.on_stage_timeout(
             net!(parts),
-            &mut parts.roles,
+            &mut parts.placement,
             parts!(parts),
             &mut parts.replication,
             &mut Default::default(),
@@ -129,9 +129,9 @@ fn a_node_that_gives_way_answers_a_request_to_leave() {
     let mut parts = engine_parts();
     parts.cx.store.put(NOW, &TableName::new("cars").unwrap(), b"ABC 123", b"red").unwrap();
     let mut leave = LeaveState::default();
-    let EngineParts { ref mut cx, ref members, ref mut roles, ref replication, .. } = parts;
-    leave.begin_yielding_name(cx, &mut parts.system, roles);
-    leave.begin(cx, members, roles, parts!(parts), replication, RequestId(7), TIMEOUTS);
+    let EngineParts { ref mut cx, ref members, ref mut placement, ref replication, .. } = parts;
+    leave.begin_yielding_name(cx, &mut parts.system, placement);
+    leave.begin(cx, members, placement, parts!(parts), replication, RequestId(7), TIMEOUTS);
     let mut leaver = LeaveHarness { parts, leave };
     assert!(leaver.advance().is_none(), "gary may take the row yet");
     match leaver.on_stage_timeout() {

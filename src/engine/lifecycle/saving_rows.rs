@@ -6,8 +6,8 @@ use super::unsaved_rows::find_unreplicated_rows;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::net_context::NetContext;
+use crate::engine::placement::PlacementParts;
 use crate::engine::replication::Replication;
-use crate::engine::scheduling::PlacementParts;
 use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};
 

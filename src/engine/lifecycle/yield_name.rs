@@ -14,8 +14,8 @@ use super::leave_stages::{LeaveProgress, LeaveStage, LeaveTimeouts};
 use super::unsaved_rows::find_unreplicated_rows;
 use crate::engine::context::{Context, OwnDepartureState};
 use crate::engine::members::Members;
+use crate::engine::placement::{PlacementController, SystemTables};
 use crate::engine::replication::Replication;
-use crate::engine::scheduling::{RoleManager, SystemTables};
 use crate::engine::timers::EngineTimer;
 use crate::engine::{Reply, RequestId};
 
@@ -28,7 +28,7 @@ impl LeaveState {
         &mut self,
         cx: &mut Context,
         system: &mut SystemTables,
-        roles: &mut RoleManager,
+        placement: &mut PlacementController,
     ) {
         cx.store.close();
         cx.store.forget_own_rows();
@@ -39,7 +39,7 @@ impl LeaveState {
         cx.departure = OwnDepartureState::Leaving;
         cx.timers.set(EngineTimer::LeaveTimeout, cx.now.instant + NAME_YIELD_ROW_HANDOVER_TIMEOUT);
         cx.timers.set_if_earlier(EngineTimer::QueryMembers, cx.now.instant);
-        roles.stop_all(cx.now);
+        placement.stop_all(cx.now);
         system.invalidate_all();
         cx.status.mark_urgent();
     }

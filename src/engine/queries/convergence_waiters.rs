@@ -8,10 +8,10 @@ use crate::engine::lifecycle::gathering::gathering_reason;
 use crate::engine::members::Members;
 use crate::engine::messaging::Messaging;
 use crate::engine::net_context::NetContext;
+use crate::engine::placement::{ClusterState, PlacementController};
 use crate::engine::queries::Queries;
 use crate::engine::queries::write_barrier::{EQUALITY_TIMEOUT, WriteBarrier};
 use crate::engine::replication::Replication;
-use crate::engine::scheduling::{ClusterState, RoleManager};
 use crate::engine::timers::EngineTimer;
 use crate::engine::transport::Transport;
 use crate::engine::{Blocker, MemberLag, NotReady, Reply, RequestId};
@@ -68,7 +68,7 @@ pub(in crate::engine) fn reason_node_not_ready(
 /// What keeps this node from agreeing with the other members.
 fn membership_blocker(
     net: &NetContext<'_>,
-    roles: &RoleManager,
+    placement: &PlacementController,
     cluster: ClusterState<'_>,
     names: &NameOwnership,
 ) -> Option<Blocker> {
@@ -80,7 +80,7 @@ fn membership_blocker(
     if !net.cx.is_ready() {
         return Some(reason_node_not_ready(net.cx, net.members, net.transport, names));
     }
-    roles.agreement_blocker(cluster.system)
+    placement.agreement_blocker(cluster.system)
 }
 
 impl Queries {
@@ -100,7 +100,7 @@ impl Queries {
     pub(in crate::engine) fn request_digests_for_waiters(
         &mut self,
         net: &mut NetContext<'_>,
-        roles: &mut RoleManager,
+        placement: &mut PlacementController,
         cluster: ClusterState<'_>,
         replication: &mut Replication,
         messaging: &mut Messaging,
@@ -114,7 +114,7 @@ impl Queries {
             return;
         }
         let now = net.cx.now.instant;
-        if net.members.is_large_cluster() && !roles.is_converged() {
+        if net.members.is_large_cluster() && !placement.is_converged() {
             // The reports that agreement needs change every digest, so the answers would be useless.
             self.convergence.since = now;
             return net.cx.timers.set_if_earlier(EngineTimer::QueryMembers, now + CONVERGENCE_QUERY_INTERVAL);
@@ -165,7 +165,7 @@ impl Queries {
     pub(in crate::engine) fn answer_convergence_waiters(
         &mut self,
         net: &mut NetContext<'_>,
-        roles: &mut RoleManager,
+        placement: &mut PlacementController,
         cluster: ClusterState<'_>,
         replication: &Replication,
         messaging: &Messaging,
@@ -176,15 +176,16 @@ impl Queries {
         if self.convergence.waiters.is_empty() || !net.cx.coalescer.can_publish_now() || is_behind {
             return;
         }
-        self.answer_earlier_waiters(net, roles, cluster, replication, messaging, names);
+        self.answer_earlier_waiters(net, placement, cluster, replication, messaging, names);
         if let Some(passed) = self.convergence.barrier.take_passed(net.cx, cluster.view, replication)
-            && membership_blocker(net, roles, cluster, names).is_none()
+            && membership_blocker(net, placement, cluster, names).is_none()
         {
             let until = passed.min(net.cx.now.instant - EQUALITY_TIMEOUT);
-            self.answer_waiters_until(net.cx, roles, cluster, until);
+            self.answer_waiters_until(net.cx, placement, cluster, until);
         }
-        let blocker = self.convergence_blocker(net, roles, cluster, replication, messaging, names);
-        let role = if blocker.is_none() { roles.unsettled_role_blocker(cluster.system, cluster.view) } else { None };
+        let blocker = self.convergence_blocker(net, placement, cluster, replication, messaging, names);
+        let role =
+            if blocker.is_none() { placement.unsettled_role_blocker(cluster.system, cluster.view) } else { None };
         // An unconfirmed node holds roles back, so its lookup is the cause.
         let role = role.map(|role| net.cx.founding.wait_reason_if_unconfirmed().unwrap_or(role));
         let ConvergenceWaiters { waiters, checked_blockers, .. } = &mut self.convergence;
@@ -217,7 +218,7 @@ impl Queries {
     fn answer_earlier_waiters(
         &mut self,
         net: &mut NetContext<'_>,
-        roles: &mut RoleManager,
+        placement: &mut PlacementController,
         cluster: ClusterState<'_>,
         replication: &Replication,
         messaging: &Messaging,
@@ -232,10 +233,10 @@ impl Queries {
         let oldest = cluster.view.members().filter(|member| *member != net.cx.own_id).map(asked_at).min().flatten();
         let Some(oldest) = oldest.filter(|oldest| (first.since..last_since).contains(oldest)) else { return };
         self.convergence.since = oldest;
-        let blocker = self.convergence_blocker(net, roles, cluster, replication, messaging, names);
+        let blocker = self.convergence_blocker(net, placement, cluster, replication, messaging, names);
         self.convergence.since = last_since;
         if blocker.is_none() {
-            self.answer_waiters_until(net.cx, roles, cluster, oldest);
+            self.answer_waiters_until(net.cx, placement, cluster, oldest);
         }
     }
 
@@ -243,11 +244,11 @@ impl Queries {
     fn answer_waiters_until(
         &mut self,
         cx: &mut Context,
-        roles: &mut RoleManager,
+        placement: &mut PlacementController,
         cluster: ClusterState<'_>,
         until: Instant,
     ) {
-        let are_roles_settled = roles.unsettled_role_blocker(cluster.system, cluster.view).is_none();
+        let are_roles_settled = placement.unsettled_role_blocker(cluster.system, cluster.view).is_none();
         let is_done = |waiter: &mut ConvergenceWaiter| waiter.since <= until && (are_roles_settled || !waiter.roles);
         for waiter in self.convergence.waiters.extract_if(.., is_done) {
             cx.reply_to_command(waiter.request, Reply::Converged);
@@ -258,16 +259,16 @@ impl Queries {
     fn convergence_blocker(
         &mut self,
         net: &NetContext<'_>,
-        roles: &RoleManager,
+        placement: &PlacementController,
         cluster: ClusterState<'_>,
         replication: &Replication,
         messaging: &Messaging,
         names: &NameOwnership,
     ) -> Option<Blocker> {
-        if let Some(blocker) = membership_blocker(net, roles, cluster, names) {
+        if let Some(blocker) = membership_blocker(net, placement, cluster, names) {
             return Some(blocker);
         }
-        let view = &roles.assignment_input().candidates;
+        let view = &placement.assignment_input().candidates;
         let first = if net.members.is_large_cluster() { self.convergence.last_differing.min(view.len()) } else { 0 };
         let mut others = (first..view.len()).chain(0..first).filter(|at| view[*at].replica != net.cx.own_id);
         let (at, lag) = others.find_map(|at| {

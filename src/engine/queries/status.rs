@@ -4,7 +4,7 @@ use crate::engine::admission::NameOwnership;
 use crate::engine::api::status::Uncompared;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
-use crate::engine::scheduling::{ClusterState, RoleManager, RoleReporter};
+use crate::engine::placement::{ClusterState, PlacementController, RoleReporter};
 use crate::engine::transport::Transport;
 use crate::engine::{Features, Liveness, Member, Phase, Status};
 use crate::membership::{self, Identity};
@@ -16,12 +16,12 @@ pub(in crate::engine) fn build_status(
     members: &Members,
     transport: &Transport,
     names: &NameOwnership,
-    roles: &RoleManager,
+    placement: &PlacementController,
     reporter: &RoleReporter,
     cluster: ClusterState<'_>,
 ) -> Status {
     let ClusterState { system, view, voters } = cluster;
-    let input = roles.assignment_input();
+    let input = placement.assignment_input();
     let own = members.swim.identity();
     let myself = Member {
         node: own.node.clone(),
@@ -75,7 +75,7 @@ pub(in crate::engine) fn build_status(
         phase,
         members: all,
         fingerprint: input.fingerprint.to_string(),
-        agreed: roles.is_converged(),
+        agreed: placement.is_converged(),
         roles: reporter.statuses().to_vec(),
         name_taken_by: names.name_taken_by(cx).map(|identity| identity.address),
         unconfirmed: cx.founding.is_unconfirmed,
@@ -87,7 +87,7 @@ pub(in crate::engine) fn build_status(
         member_features: Uncompared(view.features().to_vec()),
         queue_hosts: Uncompared(input.queue_hosts.clone()),
         missing_voters: Uncompared(voters.missing().to_vec()),
-        may_stop_for_minority: Uncompared(roles.may_stop_for_minority(voters)),
+        may_stop_for_minority: Uncompared(placement.may_stop_for_minority(voters)),
         awaited_disks: Uncompared(voters.awaited_disks()),
     }
 }

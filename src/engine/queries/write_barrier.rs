@@ -7,8 +7,8 @@
 use std::time::Duration;
 
 use crate::engine::context::Context;
+use crate::engine::placement::View;
 use crate::engine::replication::Replication;
-use crate::engine::scheduling::View;
 use crate::id::ReplicaId;
 use crate::time::{Instant, Stamp};
 

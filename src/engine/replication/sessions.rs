@@ -9,13 +9,13 @@ use crate::crdt::{self, Dot};
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::net_context::NetContext;
+use crate::engine::placement::{SystemTables, View};
 use crate::engine::protocol::message::{
     DatagramMessage, PullRequesterState, StreamMessage, StreamPurpose, encode_message_frame, kind,
 };
 use crate::engine::replication::Replication;
 use crate::engine::replication::deltas::DELTA_MERGE_BATCH;
 use crate::engine::replication::peers::CompletePull;
-use crate::engine::scheduling::{SystemTables, View};
 use crate::engine::timers::EngineTimer;
 use crate::engine::transport::stream_table::{PullMode, PullRequest, StreamPhase, StreamTable};
 use crate::engine::{Event, StreamId};

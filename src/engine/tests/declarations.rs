@@ -1,16 +1,16 @@
 //! A member's declaration, and the row of features that must precede it.
 
 use super::*;
+use crate::engine::placement::parts;
 use crate::engine::protocol::features::PROTOCOL_FEATURES_ROW_KEY;
 use crate::engine::protocol::message::{MEMBERS_TABLE, MemberInfo};
-use crate::engine::scheduling::parts;
 use crate::store::encode_owner_row_key;
 
 fn ready_larry() -> Engine {
     let mut larry = engine(true);
     larry.members.swim.apply_records(NOW.instant, vec![alive_record(gary())]);
     larry.on_members_changed([PEER]);
-    larry.roles.reconcile(&mut larry.cx, &mut larry.members, parts!(larry));
+    larry.placement.reconcile(&mut larry.cx, &mut larry.members, parts!(larry));
     larry
 }
 
@@ -45,13 +45,13 @@ pub(in crate::engine) fn engine_with_gary_in_view() -> Engine {
 /// Checks the view after a housekeeping, and again after all rows were read anew.
 #[track_caller]
 fn assert_gary_in_view(larry: &mut Engine, expected: bool) {
-    let Engine { cx, members, system, view, voters, roles, .. } = larry;
-    voters.maintain_absent_nodes(cx, members, system, view, roles.assignment_input(), || true);
+    let Engine { cx, members, system, view, voters, placement, .. } = larry;
+    voters.maintain_absent_nodes(cx, members, system, view, placement.assignment_input(), || true);
     assert!(system.matches_store(&cx.store));
-    roles.reconcile(cx, members, parts!(larry));
+    placement.reconcile(cx, members, parts!(larry));
     assert_eq!(larry.view.contains(PEER), expected);
     larry.system.invalidate_all();
-    roles.reconcile(cx, members, parts!(larry));
+    placement.reconcile(cx, members, parts!(larry));
     assert_eq!(larry.view.contains(PEER), expected);
 }
 

@@ -171,7 +171,7 @@ fn a_very_large_cluster_publishes_no_load_during_a_burst_or_while_it_disagrees()
                 &mut member.cx,
                 &member.members,
                 &mut member.system,
-                member.roles.agreement(),
+                member.placement.agreement(),
             );
             !member.cx.store.owner_rows(&TableName::new("@signals").unwrap()).is_empty()
         };
@@ -219,7 +219,7 @@ fn a_very_large_cluster_publishes_no_load_while_declarations_may_follow_a_burst(
             &mut member.cx,
             &member.members,
             &mut member.system,
-            member.roles.agreement(),
+            member.placement.agreement(),
         );
         let loads = member.cx.store.owner_rows(&TableName::new("@signals").unwrap());
         assert_eq!(!loads.is_empty(), is_published, "at {ms} ms");

@@ -31,13 +31,13 @@ pub(super) use self::declarations::engine_with_gary_in_view;
 use super::admission::NameOwnership;
 use super::members::Members;
 use super::messaging::Messaging;
+use super::placement::{
+    LocalMember, PlacementController, RoleRegistry, RoleReporter, SystemTable, SystemTables, View, Voters,
+};
 use super::protocol::message::{
     DatagramMessage, DigestMessage, PullRequesterState, StreamMessage, StreamPurpose, encode_message_frame, kind,
 };
 use super::replication::Replication;
-use super::scheduling::{
-    LocalMember, RoleManager, RoleRegistry, RoleReporter, SystemTable, SystemTables, View, Voters,
-};
 use super::transport::Transport;
 use super::transport::stream_table::{Stream, StreamPhase, StreamTable};
 use super::*;
@@ -110,7 +110,7 @@ pub(super) struct EngineParts {
     pub(super) local: LocalMember,
     pub(super) registry: RoleRegistry,
     pub(super) reporter: RoleReporter,
-    pub(super) roles: RoleManager,
+    pub(super) placement: PlacementController,
     pub(super) replication: Replication,
     pub(super) messaging: Messaging,
     pub(super) names: NameOwnership,
@@ -122,7 +122,7 @@ pub(super) fn engine_parts() -> EngineParts {
     members.swim.apply_records(NOW.instant, vec![alive_record(gary())]);
     let replication = Replication::new(NOW.instant, &config);
     let registry = RoleRegistry::new(&config);
-    let roles = RoleManager::new(&config);
+    let placement = PlacementController::new(&config);
     let cx = Context::new(NOW, config, store());
     cx.store.open();
     for identity in [larry(), gary()] {
@@ -144,7 +144,7 @@ pub(super) fn engine_parts() -> EngineParts {
         local: LocalMember::default(),
         registry,
         reporter: RoleReporter::default(),
-        roles,
+        placement,
         replication,
     }
 }

@@ -443,7 +443,7 @@ fn a_replica_answers_liveness_probes_and_relays_those_of_members() {
     while engine.poll_output().is_some() {}
     let asked = deliver_and_drain(&mut engine, NOW, &relay, &liveness_probe(PEER, RELAY));
     assert_eq!(sent(&asked), [gary().address], "it may ask whether its successor lives");
-    engine.leave.withdraw_after_being_superseded(&mut engine.cx, &mut engine.members, &mut engine.roles);
+    engine.leave.withdraw_after_being_superseded(&mut engine.cx, &mut engine.members, &mut engine.placement);
     while engine.poll_output().is_some() {}
     assert_eq!(
         sent(&deliver_and_drain(&mut engine, NOW, &relay, &liveness_probe(OWN, RELAY))),

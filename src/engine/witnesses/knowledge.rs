@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::engine::context::Context;
+use crate::engine::placement::ClusterState;
 use crate::engine::protocol::witness::AbsentWrites;
-use crate::engine::scheduling::ClusterState;
 use crate::engine::{Features, Term};
 use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};

@@ -7,7 +7,7 @@ use super::knowledge::first_pause;
 use crate::engine::Event;
 use crate::engine::context::Context;
 use crate::engine::net_context::NetContext;
-use crate::engine::scheduling::View;
+use crate::engine::placement::View;
 use crate::engine::timers::EngineTimer;
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;

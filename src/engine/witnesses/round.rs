@@ -6,11 +6,11 @@ use super::knowledge::{absent_writes, first_pause, is_superseded, is_witness};
 use super::requests::Requests;
 use crate::engine::context::Context;
 use crate::engine::net_context::NetContext;
+use crate::engine::placement::{ClusterState, Voters};
 use crate::engine::protocol::message::DatagramMessage;
 use crate::engine::protocol::witness::{AbsentWrites, QueryId, WitnessAnswer, WitnessQuery};
 use crate::engine::replication::Replication;
 use crate::engine::replication::peers::PeerSyncStates;
-use crate::engine::scheduling::{ClusterState, Voters};
 use crate::engine::{Features, Quorum, Verdict, WitnessGoal};
 use crate::id::ReplicaId;
 use crate::replication::RepairKind;
@@ -322,8 +322,8 @@ mod tests {
 
     use super::*;
     use crate::engine::net_context::net;
+    use crate::engine::placement::cluster_state;
     use crate::engine::replication::peers::CompletePull;
-    use crate::engine::scheduling::cluster_state;
     use crate::engine::tests::{EngineParts, NOW, OWN, PEER, engine_parts, engine_with_gary_in_view};
     use crate::engine::{Engine, Output};
     use crate::id::MemberSetId;

@@ -21,7 +21,7 @@ const ORDER: &[&str] = &[
     "members",
     "transport",
     "net_context",
-    "scheduling",
+    "placement",
     "replication",
     "witnesses",
     "messaging",
@@ -43,9 +43,9 @@ fn parts_import_only_what_comes_before_them() {
 fn planted_imports_of_later_parts_are_found() {
     let file = |name: &str, text: &str| (name.to_owned(), text.to_owned());
     let sources = [
-        file("engine/mod.rs", "mod scheduling;\nmod transport;\nmod context;\nuse scheduling::manager;"),
-        file("engine/scheduling/mod.rs", "pub(super) mod manager;"),
-        file("engine/scheduling/manager.rs", "use crate::engine::transport::Streams;"),
+        file("engine/mod.rs", "mod placement;\nmod transport;\nmod context;\nuse placement::manager;"),
+        file("engine/placement/mod.rs", "pub(super) mod manager;"),
+        file("engine/placement/manager.rs", "use crate::engine::transport::Streams;"),
         file(
             "engine/transport/mod.rs",
             "use crate::engine::manager::RoleManager;\nuse crate::engine::context::Context;",
@@ -54,7 +54,7 @@ fn planted_imports_of_later_parts_are_found() {
     ];
     assert_eq!(
         upward(&Modules::new(&sources), "engine", ORDER),
-        ["engine/transport/mod.rs → engine/scheduling/manager.rs"]
+        ["engine/transport/mod.rs → engine/placement/manager.rs"]
     );
 }
 

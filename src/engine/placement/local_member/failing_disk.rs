@@ -1,0 +1,85 @@
+//! A node whose disk fails gives away the shards that wait for it.
+//!
+//! It names their types in an owner row. It stops declaring the kind of such a type while a member without that row
+//! can host it. So the shards stay if all disks are full, and nodes of all releases compute the same assignment.
+
+use std::collections::BTreeSet;
+
+use crate::engine::Event;
+use crate::engine::context::Context;
+use crate::engine::members::Members;
+use crate::engine::placement::assignment_input::RoleAssignmentInput;
+use crate::engine::placement::local_member::LocalMember;
+use crate::engine::placement::system_tables::{SystemTable, SystemTables};
+use crate::engine::protocol::message::FAILING_DISK_ROW_KEY;
+use crate::roles::{Candidate, entity_role_kind, first_shard_role_name, unmet_requirement};
+use crate::wire;
+
+#[derive(Debug, Default)]
+pub(super) struct FailingDisk {
+    /// The entity types that it holds up on this node.
+    entities: BTreeSet<String>,
+    /// The role kinds that this node does not declare for that reason.
+    pub(super) withdrawn_kinds: BTreeSet<String>,
+}
+
+impl LocalMember {
+    pub(in crate::engine) fn set_disk_health(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        system: &mut SystemTables,
+        entity: String,
+        works: bool,
+    ) {
+        if works {
+            self.failing_disk.entities.remove(&entity);
+        } else if self.failing_disk.entities.insert(entity.clone()) {
+            cx.emit_event(Event::HostDiskFails { node: members.swim.identity().node.clone(), entity });
+        }
+        system.invalidate_members();
+    }
+
+    /// Call this after the candidates were updated.
+    pub(in crate::engine) fn declare_disk_health(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        system: &mut SystemTables,
+        input: &RoleAssignmentInput,
+    ) {
+        if cx.is_leaving() {
+            return;
+        }
+        let entities = &self.failing_disk.entities;
+        let mut withdrawn_kinds = BTreeSet::new();
+        for entity in entities {
+            if has_healthy_host(cx, system, input, entity) {
+                withdrawn_kinds.insert(entity_role_kind(entity));
+            }
+        }
+        if system.failing_disks().get(&cx.own_id).unwrap_or(&BTreeSet::new()) != entities {
+            let value = wire::encode(entities);
+            system.write_own_row(cx, SystemTable::Members, FAILING_DISK_ROW_KEY, Some(&value));
+        }
+        if withdrawn_kinds != self.failing_disk.withdrawn_kinds {
+            self.failing_disk.withdrawn_kinds = withdrawn_kinds;
+            self.publish_member_info(cx, members, system);
+        }
+    }
+
+    /// Whether this node does not declare a kind because its disk fails.
+    pub(in crate::engine) fn has_withdrawn_kind(&self, kind: &str) -> bool {
+        self.failing_disk.withdrawn_kinds.contains(kind)
+    }
+}
+
+fn has_healthy_host(cx: &Context, system: &SystemTables, input: &RoleAssignmentInput, entity: &str) -> bool {
+    let Some(spec) = input.placement_input().spec(&first_shard_role_name(entity)) else { return false };
+    let is_healthy = |candidate: &Candidate| {
+        candidate.replica != cx.own_id
+            && !system.lacks_disk_for(candidate.replica, &spec.kind)
+            && unmet_requirement(spec, candidate).is_none()
+    };
+    input.candidates.iter().any(is_healthy)
+}

@@ -1,0 +1,72 @@
+//! Borrows several parts from the engine as one value, to write to them or to read them.
+
+use super::local_member::LocalMember;
+use super::registry::RoleRegistry;
+use super::reporter::RoleReporter;
+use super::system_tables::SystemTables;
+use super::view::View;
+use super::voters::Voters;
+use crate::engine::Features;
+use crate::engine::context::Context;
+use crate::engine::members::Members;
+
+/// For a function that needs three or more of them. Any other one borrows its parts by name.
+pub(in crate::engine) struct PlacementParts<'a> {
+    pub(in crate::engine) system: &'a mut SystemTables,
+    pub(in crate::engine) view: &'a mut View,
+    pub(in crate::engine) voters: &'a mut Voters,
+    pub(in crate::engine) local: &'a mut LocalMember,
+    pub(in crate::engine) registry: &'a mut RoleRegistry,
+    pub(in crate::engine) reporter: &'a mut RoleReporter,
+}
+
+impl PlacementParts<'_> {
+    /// Declares that this node is ready, and the roles of its configuration.
+    pub(in crate::engine) fn publish_initial_rows(&mut self, cx: &mut Context, members: &mut Members) {
+        // Rows that arrived while this node joined were not noted.
+        self.system.invalidate_all();
+        if members.is_large_cluster() {
+            // The rows below leave before there is a view, and a hub without the feature would refuse them.
+            self.system.refresh(cx);
+            let common = self.system.common_protocol_features(self.system.members().keys());
+            members.set_common_features(members.common_features.intersection(common));
+        }
+        if cx.config.features != Features::NONE {
+            self.system.publish_features(cx);
+        }
+        self.registry.publish_hashes_of_configured_roles(cx);
+        self.local.publish_member_info(cx, members, self.system);
+        self.registry.publish_configured_roles(cx, self.system);
+    }
+}
+
+/// Borrows the [`PlacementParts`] of an engine, as `net!` borrows its `NetContext`.
+macro_rules! parts {
+    ($engine:expr) => {
+        &mut $crate::engine::placement::PlacementParts {
+            system: &mut $engine.system,
+            view: &mut $engine.view,
+            voters: &mut $engine.voters,
+            local: &mut $engine.local,
+            registry: &mut $engine.registry,
+            reporter: &mut $engine.reporter,
+        }
+    };
+}
+pub(in crate::engine) use parts;
+
+/// What later parts of the engine read about the members.
+#[derive(Clone, Copy)]
+pub(in crate::engine) struct ClusterState<'a> {
+    pub(in crate::engine) system: &'a SystemTables,
+    pub(in crate::engine) view: &'a View,
+    pub(in crate::engine) voters: &'a Voters,
+}
+
+/// Borrows the [`ClusterState`] of an engine, or of its [`PlacementParts`].
+macro_rules! cluster_state {
+    ($owner:expr) => {
+        $crate::engine::placement::ClusterState { system: &$owner.system, view: &$owner.view, voters: &$owner.voters }
+    };
+}
+pub(in crate::engine) use cluster_state;

@@ -1,0 +1,182 @@
+//! What the system tables held at the last [`SystemTables::refresh`].
+
+use std::collections::BTreeSet;
+
+use crate::convergence::{Fingerprint, RoleStepsProposal, VotesByProposer};
+use crate::engine::placement::system_tables::SystemTables;
+use crate::engine::placement::system_tables::decoded_rows::ChangedRoles;
+use crate::engine::placement::system_tables::names::SystemTableNames;
+use crate::engine::placement::system_tables::role_rows::RoleSpecRows;
+use crate::engine::protocol::features::Features;
+use crate::engine::protocol::listed_disk::ListedDisk;
+use crate::engine::protocol::message::MemberInfo;
+use crate::id::{NodeId, ReplicaId};
+use crate::roles::{Claim, FencingToken, IssuedFencingTokens, entity_role_kind};
+use crate::util::sorted_map::SortedMap;
+
+impl SystemTables {
+    pub(in crate::engine) fn names(&self) -> &SystemTableNames {
+        &self.tables
+    }
+
+    /// What a member declares about itself.
+    pub(in crate::engine) fn member_info(&self, member: ReplicaId) -> Option<&MemberInfo> {
+        self.members().get(&member)
+    }
+
+    /// Whether a member says that its disk holds up the roles of this kind.
+    pub(in crate::engine) fn lacks_disk_for(&self, member: ReplicaId, kind: &str) -> bool {
+        self.failing_disks().get(&member).into_iter().flatten().any(|entity| entity_role_kind(entity) == kind)
+    }
+
+    pub(in crate::engine) fn has_met_non_voter(&self) -> bool {
+        self.members_with(Features::HAS_MET_NON_VOTER).next().is_some()
+    }
+
+    /// Whether all members with a declaration have a feature, also those that are Down.
+    pub(in crate::engine) fn all_declared_members_have(&self, feature: Features) -> bool {
+        self.members().keys().all(|member| self.protocol_features_of(*member).contains(feature))
+    }
+
+    /// What each member declares about itself.
+    pub(in crate::engine) fn members(&self) -> &SortedMap<ReplicaId, MemberInfo> {
+        &self.decoded.members
+    }
+
+    /// The protocol features that a member announces.
+    pub(in crate::engine) fn protocol_features_of(&self, member: ReplicaId) -> Features {
+        self.decoded.features.get(&member).copied().unwrap_or_default()
+    }
+
+    /// `None` without the member's row of features.
+    pub(in crate::engine) fn is_non_voting(&self, member: ReplicaId) -> Option<bool> {
+        Some(self.decoded.features.get(&member)?.contains(Features::IS_NON_VOTER))
+    }
+
+    /// The protocol features that all of these members announce.
+    pub(in crate::engine) fn common_protocol_features<'a>(
+        &self,
+        members: impl IntoIterator<Item = &'a ReplicaId>,
+    ) -> Features {
+        let features = members.into_iter().map(|member| self.protocol_features_of(*member));
+        features.fold(Features::OURS, Features::intersection)
+    }
+
+    /// The members of the roster that announce a feature.
+    pub(in crate::engine) fn members_with(&self, feature: Features) -> impl Iterator<Item = ReplicaId> {
+        self.decoded.features.iter().filter(move |(_, features)| features.contains(feature)).map(|(member, _)| *member)
+    }
+
+    /// The fingerprint that each node reports.
+    pub(in crate::engine) fn reported_fingerprints(&self) -> &SortedMap<ReplicaId, Fingerprint> {
+        &self.decoded.reports
+    }
+
+    /// The last proposal of each node.
+    pub(in crate::engine) fn proposals(&self) -> &SortedMap<ReplicaId, RoleStepsProposal> {
+        &self.decoded.proposals
+    }
+
+    /// The votes of each node.
+    pub(in crate::engine) fn votes(&self) -> &SortedMap<ReplicaId, VotesByProposer> {
+        &self.decoded.votes
+    }
+
+    /// The nodes that a side without a majority has evicted.
+    pub(in crate::engine) fn absent_nodes(&self) -> &BTreeSet<NodeId> {
+        &self.decoded.absent
+    }
+
+    /// Those of them that may lack [`Features::NON_VOTERS`].
+    pub(in crate::engine) fn absent_nodes_that_count_all(&self) -> &BTreeSet<NodeId> {
+        &self.decoded.absent_that_count_all
+    }
+
+    pub(in crate::engine) fn withdrawn_votes(&self) -> &BTreeSet<ReplicaId> {
+        &self.decoded.withdrawn
+    }
+
+    /// The list of disks, by the id of the directory.
+    pub(in crate::engine) fn listed_disks(&self) -> &SortedMap<u64, ListedDisk> {
+        &self.decoded.disks
+    }
+
+    /// The id of the data directory of each member that has one.
+    pub(in crate::engine) fn directories(&self) -> &SortedMap<ReplicaId, u64> {
+        &self.decoded.directories
+    }
+
+    /// The entity types that the disk of each member holds up.
+    pub(in crate::engine) fn failing_disks(&self) -> &SortedMap<ReplicaId, BTreeSet<String>> {
+        &self.decoded.failing_disks
+    }
+
+    /// All claims, by role and holder.
+    pub(in crate::engine) fn claims(&self) -> &SortedMap<(String, ReplicaId), Claim> {
+        &self.decoded.claims
+    }
+
+    /// The roles of which rows were read and not processed yet. The caller takes out what it processes.
+    pub(in crate::engine) fn changed_roles_mut(&mut self) -> &mut ChangedRoles {
+        &mut self.changed_roles
+    }
+
+    /// The claims on a role, by holder.
+    pub(in crate::engine) fn claims_on_role(&self, role: &str) -> impl Iterator<Item = (&(String, ReplicaId), &Claim)> {
+        let first = (role.to_owned(), ReplicaId(0));
+        self.claims().iter_from(&first).take_while(move |((of, _), _)| of == role)
+    }
+
+    /// Whether a member claims a role, in the view or not.
+    pub(in crate::engine) fn has_claim(&self, role: &str, holder: ReplicaId) -> bool {
+        self.claims().contains_key(&(role.to_owned(), holder))
+    }
+
+    /// The fencing tokens that have a row.
+    pub(in crate::engine) fn stored_fencing_tokens(&self) -> &IssuedFencingTokens {
+        &self.decoded.tokens
+    }
+
+    /// All issued fencing tokens that this node has ever read.
+    pub(in crate::engine) fn seen_fencing_tokens(&self) -> &IssuedFencingTokens {
+        &self.seen_tokens
+    }
+
+    /// Forgets the seen tokens below `ended`, the token of an ended instance, which represents them from now on.
+    pub(in crate::engine) fn drop_tokens_below(&mut self, role: &str, ended: FencingToken) {
+        self.seen_tokens.prune_below(role, ended);
+    }
+
+    /// Forgets a token that no longer matters.
+    pub(in crate::engine) fn forget_fencing_token(&mut self, role: &str, token: FencingToken) {
+        self.seen_tokens.set_or_remove_token(role, token, None);
+    }
+
+    /// The bucket of the load that a member published last; 0 if
+    /// it published none. A stalled member has the highest load.
+    pub(in crate::engine) fn member_load_bucket(&self, member: ReplicaId) -> u8 {
+        if self.is_member_app_stalled(member) {
+            u8::MAX
+        } else {
+            self.decoded.loads.get(&member).copied().unwrap_or_default()
+        }
+    }
+
+    /// Whether a member declares that its application is stalled.
+    pub(in crate::engine) fn is_member_app_stalled(&self, member: ReplicaId) -> bool {
+        self.decoded.members.get(&member).is_some_and(|info| info.stalled)
+    }
+
+    pub(in crate::engine) fn is_member_app_hung(&self, member: ReplicaId) -> bool {
+        self.decoded.members.get(&member).is_some_and(|info| info.stalled && info.late)
+    }
+
+    pub(in crate::engine) fn is_member_leaving(&self, member: ReplicaId) -> bool {
+        self.decoded.members.get(&member).is_some_and(|info| info.is_leaving)
+    }
+
+    /// The rows of the table of roles.
+    pub(in crate::engine) fn role_rows(&self) -> &RoleSpecRows {
+        &self.decoded.roles
+    }
+}

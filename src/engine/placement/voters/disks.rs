@@ -1,0 +1,221 @@
+//! What this node knows of the disks of its cluster. It feeds the [wait](super::disk_wait), and reports it.
+
+use std::collections::BTreeSet;
+
+use super::disk_census::{DiskCensus, Whereabouts};
+use super::disk_wait::{DiskWait, ListFetch, Observation, WaitStage};
+use crate::engine::context::Context;
+use crate::engine::members::Members;
+use crate::engine::placement::system_tables::SystemTables;
+use crate::engine::placement::view::View;
+use crate::engine::placement::voters::Voters;
+use crate::engine::{AwaitedDisks, Event, Features};
+use crate::id::{NodeId, ReplicaId};
+use crate::roles::VotingRule;
+use crate::time::Instant;
+use crate::util::sorted_map::SortedMap;
+
+#[derive(Debug, Default)]
+pub(in crate::engine) struct Disks {
+    /// The id of this node's data directory, if it has one and keeps the list.
+    pub(super) own_directory: Option<u64>,
+    /// That directory, even if it is not to be listed.
+    pub(super) announced_directory: Option<u64>,
+    /// The number of own writes up to the first row of this process in the list.
+    pub(super) writes_until_listed: u64,
+    pub(super) census: DiskCensus,
+    pub(super) wait: DiskWait,
+    /// On a non-voter: the stage of the voters that have returned from a stop of all. Its own wait does not begin anew.
+    stage_of_voters: Option<WaitStage>,
+    /// The awaited disks in whose place another one or none has come, and when.
+    replaced: SortedMap<u64, (NodeId, Instant)>,
+}
+
+impl Disks {
+    /// Call this before the node becomes a member. `directory` is the id of its data directory.
+    pub(in crate::engine) fn set_directory(&mut self, cx: &Context, directory: Option<u64>) {
+        let is_listed = cx.config.features.contains(Features::DISK_LIST) && !cx.config.founding.non_voting;
+        self.own_directory = directory.filter(|_| is_listed);
+        self.announced_directory = directory.filter(|_| cx.config.features.contains(Features::DIRECTORY_IDS));
+    }
+
+    pub(in crate::engine) fn is_own_disk_listable(&self) -> bool {
+        self.own_directory.is_some()
+    }
+
+    pub(in crate::engine) fn announced_directory(&self) -> Option<u64> {
+        self.announced_directory
+    }
+
+    pub(in crate::engine) fn writes_until_listed(&self) -> u64 {
+        self.writes_until_listed
+    }
+
+    /// A new replica id begins its writes at 1.
+    pub(in crate::engine) fn on_replica_id_changed(&mut self) {
+        self.writes_until_listed = 0;
+    }
+
+    /// When `Voters::on_disk_wait_timeout` is due.
+    pub(in crate::engine) fn poll_timeout(&self) -> Option<Instant> {
+        self.wait.progress().and_then(|wait| wait.wake_at)
+    }
+
+    /// Whether all saved entities and jobs wait.
+    pub(in crate::engine) fn is_waiting(&self) -> bool {
+        matches!(self.wait, DiskWait::Waiting(_)) && self.is_majority_waiting()
+    }
+
+    /// Whether those wait that need a majority. A cluster that has never had a disk has nothing to wait for.
+    pub(in crate::engine) fn is_majority_waiting(&self) -> bool {
+        self.wait != DiskWait::Over && (self.own_directory.is_some() || !self.census.entries.is_empty())
+    }
+
+    /// Whether only a fetch is needed to end the wait.
+    pub(in crate::engine) fn needs_fetch(&self) -> bool {
+        match self.wait.progress().map(|progress| progress.lists) {
+            Some(ListFetch::AwaitsDisks) => self.is_majority_waiting() && !self.has_missing(),
+            lists => lists == Some(ListFetch::ChecksOthers),
+        }
+    }
+
+    pub(in crate::engine) fn on_takeover_held(&mut self) {
+        debug_assert!(self.is_majority_waiting());
+        if let Some(progress) = self.wait.progress_mut() {
+            progress.has_held_takeover = true;
+        }
+    }
+
+    pub(in crate::engine) fn has_missing(&self) -> bool {
+        self.census.has_missing()
+    }
+
+    /// Such a disk is a problem for as long as a Down member would be awaited.
+    pub(super) fn replaced_disk_problems(&self, cx: &Context) -> impl Iterator<Item = Event> {
+        let recent = self.replaced.values().filter(|(_, at)| cx.now.instant.since(*at) < cx.config.timing.evict_after);
+        recent.map(|(node, _)| Event::DiskReplaced { node: node.clone() })
+    }
+
+    /// The stage that another member has reached.
+    fn stage_of_others(&self, members: &Members) -> WaitStage {
+        let mut stage = WaitStage::Waiting(());
+        // A node may also have been evicted while it waited. Its row is then that of a process before the stop.
+        for row in self.census.current_rows().filter(|row| members.roster.get(row.writer).is_some()) {
+            stage = stage.max(if row.is_wait_over { WaitStage::Over } else { WaitStage::MajorityWaits(()) });
+        }
+        stage
+    }
+}
+
+impl Voters {
+    /// Call this when the members or the list have changed, before the majority is counted.
+    pub(super) fn take_disk_census(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        system: &mut SystemTables,
+        view: &View,
+        has_view_changed: bool,
+    ) {
+        if !cx.config.features.contains(Features::DISK_LIST) {
+            return;
+        }
+        let view = view.member_set();
+        let has_stopped = self.has_outlived_last_voter(cx, system, view);
+        self.disks.census = DiskCensus::take(system, &members.roster, view, &self.non_voters, has_stopped);
+        self.note_replaced_disks(cx, system);
+        let do_voters_wait = has_stopped && !self.is_voter(cx.own_id) && view.iter().any(|it| self.is_voter(*it));
+        self.disks.stage_of_voters = do_voters_wait.then(|| self.disks.stage_of_others(members));
+        let Some(progress) = self.disks.wait.progress_mut() else { return };
+        progress.wake_at = None;
+        if has_view_changed {
+            progress.lists = ListFetch::AwaitsDisks;
+        }
+        if self.disks.is_majority_waiting() {
+            self.advance_disk_wait(cx, members, system, view);
+        }
+        if let Some(progress) = self.disks.wait.progress_mut() {
+            progress.has_taken_census |= progress.lists != ListFetch::ChecksOthers;
+        }
+    }
+
+    /// Whether the cluster has had non-voting members, and no voter in the view has finished its wait.
+    fn has_outlived_last_voter(&self, cx: &Context, system: &SystemTables, view: &BTreeSet<ReplicaId>) -> bool {
+        if !system.has_met_non_voter() || self.rule == VotingRule::AllVote {
+            return false;
+        }
+        let has_finished = |member: ReplicaId| {
+            !system.directories().contains_key(&member)
+                || (member == cx.own_id && self.disks.wait == DiskWait::Over)
+                || system.listed_disks().values().any(|disk| disk.writer == member && disk.is_wait_over)
+        };
+        !view.iter().any(|member| self.is_voter(*member) && has_finished(*member))
+    }
+
+    fn note_replaced_disks(&mut self, cx: &mut Context, system: &SystemTables) {
+        let Disks { census, replaced, .. } = &mut self.disks;
+        replaced.retain(|directory, _| !system.directories().values().any(|held| held == directory));
+        for entry in census.entries.iter().filter(|it| it.whereabouts == Whereabouts::Replaced && !it.is_current) {
+            let node = &entry.disk.node;
+            let Some(holder) = entry.name_holder else { continue };
+            let has_other_disk = system.protocol_features_of(holder).contains(Features::DISK_LIST)
+                && system.directories().get(&holder) != Some(&entry.directory);
+            if has_other_disk && replaced.insert(entry.directory, (node.clone(), cx.now.instant)).is_none() {
+                cx.emit_event(Event::DiskReplaced { node: node.clone() });
+            }
+        }
+    }
+
+    fn advance_disk_wait(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        system: &mut SystemTables,
+        view: &BTreeSet<ReplicaId>,
+    ) {
+        if system.has_met_non_voter() && cx.inherit_non_voter_flag() {
+            system.publish_features(cx);
+        }
+        let bound = cx.config.founding.wait_for_disks;
+        let disks = &mut self.disks;
+        let needs_answers = disks.own_directory.is_some() && cx.config.features.contains(Features::HAS_MET_NON_VOTER);
+        let is_here_or_gone = |writer| view.contains(&writer) || members.proof_of_departure(cx, writer).is_some();
+        let seen = Observation {
+            census: &disks.census,
+            others: disks.stage_of_others(members),
+            is_view_complete: disks.census.current_rows().all(|row| is_here_or_gone(row.writer)),
+            roster_beside_non_voters: needs_answers.then(|| members.roster.members().collect()),
+        };
+        if disks.wait.advance(cx.now.instant, bound, &seen) {
+            cx.emit_event(Event::DisksGivenUp { nodes: disks.census.missing_nodes(), waited: bound });
+        }
+    }
+
+    /// This node holds all that the members of the present view have brought from their disks.
+    pub(in crate::engine) fn on_disk_lists_fetched(&mut self, system: &mut SystemTables) {
+        if self.disks.needs_fetch()
+            && let Some(progress) = self.disks.wait.progress_mut()
+        {
+            progress.lists = ListFetch::Done;
+            system.invalidate_members();
+        }
+    }
+
+    pub(in crate::engine) fn on_disk_wait_timeout(&mut self, system: &mut SystemTables, now: Instant) {
+        if self.disks.wait.progress_mut().and_then(|wait| wait.wake_at.take_if(|at| *at <= now)).is_some() {
+            system.invalidate_members();
+        }
+    }
+
+    /// For the errors of calls.
+    pub(in crate::engine) fn awaited_disks(&self) -> AwaitedDisks {
+        let holds_majority = !self.disks.census.has_quorum();
+        let holds_saved = match self.disks.stage_of_voters.unwrap_or(self.disks.wait.with(())) {
+            DiskWait::Waiting(()) => self.disks.has_missing(),
+            DiskWait::MajorityWaits(()) => self.disks.has_missing() && !holds_majority,
+            DiskWait::Over => false,
+        };
+        let nodes = if holds_saved || holds_majority { self.disks.census.missing_nodes() } else { Vec::new() };
+        AwaitedDisks { nodes, holds_saved, holds_majority }
+    }
+}
