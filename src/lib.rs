@@ -131,10 +131,10 @@ mod facade;
 #[cfg(feature = "testkit")]
 pub mod testkit;
 
+mod agreement;
 mod backup;
 mod cluster;
 mod configuration;
-mod convergence;
 mod crdt;
 mod driver;
 mod engine;

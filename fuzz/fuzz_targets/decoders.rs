@@ -24,7 +24,7 @@ use bytes::BytesMut;
 use libfuzzer_sys::fuzz_target;
 use serde::{Serialize, de::DeserializeOwned};
 use unisono::discovery::recode_beacon;
-use unisono::internal::convergence::{RoleStepsProposal, VotesByProposer};
+use unisono::internal::agreement::{RoleStepsProposal, VotesByProposer};
 use unisono::internal::crdt::{CausalContext, Dot, Entry, Roster, RosterEntry};
 use unisono::internal::driver::split_frames;
 use unisono::internal::engine::{Features, WireMessageKind, decode_and_reencode, split_app_messages};

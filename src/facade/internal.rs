@@ -25,7 +25,7 @@ macro_rules! export_with_testkit {
 }
 
 export_with_testkit! {
-    cluster, convergence, crdt, driver, engine, id, membership, patterns, persistence, replication,
+    cluster, agreement, crdt, driver, engine, id, membership, patterns, persistence, replication,
     roles, seal, store, time, typed, wire
 }
 

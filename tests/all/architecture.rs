@@ -39,7 +39,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("store", &["crdt", "id", "sabotage", "time"]),
     ("seal", &["id", "sabotage", "time", "wire"]),
     ("membership", MIDDLE),
-    ("convergence", MIDDLE),
+    ("agreement", MIDDLE),
     ("replication", MIDDLE),
     ("roles", MIDDLE),
     ("signals", MIDDLE),
@@ -65,7 +65,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
 const MIDDLE: &[&str] = &["crdt", "id", "sabotage", "store", "time", "wire"];
 const ENGINE: &[&str] = &[
     "suggest",
-    "convergence",
+    "agreement",
     "crdt",
     "id",
     "membership",
@@ -81,7 +81,7 @@ const ENGINE: &[&str] = &[
 ];
 const DRIVER: &[&str] = &[
     "blocking",
-    "convergence",
+    "agreement",
     "crdt",
     "deferred_log",
     "discovery",
@@ -194,7 +194,7 @@ const OPERATOR: &[&str] = &[
 
 /// The engine, everything below it, and the interval of the discovery beacons. `WHOLE_NODES` has the exception.
 const TESTKIT: &[&str] = &[
-    "convergence",
+    "agreement",
     "crdt",
     "discovery",
     "engine",

@@ -1,6 +1,6 @@
 //! What the driver and tests can read from an engine.
 
-use crate::convergence::Fingerprint;
+use crate::agreement::Fingerprint;
 use crate::engine::placement::cluster_state;
 use crate::engine::queries::status::build_status;
 use crate::engine::timers::EngineTimer;

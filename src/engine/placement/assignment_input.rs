@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::convergence::Fingerprint;
+use crate::agreement::Fingerprint;
 use crate::engine::QueueHost;
 use crate::engine::api::status::Unplaced;
 use crate::engine::placement::fingerprints::PlacementFingerprints;

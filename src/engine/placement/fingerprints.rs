@@ -2,7 +2,7 @@
 
 use xxhash_rust::xxh3::Xxh3Default;
 
-use crate::convergence::{Fingerprint, FingerprintBuilder};
+use crate::agreement::{Fingerprint, FingerprintBuilder};
 use crate::id::ReplicaId;
 use crate::roles::{AffectedRoles, Assignment, PartitionPolicy, PlacementInput};
 use crate::util::sorted_map::SortedMap;

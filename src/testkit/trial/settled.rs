@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::convergence::Fingerprint;
+use crate::agreement::Fingerprint;
 use crate::id::ReplicaId;
 use crate::roles::{Balance, Candidate, ClaimState, RoleSpec};
 use crate::testkit::oracle::{HostsByRole, PlacementOracle};

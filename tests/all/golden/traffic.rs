@@ -7,7 +7,7 @@ use std::fmt::Debug;
 
 use serde::{Serialize, de::DeserializeOwned};
 use unisono::RoleSpec;
-use unisono::internal::convergence::{Fingerprint, RoleStepsProposal, VotesByProposer};
+use unisono::internal::agreement::{Fingerprint, RoleStepsProposal, VotesByProposer};
 use unisono::internal::engine::{Features, Input, WireMessageKind, decode_and_reencode};
 use unisono::internal::replication::{pack_rows_unbounded, unpack_rows};
 use unisono::internal::roles::Claim;

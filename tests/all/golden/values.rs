@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use unisono::internal::convergence::{Fingerprint, ProposalVote, RoleStepsProposal, VotesByProposer};
+use unisono::internal::agreement::{Fingerprint, ProposalVote, RoleStepsProposal, VotesByProposer};
 use unisono::internal::crdt::{Dot, Entry, Value};
 use unisono::internal::engine::Features;
 use unisono::internal::membership::Identity;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::convergence::AgreementLagReason;
+use crate::agreement::AgreementLagReason;
 use crate::engine::placement::controller::PlacementController;
 use crate::engine::placement::system_tables::SystemTables;
 use crate::engine::placement::view::View;

@@ -34,7 +34,7 @@ mod view_change;
 
 use std::collections::BTreeSet;
 
-use crate::convergence::FingerprintAgreement;
+use crate::agreement::FingerprintAgreement;
 use crate::engine::Timing;
 use crate::engine::api::config::EngineConfig;
 use crate::engine::context::Context;

@@ -21,7 +21,7 @@
 
 use std::time::Duration;
 
-use crate::convergence::{Fingerprint, ProposalVote, RoleStepsProposal, VotesByProposer, collect_votes};
+use crate::agreement::{Fingerprint, ProposalVote, RoleStepsProposal, VotesByProposer, collect_votes};
 use crate::engine::cluster_size::LARGE_CLUSTER_THRESHOLD;
 use crate::engine::context::Context;
 use crate::engine::members::Members;

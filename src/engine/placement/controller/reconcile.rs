@@ -1,6 +1,6 @@
 //! Carries out what the agreement and the supervisor decide, and handles the reports of role tasks.
 
-use crate::convergence::AgreementTransition;
+use crate::agreement::AgreementTransition;
 use crate::engine::cluster_size::LARGE_CLUSTER_THRESHOLD;
 use crate::engine::context::Context;
 use crate::engine::members::Members;

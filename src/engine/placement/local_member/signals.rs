@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::convergence::FingerprintAgreement;
+use crate::agreement::FingerprintAgreement;
 use crate::engine::Features;
 use crate::engine::context::Context;
 use crate::engine::members::Members;

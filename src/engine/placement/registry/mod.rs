@@ -13,7 +13,7 @@ mod configured_roles;
 
 use std::collections::BTreeSet;
 
-use crate::convergence::FingerprintAgreement;
+use crate::agreement::FingerprintAgreement;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::placement::assignment_input::RoleAssignmentInput;

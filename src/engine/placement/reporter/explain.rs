@@ -1,6 +1,6 @@
 //! Explains why a role runs where it does, and hands out the input on which changes are tried out.
 
-use crate::convergence::FingerprintAgreement;
+use crate::agreement::FingerprintAgreement;
 use crate::engine::context::Context;
 use crate::engine::placement::assignment_input::RoleAssignmentInput;
 use crate::engine::placement::reporter::RoleReporter;

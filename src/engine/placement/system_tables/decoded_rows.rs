@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::convergence::{Fingerprint, RoleStepsProposal, VotesByProposer};
+use crate::agreement::{Fingerprint, RoleStepsProposal, VotesByProposer};
 use crate::engine::placement::system_tables::names::{ROLE_PROPOSAL_ROW_KEY, ROLE_VOTES_ROW_KEY, SystemTableNames};
 use crate::engine::placement::system_tables::role_rows::{self, RoleSpecRows};
 use crate::engine::protocol::features::{Features, PROTOCOL_FEATURES_ROW_KEY};

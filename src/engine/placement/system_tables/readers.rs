@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::convergence::{Fingerprint, RoleStepsProposal, VotesByProposer};
+use crate::agreement::{Fingerprint, RoleStepsProposal, VotesByProposer};
 use crate::engine::placement::system_tables::SystemTables;
 use crate::engine::placement::system_tables::decoded_rows::ChangedRoles;
 use crate::engine::placement::system_tables::names::SystemTableNames;

@@ -5,7 +5,7 @@
 
 use super::disk_census::{CensusEntry, Whereabouts};
 use super::disk_wait::DiskWait;
-use crate::convergence::FingerprintAgreement;
+use crate::agreement::FingerprintAgreement;
 use crate::engine::Features;
 use crate::engine::context::Context;
 use crate::engine::members::Members;

@@ -14,7 +14,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::convergence::FingerprintAgreement;
+use crate::agreement::FingerprintAgreement;
 use crate::crdt::DepartureProof;
 use crate::engine::Features;
 use crate::engine::context::Context;

@@ -44,7 +44,7 @@ impl fmt::Debug for Fingerprint {
 ///
 /// ```
 /// # #[cfg(feature = "testkit")] {
-/// use unisono::internal::convergence::FingerprintBuilder;
+/// use unisono::internal::agreement::FingerprintBuilder;
 ///
 /// let mut builder = FingerprintBuilder::new();
 /// builder.begin_section("view").add_bytes(b"larry").add_bytes(b"gary");

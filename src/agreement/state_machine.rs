@@ -190,5 +190,5 @@ fn find_lagging_member(
 }
 
 #[cfg(test)]
-#[path = "agreement_tests.rs"]
+#[path = "state_machine_tests.rs"]
 mod tests;

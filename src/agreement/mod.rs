@@ -17,10 +17,10 @@
 //!
 //! While the fingerprint keeps changing, members agree on single steps instead: see [`RoleStepsProposal`].
 
-mod agreement;
 mod ballot;
 mod fingerprint;
+mod state_machine;
 
-pub use agreement::{AgreementLagReason, AgreementTransition, FingerprintAgreement, PLACEMENT_AGREEMENT_TIMEOUT};
 pub use ballot::{ProposalVote, RoleStepsProposal, VotesByProposer, collect_votes};
 pub use fingerprint::{Fingerprint, FingerprintBuilder};
+pub use state_machine::{AgreementLagReason, AgreementTransition, FingerprintAgreement, PLACEMENT_AGREEMENT_TIMEOUT};
