@@ -396,15 +396,15 @@ rules! {
     NoShedding = "no-shedding";
     /// Counters begin again when the keys change.
     ///
-    /// Breaks rule 2 of `src/seal/DESIGN.md`.
+    /// Breaks rule 2 of `src/encryption/DESIGN.md`.
     CounterRepeats = "counter-repeats";
     /// A key that was removed still seals and opens datagrams.
     ///
-    /// Breaks rule 7 of `src/seal/DESIGN.md`.
+    /// Breaks rule 7 of `src/encryption/DESIGN.md`.
     RemovedKeyStays = "removed-key-stays";
     /// A datagram to an address without a member is not sealed.
     ///
-    /// Breaks rule 4 of `src/seal/DESIGN.md`.
+    /// Breaks rule 4 of `src/encryption/DESIGN.md`.
     UnsealedReply = "unsealed-reply";
 }
 

@@ -13,7 +13,7 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 
 use libfuzzer_sys::fuzz_target;
-use unisono::internal::seal::KeySet;
+use unisono::internal::encryption::KeySet;
 use unisono::internal::store::TableName;
 use unisono::{Config, NodeId, error::ConfigError};
 

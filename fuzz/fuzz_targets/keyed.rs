@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use bytes::{Bytes, BytesMut};
 use unisono::ReplicaId;
-use unisono::internal::seal::{
+use unisono::internal::encryption::{
     BeaconCipher, HandshakeAcceptOutcome, HandshakeInitiator, KeySet, SealEndpoint, SealEndpointId, SealHeader,
     accept_handshake, kind,
 };

@@ -1,6 +1,6 @@
 //! Fixed keys.
 
-use unisono::internal::seal::{Key, KeySet};
+use unisono::internal::encryption::{Key, KeySet};
 
 pub(crate) const CLUSTER: &str = "fuzz";
 

@@ -12,7 +12,7 @@ mod keys;
 use bytes::BytesMut;
 use libfuzzer_sys::fuzz_target;
 use unisono::internal::driver::{read_frames, split_frames};
-use unisono::internal::seal::{HandshakeAcceptOutcome, HandshakeInitiator, accept_handshake};
+use unisono::internal::encryption::{HandshakeAcceptOutcome, HandshakeInitiator, accept_handshake};
 
 fuzz_target!(|data: &[u8]| {
     let [place, bits, bytes @ ..] = data else { return };

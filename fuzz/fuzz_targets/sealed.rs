@@ -18,7 +18,9 @@ use arbitrary::{Result, Unstructured};
 use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
 use unisono::ReplicaId;
-use unisono::internal::seal::{BeaconCipher, SealEndpoint, SealEndpointId, SealHeader, SealOutput, SealedPacket, kind};
+use unisono::internal::encryption::{
+    BeaconCipher, SealEndpoint, SealEndpointId, SealHeader, SealOutput, SealedPacket, kind,
+};
 use unisono::internal::time::Now;
 
 use keys::{CLUSTER, keys};

@@ -7,10 +7,10 @@ use std::time::Duration;
 use humantime::format_duration;
 
 use crate::discovery::TargetError;
+use crate::encryption::KeyError;
 use crate::id::NodeIdError;
 use crate::membership::TimingError;
 use crate::roles::{RoleSpec, RoleSpecError};
-use crate::seal::KeyError;
 use crate::util::text::excerpt;
 
 /// Maximum length of a cluster name, in bytes.

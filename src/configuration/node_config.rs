@@ -19,11 +19,11 @@ use super::monitor::MonitorConfig;
 use super::security::SecurityConfig;
 use super::timing::TimingConfig;
 use crate::discovery::{LocalAddress, Lookup, Nets, StaticList, Strategy};
+use crate::encryption::KeySet;
 use crate::engine::Timing;
 use crate::id::NodeId;
 use crate::recording::RecorderConfig;
 use crate::roles::{Balance, RoleSpec};
-use crate::seal::KeySet;
 
 /// The settings of a node.
 ///

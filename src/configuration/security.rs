@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use super::error::ConfigError;
-use crate::seal::{Key, KeyError, KeySet, Mode};
+use crate::encryption::{Key, KeyError, KeySet, Mode};
 use crate::util::text::{InvalidText, read_text_file};
 
 /// Maximum length of a key file, in bytes.

@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::encryption;
 use crate::id::ReplicaId;
-use crate::seal;
 use crate::wire::{self, Versions};
 
 /// The beacon of a node, which announces its address.
@@ -30,7 +30,7 @@ pub(super) fn is_unsupported_beacon_version(datagram: &[u8]) -> bool {
 
 /// Whether a datagram is meant for discovery. Does not check its body.
 pub(crate) fn is_beacon(datagram: &[u8]) -> bool {
-    matches!(wire::datagram_kind(datagram), Ok(wire::DATAGRAM_KIND_BEACON | seal::kind::BEACON))
+    matches!(wire::datagram_kind(datagram), Ok(wire::DATAGRAM_KIND_BEACON | encryption::kind::BEACON))
 }
 
 impl Beacon {

@@ -7,8 +7,8 @@ use std::sync::atomic::AtomicU64;
 use bytes::Bytes;
 use tokio::sync::{mpsc, watch};
 
+use crate::encryption::KeySet;
 use crate::id::ReplicaId;
-use crate::seal::KeySet;
 
 /// The sender of a beacon.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -9,8 +9,8 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 use super::{BeaconIdentity, BeaconOrigin, DiscoveryStatus, LookupAnswerState, MemberEvents};
+use crate::encryption::KeySet;
 use crate::id::ReplicaId;
-use crate::seal::KeySet;
 use crate::util::log::log;
 use crate::util::sorted_map::SortedMap;
 use crate::util::sync::IgnorePoison as _;

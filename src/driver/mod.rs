@@ -70,10 +70,10 @@ pub use tasks::role_task::{RoleFuture, RoleRunner};
 pub(crate) use tasks::spawner::NodeSpawner;
 
 use crate::discovery::{BeaconCounts, Strategy};
+use crate::encryption::KeySet;
 use crate::engine::{Event, Status};
 use crate::id::ReplicaId;
 use crate::recording::EventLogBuffer;
-use crate::seal::KeySet;
 use crate::util::log_scope::LogScope;
 
 /// The engine, its surroundings and the settings with which a node runs.

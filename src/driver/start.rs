@@ -60,14 +60,14 @@ impl BoundSockets {
             accepted_sender,
         };
 
-        let gate = EngineEncryptionLayer::new(
+        let encryption = EngineEncryptionLayer::new(
             run.clock.now(),
             run.replica,
             self.advertised,
             run.keys.borrow_and_update().clone(),
         );
         let event_loop = EventLoop {
-            machine: EncryptingStateMachine { machine: run.engine, gate, keys: run.keys },
+            machine: EncryptingStateMachine { machine: run.engine, encryption, keys: run.keys },
             clock: run.clock,
             ticker,
             spin: Spin::new(thread.as_ref().map(|thread| thread.spin).unwrap_or_default()),

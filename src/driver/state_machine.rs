@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
+use crate::encryption::KeySet;
 use crate::engine::{DoctorOnlyEngine, Engine, EngineEncryptionLayer, Input, Output, Status, StreamId};
 use crate::id::ReplicaId;
 use crate::recording::EngineWithRecorder;
-use crate::seal::KeySet;
 use crate::store::Store;
 use crate::time::{Instant, Now};
 
@@ -107,14 +107,14 @@ impl StateMachine for Box<EngineWithRecorder> {
 /// A state machine whose datagrams are sealed and opened with the present keys.
 pub(super) struct EncryptingStateMachine<M> {
     pub(super) machine: M,
-    pub(super) gate: EngineEncryptionLayer,
+    pub(super) encryption: EngineEncryptionLayer,
     pub(super) keys: watch::Receiver<KeySet>,
 }
 
 impl<M> EncryptingStateMachine<M> {
     /// Whether a member has sent sealed datagrams.
     pub(super) fn does_member_encrypt(&self, member: ReplicaId) -> bool {
-        self.gate.seal_endpoint().has_replica_sent_sealed(member)
+        self.encryption.seal_endpoint().has_replica_sent_sealed(member)
     }
 }
 
@@ -122,15 +122,15 @@ impl<M: StateMachine> StateMachine for EncryptingStateMachine<M> {
     fn handle(&mut self, now: Now, input: Input) {
         if self.keys.has_changed().unwrap_or(false) {
             let keys = self.keys.borrow_and_update().clone();
-            self.gate.set_keys(now, keys);
+            self.encryption.set_keys(now, keys);
         }
-        if let Some(input) = self.gate.on_input(now, input) {
+        if let Some(input) = self.encryption.on_input(now, input) {
             self.machine.handle(now, input);
         }
     }
 
     fn poll_output(&mut self) -> Option<Output> {
-        self.gate.poll_output(|| self.machine.poll_output())
+        self.encryption.poll_output(|| self.machine.poll_output())
     }
 
     fn poll_timeout(&self) -> Option<Instant> {

@@ -32,8 +32,8 @@ mod coalescer;
 mod context;
 mod dispatch;
 mod doctor;
+mod encryption;
 mod founding;
-mod gate;
 mod lifecycle;
 mod members;
 mod messaging;
@@ -74,7 +74,7 @@ pub use api::vitals::{DatagramCounts, MemberVitals, Tally, Vitals};
 pub(crate) use api::witness::MemberSets;
 pub use api::witness::{PendingReply, Quorum, Verdict, WitnessGoal};
 pub(crate) use dispatch::doctor::DoctorOnlyEngine;
-pub use gate::EngineEncryptionLayer;
+pub use encryption::EngineEncryptionLayer;
 #[cfg(feature = "testkit")]
 pub use messaging::delivery::split_app_messages;
 pub(crate) use placement::describe_spec_differences;

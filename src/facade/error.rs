@@ -63,13 +63,13 @@ pub use crate::cluster::{
     OperateError, RemoveRoleError, RoundTripError, TableError, TryNextError, WaitError, WriteError,
 };
 pub use crate::configuration::ConfigError;
+pub use crate::encryption::KeyError;
 pub use crate::engine::{Blocker, Denial, MemberLag, NotReady, RoleLag};
 pub use crate::id::NodeIdError;
 pub use crate::patterns::{AppStateError, JobError, SavedStateError, TimerError};
 pub use crate::patterns::{CallError, CastError, PresenceError, ServeError, ServerLookupError, StopError, TopicError};
 pub use crate::persistence::StorageError;
 pub use crate::roles::{RoleSpecError, WhatIfError};
-pub use crate::seal::KeyError;
 pub use crate::signals::{SampleError, SignalsError};
 pub use crate::start::{EntropyError, StartError};
 pub use crate::store::StoreWriteError;

@@ -11,7 +11,7 @@
 //!
 //! Give the key to all nodes: as a file with [`Builder::key_file`], with [`Builder::key`], or as `UNISONO_KEYS` through
 //! [`Settings::with_env`]. All traffic between nodes is then encrypted and authenticated, and replayed packets are
-//! rejected. `src/seal/DESIGN.md` in the repository specifies the protocol.
+//! rejected. `src/encryption/DESIGN.md` in the repository specifies the protocol.
 //!
 //! # Key rotation
 //!
@@ -74,5 +74,5 @@
 use crate::{Builder, cluster::*, configuration::*, engine::*, patterns::*};
 
 pub use crate::cluster::Keyring;
+pub use crate::encryption::{Key, KeyId, Mode, NotAuthentic, Protection, RekeyReason, SealStats};
 pub use crate::engine::MemberKeys;
-pub use crate::seal::{Key, KeyId, Mode, NotAuthentic, Protection, RekeyReason, SealStats};

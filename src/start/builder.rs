@@ -29,10 +29,10 @@ use crate::cluster::Cluster;
 use crate::cluster::role::{HandlerContext, RoleContext, RoleFactories, RoleResult};
 use crate::configuration::{Config, MonitorConfig, Preset, Settings, TimingConfig};
 use crate::discovery::Strategy;
+use crate::encryption::{Key, Mode};
 use crate::engine::FoundingConfig;
 use crate::patterns::server::{DistrServer, role_message_source_factory, run_server_as_role};
 use crate::roles::{Balance, RoleSpec};
-use crate::seal::{Key, Mode};
 
 /// Sets up a node; begin with [`Cluster::builder`]. Every setting has a default, see [`Config`].
 ///

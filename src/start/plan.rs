@@ -25,11 +25,11 @@ use crate::cluster::role::{CallHandlerFactories, RoleFactories, StartHook};
 use crate::cluster::table::TableContext;
 use crate::configuration::{Config, MonitorConfig, Settings, ValidatedConfig};
 use crate::driver::{BindConfig, Clock, Driver, RoleRunner, WatchSender};
+use crate::encryption::KeySet;
 use crate::engine::{EngineConfig, EngineSettings, LookupProgress};
 use crate::id::NodeId;
 use crate::membership::Identity;
 use crate::recording::{RecorderConfig, RecordingWriter, file};
-use crate::seal::KeySet;
 use crate::signals::GaugeBoard;
 use crate::store::Store;
 

@@ -13,6 +13,7 @@ use super::fake_tasks::{FakeRoleTask, Habits};
 use super::hosted_app::SimulatedHostApp;
 use super::lookup::{SeedLookupState, SimulatedSeedLookup};
 use crate::discovery::BeaconTimer;
+use crate::encryption::{BeaconCipher, Key, KeySet, Mode};
 use crate::engine::{
     Engine, EngineConfig, EngineEncryptionLayer, EngineSettings, Event, Features, Input, Status, Timing,
 };
@@ -21,7 +22,6 @@ use crate::membership::Identity;
 use crate::recording::Recorder;
 use crate::roles::{Balance, RoleSpec};
 use crate::sabotage::{Rule, is_broken};
-use crate::seal::{BeaconCipher, Key, KeySet, Mode};
 use crate::signals::Gauge;
 use crate::store::{Store, StoreConfig};
 use crate::testkit::skew::Skew;
@@ -219,7 +219,7 @@ pub(super) struct SimulatedHost {
     pub(super) engine: Option<Engine>,
     /// Records into a file, if the application asks for that.
     pub(super) recorder: Recorder,
-    pub(super) gate: EngineEncryptionLayer,
+    pub(super) encryption: EngineEncryptionLayer,
     /// The keys that the process was given last.
     pub(super) keys: KeySet,
     /// The beacons that the process has received, and the number of beacons that it has sent.
@@ -269,7 +269,7 @@ impl SimulatedHost {
         let store = Arc::new(Store::new(StoreConfig::new(ReplicaId(0), 0)));
         let address = SocketAddr::from((ip, 4_871));
         Self {
-            gate: EngineEncryptionLayer::new(Now::default(), ReplicaId(0), address, KeySet::default()),
+            encryption: EngineEncryptionLayer::new(Now::default(), ReplicaId(0), address, KeySet::default()),
             keys: options.keys.clone(),
             beacons: Default::default(),
             options,
@@ -366,7 +366,7 @@ impl SimulatedHost {
         engine.set_packing(self.options.packing.0, self.options.packing.1);
         self.engine = Some(engine);
         (self.keys, self.beacons) = (self.options.keys.clone(), Default::default());
-        self.gate = EngineEncryptionLayer::new(now, replica, self.address, self.keys.clone());
+        self.encryption = EngineEncryptionLayer::new(now, replica, self.address, self.keys.clone());
         config
     }
 }

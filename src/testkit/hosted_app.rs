@@ -13,9 +13,9 @@ use std::fmt;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use crate::encryption::KeySet;
 use crate::engine::{Event, Input, MessageEvent, Reply, RequestId, RoleReport, Status};
 use crate::roles::{FencingToken, InstanceId, RoleStart};
-use crate::seal::KeySet;
 
 /// Carries out the requests of an engine to its application, and returns the actions of the
 /// application. Dropped when its process ends.

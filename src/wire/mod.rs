@@ -4,7 +4,7 @@
 //! preamble   'u' 'n' low high version kind | checksum (4)         never changes, in any version
 //! datagram   preamble | cluster (8) | sender (8) | body           at most MAX_DATAGRAM_BYTES
 //! beacon     preamble, of kind 0 | body of its own, see discovery
-//! sealed     preamble, of kinds 240 to 246 | see `seal`
+//! sealed     preamble, of kinds 240 to 246 | see `encryption`
 //! versions   preamble, of kind 255                                the only answer to an unreadable version
 //! frame      the first of either side: preamble | body            at most MAX_FRAME_BYTES
 //!            every other one: kind | checksum (4) | body          at most MAX_FRAME_BYTES

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use unisono::Cluster;
-use unisono::internal::seal::kind;
+use unisono::internal::encryption::kind;
 use unisono::internal::wire;
 use unisono::security::{Key, Mode, Protection};
 use unisono::testkit::{Captured, NodeIndex, NodeOptions, Rng, Simulation};

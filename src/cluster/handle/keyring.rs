@@ -5,9 +5,9 @@ use std::time::Duration;
 use super::Cluster;
 use super::error::format_truncated_list;
 use crate::driver::Ended;
+use crate::encryption::{Key, KeyError, KeyId, KeySet, Mode, Protection};
 use crate::engine::{Command, MemberKeys, Reply};
 use crate::id::NodeId;
-use crate::seal::{Key, KeyError, KeyId, KeySet, Mode, Protection};
 
 /// The keys of one node, from [`Cluster::keyring`]. [`security`](crate::security) shows a rotation.
 ///

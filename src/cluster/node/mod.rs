@@ -26,11 +26,11 @@ use super::table::TableContext;
 use crate::driver::{
     CommandSender, DiscoveryTasks, Driver, Ended, EventChannel, NodeSpawner, WatchReceiver, WatchSender,
 };
+use crate::encryption::KeySet;
 use crate::engine::{Event, Phase, Status, Unsaved};
 use crate::id::{NodeId, ReplicaId};
 use crate::persistence::Disk;
 use crate::recording::{EventLogBuffer, RecordingWriter};
-use crate::seal::KeySet;
 use crate::time::span::saturating_millis;
 use crate::time::{Stamp, WallTime};
 use crate::util::sync::IgnorePoison as _;

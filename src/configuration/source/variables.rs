@@ -16,7 +16,7 @@ use crate::configuration::error::ConfigError;
 use crate::configuration::node_config::{Config, Preset};
 use crate::configuration::security::redact_secret_keys;
 use crate::configuration::settings::Settings;
-use crate::seal::{Key, KeySet, Mode};
+use crate::encryption::{Key, KeySet, Mode};
 use crate::time::span;
 use crate::util::log::log;
 use crate::util::text::{BOM, Escaped, excerpt, strip_quotes};

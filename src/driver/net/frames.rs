@@ -29,7 +29,7 @@ use tokio_util::codec::{Decoder, LengthDelimitedCodec};
 
 use super::counters::DriverCounters;
 use super::progress::FrameProgress;
-use crate::seal::{KeySet, MAX_SEALED_RECORD_BYTES, SealedStreamError, StreamRecordDecryptor};
+use crate::encryption::{KeySet, MAX_SEALED_RECORD_BYTES, SealedStreamError, StreamRecordDecryptor};
 use crate::wire::{MAX_CONTROL_FRAME_BYTES, MAX_FRAME_BYTES};
 
 /// How long the next chunk of a frame may take, once the frame has begun.
@@ -444,7 +444,7 @@ mod tests {
     async fn records_without_data_do_not_hold_up_the_event_loop() {
         use std::task::{Context, Waker};
 
-        use crate::seal::{HandshakeAcceptOutcome, HandshakeInitiator, Key, accept_handshake};
+        use crate::encryption::{HandshakeAcceptOutcome, HandshakeInitiator, Key, accept_handshake};
 
         let keys = KeySet::empty("test").with_keys(vec![Key::generate().unwrap()]).unwrap();
         let (initiator, offer) = HandshakeInitiator::new(&keys).unwrap();

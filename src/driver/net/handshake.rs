@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::frames::{FrameError, FrameLimits, FrameReader};
 use super::stream_slots::host_ip_prefix;
-use crate::seal::{self, HandshakeAcceptOutcome, HandshakeInitiator, KeySet, SealedStream, SealedStreamError};
+use crate::encryption::{self, HandshakeAcceptOutcome, HandshakeInitiator, KeySet, SealedStream, SealedStreamError};
 use crate::util::sorted_map::SortedMap;
 use crate::util::sync::IgnorePoison as _;
 
@@ -171,7 +171,7 @@ impl<R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamHandshake<'_, R, W> {
     ) -> Result<HandshakeOutcome, FrameError> {
         let first = self.receive().await?;
         let may_compute = || node.rate.lock().ignore_poison().try_admit(from);
-        Ok(match seal::accept_handshake(self.keys, &first, may_compute)? {
+        Ok(match encryption::accept_handshake(self.keys, &first, may_compute)? {
             HandshakeAcceptOutcome::Plain => HandshakeOutcome::Plain(Some(first)),
             HandshakeAcceptOutcome::Declined(choice) => {
                 self.send(choice).await?;

@@ -29,8 +29,8 @@ use super::frames::{FrameError, FrameLimits, FrameReader};
 use super::handshake::{HandshakeOutcome, StreamHandshake, StreamKeyWatcher, wait_for_key_change, with_length_prefix};
 use super::progress::FrameProgress;
 use super::tcp::{connect_from_local_address, set_stream_options};
+use crate::encryption::{SealedStreamError, StreamRecordEncryptor};
 use crate::engine::{Input, StreamId};
-use crate::seal::{SealedStreamError, StreamRecordEncryptor};
 use crate::util::log::log;
 use crate::util::no_sigpipe::NoSigpipe;
 
@@ -316,7 +316,7 @@ mod tests {
     /// offer, and at that moment a frame waits in each direction.
     #[cfg(feature = "encryption")]
     async fn require_a_key(during_handshake: bool) {
-        use crate::seal::{HandshakeAcceptOutcome, Key, KeySet, Mode};
+        use crate::encryption::{HandshakeAcceptOutcome, Key, KeySet, Mode};
 
         let required = KeySet::empty("test").with_keys(vec![Key::generate().unwrap()]).unwrap();
         let (keys, watched) = tokio::sync::watch::channel(required.with_mode(Mode::Prefer));
@@ -329,7 +329,7 @@ mod tests {
             let mut offer = vec![0; far.read_u32().await.unwrap() as usize];
             far.read_exact(&mut offer).await.unwrap();
             let Ok(HandshakeAcceptOutcome::Declined(choice)) =
-                crate::seal::accept_handshake(&KeySet::default(), &offer, || true)
+                crate::encryption::accept_handshake(&KeySet::default(), &offer, || true)
             else {
                 panic!("it has no key")
             };

@@ -22,9 +22,9 @@ use super::stream::{ConnectionSide, StreamTaskContext, connect_and_serve, serve_
 use super::stream_slots::InboundStreamSlots;
 use crate::driver::channels::wake_flag::WakeFlag;
 use crate::driver::panic_guard::catch_future_panic;
+use crate::encryption::KeySet;
 use crate::engine::{Input, StreamId};
 use crate::id::ReplicaId;
-use crate::seal::KeySet;
 use crate::time::{ExponentialBackoff, Throttle};
 use crate::util::log::log;
 use crate::util::log_scope::LogScope;

@@ -10,8 +10,8 @@ use tokio::sync::watch;
 use super::super::net::handshake::with_length_prefix;
 use super::*;
 use crate::driver::net::stream_slots::MAX_NON_MEMBER_STREAMS;
+use crate::encryption::{HandshakeInitiator, Key, KeySet, Mode};
 use crate::engine::StreamId;
-use crate::seal::{HandshakeInitiator, Key, KeySet, Mode};
 use crate::wire::{self, Envelope, MAX_FRAME_BYTES};
 
 const OUTGOING_STREAM: StreamId = StreamId(2);

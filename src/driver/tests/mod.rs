@@ -99,7 +99,7 @@ struct Node {
 /// The settings of a node. Each test changes what it is about.
 struct NodeSettings {
     cluster: String,
-    keys: tokio::sync::watch::Receiver<crate::seal::KeySet>,
+    keys: tokio::sync::watch::Receiver<crate::encryption::KeySet>,
     beacon: bool,
     strategies: Vec<Box<dyn Strategy>>,
     build: RoleBuilderFn,

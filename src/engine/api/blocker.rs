@@ -131,7 +131,7 @@ pub enum NotReady {
         /// The address of that node.
         address: SocketAddr,
         /// The keys of this node. Empty if it has none.
-        keys: Vec<crate::seal::KeyId>,
+        keys: Vec<crate::encryption::KeyId>,
     },
     /// A lookup has not answered, so there may be a cluster that this node has not found. After
     /// [`wait`](crate::config::FoundingConfig::wait), the node founds one and is

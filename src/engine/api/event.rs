@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::encryption::{KeyId, NotAuthentic, RekeyReason};
 use crate::engine::api::cast_drops::CastDropReason;
 use crate::engine::api::reasons::{EvictionReason, JoinObstacle, StopReason};
 use crate::engine::api::status::Unplaced;
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::DownCause;
 use crate::roles::{Balance, FencingToken, RoleOrigin, RoleSpec};
-use crate::seal::{KeyId, NotAuthentic, RekeyReason};
 use crate::time::WallTime;
 use crate::wire::Versions;
 
@@ -474,7 +474,7 @@ pub enum Event {
         /// The keys from now on, the most preferred one first.
         keys: Vec<KeyId>,
         /// The mode from now on.
-        mode: crate::seal::Mode,
+        mode: crate::encryption::Mode,
     },
     /// The key file cannot be used, so this node keeps its keys. Reported once for each reason.
     KeyFileIgnored {

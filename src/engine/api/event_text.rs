@@ -11,10 +11,10 @@ use super::event::Event;
 use super::event_description::EventDescription;
 use super::reasons::{EvictionReason, StopReason};
 use super::status::Unplaced;
+use crate::encryption::{KeyId, Mode, NotAuthentic, RekeyReason};
 use crate::id::NodeId;
 use crate::membership::DownCause;
 use crate::roles::RoleOrigin;
-use crate::seal::{KeyId, Mode, NotAuthentic, RekeyReason};
 
 const WARN: Level = Level::WARN;
 const INFO: Level = Level::INFO;

@@ -71,7 +71,7 @@ pub(crate) struct NetworkPathProbeResults {
     pub(crate) heard_beacon: bool,
     /// The shortest round trip, and by how many milliseconds the clock there was ahead in it.
     pub(crate) clock: Option<(Duration, i64)>,
-    /// Whether a handshake came from there, and whether datagrams to there are sealed. The gate adds both.
+    /// Whether a handshake came from there, and whether datagrams to there are sealed. The encryption layer adds both.
     pub(crate) greeted: bool,
     pub(crate) sealed: bool,
 }

@@ -6,10 +6,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::encryption::KeyId;
 use crate::engine::{AppMessage, DiskInput, ImportBatch, LookupProgress};
 use crate::id::{NodeId, ReplicaId};
 use crate::roles::{RoleReport, RoleSpec};
-use crate::seal::KeyId;
 
 /// The number that a node gives to one of its streams.
 ///

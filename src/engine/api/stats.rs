@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::encryption::SealStats;
 use crate::engine::api::cast_drops::CastDrops;
 use crate::engine::protocol::message::kind;
-use crate::seal::SealStats;
 use crate::wire;
 
 /// Counters of an engine since its start.

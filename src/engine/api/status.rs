@@ -7,11 +7,11 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::encryption::{KeyId, Protection};
 use crate::engine::MemberSets;
 use crate::engine::protocol::features::Features;
 use crate::id::{NodeId, ReplicaId};
 use crate::roles::{ClaimState, FencingToken, InstanceId, RoleOrigin, RoleSpec, first_shard_role_name, shard_count_of};
-use crate::seal::{KeyId, Protection};
 use crate::time::{Instant, WallTime};
 
 /// The phase of a node in its cluster.

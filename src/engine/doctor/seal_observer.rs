@@ -1,13 +1,13 @@
-//! What the gate adds to an examination, because the engine does not see it or does not keep it.
+//! What the encryption layer adds to an examination, because the engine does not see it or does not keep it.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::probe_io::DOCTOR_PROBE_TIMEOUT;
 use super::recent_map::{BoundedExpiringMap, DOCTOR_PEER_PRESENCE_TTL};
+use crate::encryption::{self, SealEndpoint};
 use crate::engine::api::examination::Examination;
 use crate::engine::{Command, Event, Input};
-use crate::seal::{self, SealEndpoint};
 use crate::time::Instant;
 use crate::wire;
 
@@ -30,7 +30,9 @@ impl SealDiagnosticsCollector {
         let examines = self.examination_requested_at.is_some_and(|asked| now.since(asked) <= DOCTOR_PROBE_TIMEOUT);
         match input {
             Input::Command(Command::Examine { .. }) => self.examination_requested_at = Some(now),
-            Input::Datagram { from, bytes } if examines && wire::datagram_kind(bytes) == Ok(seal::kind::HANDSHAKE) => {
+            Input::Datagram { from, bytes }
+                if examines && wire::datagram_kind(bytes) == Ok(encryption::kind::HANDSHAKE) =>
+            {
                 self.handshake_sources.insert(now, *from, ());
             }
             _ => {}

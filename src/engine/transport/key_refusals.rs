@@ -7,12 +7,12 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use crate::encryption::KeyId;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::transport::Transport;
 use crate::engine::transport::foreign_clusters::FOREIGN_CLUSTER_EVENT_INTERVAL;
 use crate::engine::{Event, NotReady};
-use crate::seal::KeyId;
 use crate::time::{Instant, Throttle};
 
 /// How long after its start a refusal keeps a node from founding a cluster.

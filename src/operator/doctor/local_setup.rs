@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 
 use super::finding::{Check, Finding, Severity};
 use crate::discovery::{AmbiguousAddress, NoInterface, StrategyStatus};
+use crate::encryption::{KeyId, KeySet, Protection};
 use crate::engine::MemberKeys;
-use crate::seal::{KeyId, KeySet, Protection};
 
 /// Substrings that identify lookup errors which a retry does not fix. A `StrategyStatus` keeps only the text of an
 /// error.

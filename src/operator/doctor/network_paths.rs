@@ -4,9 +4,9 @@ use std::fmt;
 use std::net::SocketAddr;
 
 use super::finding::{Check, Finding, Severity};
+use crate::encryption::KeyId;
 use crate::engine::{NetworkPathProbeResults, StreamConnectResult};
 use crate::id::{NodeId, ReplicaId};
-use crate::seal::KeyId;
 use crate::wire::{ENCRYPTION_OVERHEAD_BYTES, MAX_PLAINTEXT_BYTES};
 
 /// A probe counts as blocked only if this many rounds of other probes were answered. A slow node answers few of any.

@@ -7,11 +7,11 @@ use std::time::Duration;
 use super::finding::{Check, Finding, Severity};
 use super::network_paths::{DoctorLocalNode, NetworkPathEndpoint, diagnose_network_path, is_missing_beacons};
 use crate::configuration::Preset;
+use crate::encryption::KeyId;
 use crate::engine::{
     Event, Examination, ExaminedAddressOrigin, JoinObstacle, NetworkPathProbeResults, StreamConnectResult,
 };
 use crate::id::NodeId;
-use crate::seal::KeyId;
 use crate::time::MAX_CLOCK_DRIFT;
 
 const DUPLICATE_NODE_NAME_ADVICE: &str = "give each process a different name in `node`";

@@ -1,8 +1,8 @@
 //! Seeds behind a virtual IP, and nodes that answer but cannot be joined, on virtual time.
 
 use super::*;
+use crate::encryption::{Key, Mode};
 use crate::engine::{Event, JoinObstacle};
-use crate::seal::{Key, Mode};
 use crate::testkit::NetworkRule;
 use crate::testkit::lookup::{SeedLookupTargets, SimulatedSeedLookup};
 

@@ -248,9 +248,9 @@ impl Simulation {
 
     /// The next output of a process. A trace records the output as the engine gave it, before it is sealed.
     fn next_output(&mut self, host: usize) -> Option<Output> {
-        let SimulatedHost { engine: Some(engine), gate, .. } = &mut self.hosts[host] else { return None };
+        let SimulatedHost { engine: Some(engine), encryption, .. } = &mut self.hosts[host] else { return None };
         let mut record = |output: &Output| self.recorder.iter_mut().for_each(|recorder| recorder.record_output(output));
-        gate.poll_output(|| engine.poll_output().inspect(&mut record))
+        encryption.poll_output(|| engine.poll_output().inspect(&mut record))
     }
 
     pub(super) fn drain_outputs(&mut self, host: usize) {

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 
 use super::Simulation;
+use crate::encryption::{BeaconCipher, Key, KeyId, KeySet, Mode, OpenedBeacon, SealStats};
 use crate::engine::Input;
-use crate::seal::{BeaconCipher, Key, KeyId, KeySet, Mode, OpenedBeacon, SealStats};
 use crate::testkit::host::NodeIndex;
 use crate::time::Now;
 use crate::wire;
@@ -22,12 +22,12 @@ impl Simulation {
 
     /// The keys that `node` knows `other` to hold.
     pub fn keys_known(&self, node: NodeIndex, other: NodeIndex) -> &[KeyId] {
-        self.hosts[node.0].gate.seal_endpoint().peer_key_ids_at_address(self.hosts[other.0].address)
+        self.hosts[node.0].encryption.seal_endpoint().peer_key_ids_at_address(self.hosts[other.0].address)
     }
 
     /// What the last process of a node has sealed and refused.
     pub fn seal_stats(&self, node: NodeIndex) -> SealStats {
-        self.hosts[node.0].gate.seal_endpoint().stats()
+        self.hosts[node.0].encryption.seal_endpoint().stats()
     }
 
     pub(super) fn apply_keys(&mut self, host: usize, keys: KeySet) {
@@ -35,7 +35,7 @@ impl Simulation {
         let there = &mut self.hosts[host];
         if there.engine.is_some() && there.keys != keys {
             there.keys = keys.clone();
-            there.gate.set_keys(now, keys);
+            there.encryption.set_keys(now, keys);
             self.close_streams_of_revoked_keys(host);
             self.drain_outputs(host);
         }
@@ -48,13 +48,13 @@ impl Simulation {
     }
 
     /// Passes an input through the host's encryption layer. Returns the opened input, or `None` if the
-    /// gate drops it.
+    /// encryption layer drops it.
     pub(super) fn unseal_input(&mut self, host: usize, now: Now, input: Input) -> Option<Input> {
         let arrived = match &input {
             Input::Datagram { bytes, .. } if self.wiretap.is_some() => Some(bytes.clone()),
             _ => None,
         };
-        let passed = self.hosts[host].gate.on_input(now, input);
+        let passed = self.hosts[host].encryption.on_input(now, input);
         if let (Some(wiretap), Some(bytes), Some(Input::Datagram { .. })) = (&mut self.wiretap, arrived, &passed) {
             wiretap.on_delivered(&self.hosts[host], &bytes);
         }

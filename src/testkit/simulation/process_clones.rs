@@ -33,7 +33,8 @@ impl Simulation {
         (copy.engine, copy.store) = (Some(engine), store);
         (copy.generation, copy.booted, copy.accepted_streams) =
             (generation, original.booted, original.accepted_streams);
-        (copy.gate, copy.keys, copy.beacons) = (original.gate.clone(), original.keys.clone(), original.beacons.clone());
+        (copy.encryption, copy.keys, copy.beacons) =
+            (original.encryption.clone(), original.keys.clone(), original.beacons.clone());
         copy.status.clone_from(&original.status);
         (copy.tasks, copy.fake_tasks) = (original.tasks.clone(), original.fake_tasks.clone());
         copy.start_beacons(self.now, self.seed);
@@ -41,7 +42,7 @@ impl Simulation {
         self.hosts.push(copy);
         // The copy sends nothing before it has its address.
         let now = self.now_at(NodeIndex(index));
-        self.hosts[index].gate.on_input(now, Input::Moved { address });
+        self.hosts[index].encryption.on_input(now, Input::Moved { address });
         for (_, _, stream) in streams {
             self.feed_engine(index, Input::Closed { stream });
         }

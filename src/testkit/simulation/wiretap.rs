@@ -7,7 +7,7 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Simulation;
-use crate::seal::{SealEndpointId, SealHeader, SealedPacket, kind};
+use crate::encryption::{SealEndpointId, SealHeader, SealedPacket, kind};
 use crate::testkit::host::SimulatedHost;
 use crate::wire;
 

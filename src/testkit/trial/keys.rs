@@ -9,7 +9,7 @@ use super::super::rng::Rng;
 use super::fault_rules::ActiveFaultRules;
 use super::forgeries::send_forged_datagram;
 use super::{Plan, TrialRun};
-use crate::seal::{Key, Mode};
+use crate::encryption::{Key, Mode};
 use crate::testkit::{NetworkRule, NodeIndex, NodeOptions};
 use crate::wire;
 

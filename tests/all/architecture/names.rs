@@ -7,7 +7,7 @@ use syn::Item;
 use super::{sources, top_level_items};
 
 /// This file stands in for another one if the feature `encryption` is off, so it has the same names.
-const TWIN: &str = "seal/crypto_absent.rs";
+const TWIN: &str = "encryption/crypto_absent.rs";
 
 #[test]
 fn no_type_name_is_used_twice() {

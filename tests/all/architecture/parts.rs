@@ -30,7 +30,7 @@ const ORDER: &[&str] = &[
     "queries",
     "doctor",
     "dispatch",
-    "gate",
+    "encryption",
 ];
 
 #[test]

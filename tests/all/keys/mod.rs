@@ -1,6 +1,6 @@
 //! Clusters with keys. Tests whose names begin with a project and a number repeat what happened to its users.
 //!
-//! Attacks on single datagrams and streams are in `src/seal/tests` and `src/driver/tests/keys.rs`.
+//! Attacks on single datagrams and streams are in `src/encryption/tests` and `src/driver/tests/keys.rs`.
 
 mod operator;
 mod rotation;

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use unisono::internal::seal::SealHeader;
+use unisono::internal::encryption::SealHeader;
 use unisono::internal::wire::{self, Versions};
 use unisono::security::Key;
 use unisono::testkit::Rng;

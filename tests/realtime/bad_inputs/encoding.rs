@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use serde::Serialize;
 use unisono::internal::crdt::{NodeNamePrecedence, RosterEntry};
-use unisono::internal::seal::{SealHeader, kind};
+use unisono::internal::encryption::{SealHeader, kind};
 use unisono::internal::wire::{self, Envelope};
 use unisono::{NodeId, ReplicaId};
 

@@ -4,8 +4,8 @@ use std::fmt;
 use std::time::Instant;
 
 use unisono::config::Preset;
+use unisono::internal::encryption::KeySet;
 use unisono::internal::engine::{EngineStats, Liveness};
-use unisono::internal::seal::KeySet;
 use unisono::security::Key;
 use unisono::{Builder, Cluster, Lww, RoleContext, RoleSpec, Table};
 

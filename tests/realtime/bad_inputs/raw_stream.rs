@@ -6,7 +6,7 @@ use bytes::{Buf, Bytes, BytesMut};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-use unisono::internal::seal::{
+use unisono::internal::encryption::{
     self, HandshakeAcceptOutcome, HandshakeInitiator, KeySet, SealedStream, StreamRecordDecryptor,
     StreamRecordEncryptor,
 };
@@ -48,7 +48,8 @@ impl RawStream {
             return Some(line);
         }
         let offer = line.receive().await?;
-        let Ok(HandshakeAcceptOutcome::Chosen(answered, choice)) = seal::accept_handshake(keys, &offer, || true) else {
+        let Ok(HandshakeAcceptOutcome::Chosen(answered, choice)) = encryption::accept_handshake(keys, &offer, || true)
+        else {
             return None;
         };
         line.send(&choice).await;

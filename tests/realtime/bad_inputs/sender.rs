@@ -7,7 +7,7 @@ use bytes::Bytes;
 use tokio::net::UdpSocket;
 use tokio::time::timeout;
 use unisono::ReplicaId;
-use unisono::internal::seal::{SealEndpoint, SealEndpointId, SealHeader, SealedPacket, kind};
+use unisono::internal::encryption::{SealEndpoint, SealEndpointId, SealHeader, SealedPacket, kind};
 use unisono::internal::time::Now;
 use unisono::internal::wire::{self, Envelope};
 use unisono::security::Key;

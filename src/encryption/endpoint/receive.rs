@@ -14,12 +14,12 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::{RejectionNotice, SealEndpoint, address_hash, auth_tag_suffix};
-use crate::seal::key::KeyId;
-use crate::seal::output::{NotAuthentic, RekeyReason, SealOutput};
-use crate::seal::packet::{
+use crate::encryption::key::KeyId;
+use crate::encryption::output::{NotAuthentic, RekeyReason, SealOutput};
+use crate::encryption::packet::{
     SEAL_OVERHEAD_BYTES, SealEndpointId, SealHeader, SealedPacket, finish_with_checksum, kind, split_leading_u64s,
 };
-use crate::seal::peer_ciphers::{DecryptFailure, MAX_INTRODUCTION_BYTES};
+use crate::encryption::peer_ciphers::{DecryptFailure, MAX_INTRODUCTION_BYTES};
 use crate::wire::{self, Envelope};
 
 /// Minimum pause between two introductions that a process has not asked for.

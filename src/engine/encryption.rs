@@ -6,17 +6,17 @@
 //! ```
 //!
 //! The engine never sees a key or a sealed byte. So a trace of its inputs holds no key, and replays without one. The
-//! driver and the simulator use the same gate.
+//! driver and the simulator use the same layer.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use crate::encryption::{KeySet, SealEndpoint, SealOutput};
 use crate::engine::doctor::SealDiagnosticsCollector;
 use crate::engine::transport::foreign_clusters::FOREIGN_CLUSTER_EVENT_INTERVAL;
 use crate::engine::{Event, Input, Liveness, Output, Reply, Status};
 use crate::id::ReplicaId;
-use crate::seal::{KeySet, SealEndpoint, SealOutput};
 use crate::time::{Instant, Now, Throttle};
 
 /// Opens the datagrams for an engine, and seals those from it. It needs no timer, since an engine has an input
@@ -32,7 +32,7 @@ pub struct EngineEncryptionLayer {
 }
 
 impl EngineEncryptionLayer {
-    /// The gate of a new process, with its advertised address.
+    /// The encryption layer of a new process, with its advertised address.
     pub fn new(now: Now, replica: ReplicaId, address: SocketAddr, keys: KeySet) -> Self {
         let endpoint = SealEndpoint::new(now, replica, address, keys);
         Self {
@@ -129,7 +129,7 @@ impl EngineEncryptionLayer {
         refused
     }
 
-    /// Learns from an output of the engine, and adds what only the gate knows.
+    /// Learns from an output of the engine, and adds what only the encryption layer knows.
     fn observe_and_annotate_output(&mut self, output: &mut Output) {
         match output {
             Output::Status(status) => {

@@ -109,7 +109,7 @@ fn more_senders_than_can_be_remembered_let_no_replay_in() {
     assert!(!net.inject(UNUSED_ADDRESS, GARY, &datagram(2)) && net.can_reach(LARRY, GARY));
 }
 
-/// Another implementation computed these bytes from the description in `src/seal/DESIGN.md`.
+/// Another implementation computed these bytes from the description in `src/encryption/DESIGN.md`.
 #[test]
 fn sealed_bytes_are_pinned() {
     let hex = |kind, receiver, numbers: &[u8]| {

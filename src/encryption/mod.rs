@@ -8,7 +8,7 @@
 //!
 //! Plain bytes and the time come in, sealed bytes go out, and the reverse. This module has no socket and no clock, and
 //! does not know what the bytes mean. Datagrams and beacons need no randomness either, so the simulator runs this code.
-//! `src/seal/DESIGN.md` has the whole protocol.
+//! `src/encryption/DESIGN.md` has the whole protocol.
 
 mod beacons;
 #[cfg_attr(not(feature = "encryption"), path = "crypto_absent.rs")]
