@@ -152,8 +152,8 @@ mod signals;
 mod start;
 mod store;
 mod time;
-mod typed;
 mod util;
+mod values;
 mod wire;
 
 pub use facade::{
@@ -177,9 +177,9 @@ pub use id::{NodeId, ReplicaId};
 pub use patterns::DistrServer;
 pub use roles::RoleSpec;
 pub use start::Builder;
-pub use typed::{Counter, Lww, Set};
 #[cfg(feature = "shutdown")]
 pub use util::shutdown::shutdown_signal;
+pub use values::{Counter, Lww, Set};
 
 /// The parts that the library is made of. They are public for its own tests, simulations, fuzz targets and macros only,
 /// and change without notice.

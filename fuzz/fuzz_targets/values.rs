@@ -12,7 +12,7 @@ use unisono::internal::patterns::{read_creations, recode_topic_packet};
 use unisono::internal::signals;
 use unisono::internal::store::{ChangeSink, Origin, RowChange, Store, StoreConfig, TableName};
 use unisono::internal::time::Now;
-use unisono::internal::typed::{
+use unisono::internal::values::{
     self, Bag, Compact, Counter, Encoding, MultiValue, Named, ReplicaShareIndex, Set, TableValue,
 };
 
@@ -54,7 +54,7 @@ pub(crate) fn decode_all(bytes: &[u8]) {
             Some(parts)
         );
     }
-    let _ = typed::decode_key::<(String, Vec<u16>)>(bytes);
+    let _ = values::decode_key::<(String, Vec<u16>)>(bytes);
     let _ = Named::value::<IgnoredAny>(bytes);
     decode_and_update::<Tree>(bytes);
     decode_and_update::<Car>(bytes);
@@ -84,7 +84,7 @@ fn decode_as_shares<T: TableValue>(bytes: &[u8]) {
         let (row_key, value) = rest.split_at(usize::from(first % 32).min(rest.len()));
         let (row_key, value) = if *first < 128 {
             let part = &row_key[..row_key.len() / 4];
-            (typed::replica_share_row_key(b"key", part, author).expect("a short key"), [&[0; 8], rest].concat())
+            (values::replica_share_row_key(b"key", part, author).expect("a short key"), [&[0; 8], rest].concat())
         } else {
             keys.extend(row_key.get(1).and_then(|length| row_key.get(2..2 + usize::from(*length))));
             (row_key.to_vec(), value.to_vec())
@@ -93,7 +93,7 @@ fn decode_as_shares<T: TableValue>(bytes: &[u8]) {
         groups.on_change(&RowChange { key, old: None, new, origin: Origin::Remote(author) });
     }
     for key in keys {
-        let _ = typed::merge_replica_shares::<T>(&groups.live_crdt_shares_of_key(key));
+        let _ = values::merge_replica_shares::<T>(&groups.live_crdt_shares_of_key(key));
     }
 }
 

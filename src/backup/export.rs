@@ -7,7 +7,9 @@ use std::sync::Arc;
 use super::format::{BackupSummary, BackupWriter};
 use crate::store::{Record, Row, RowsSnapshot, Store, TableName};
 use crate::time::{Now, Stamp, Timeline, WallTime};
-use crate::typed::backup_shares::{application_name, are_shares_of_one_key, has_lineage, without_obsolete_shares};
+use crate::values::shares::backup_shares::{
+    application_name, are_shares_of_one_key, has_lineage, without_obsolete_shares,
+};
 
 /// Tables at one instant, which are not written yet.
 pub(crate) struct Export {

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use super::export::sorted_live_records;
 use crate::store::{Record, Row, Store, StoredTable, TableName};
-use crate::typed::backup_shares::entry_key;
+use crate::values::shares::backup_shares::entry_key;
 
 /// The live rows of a table.
 pub(super) struct HeldRows {

@@ -11,7 +11,7 @@ use super::held_rows::HeldRows;
 use super::source::BackupSource;
 use crate::store::{GRACE, ImportCounts, Row, Store};
 use crate::time::Now;
-use crate::typed::backup_shares::{
+use crate::values::shares::backup_shares::{
     SkippedState, are_shares_of_one_key, has_lineage, shares_to_import, skipped_states, take_removal_records,
 };
 

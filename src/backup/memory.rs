@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::store::{Row, Store, StoredTable, TableName};
-use crate::typed::backup_shares::{application_name, has_elements, has_lineage};
 use crate::util::sorted_map::SortedMap;
+use crate::values::shares::backup_shares::{application_name, has_elements, has_lineage};
 
 /// What a new row takes beside its key and its value: its header, and its place in a map that grows.
 const ROW_OVERHEAD_BYTES: u64 = 128;

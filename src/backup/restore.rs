@@ -14,8 +14,8 @@ use super::restore_table::{RestoreTarget, TableRestore};
 use super::source::BackupSource;
 use crate::store::{Row, Store, TableName};
 use crate::time::Now;
-use crate::typed::backup_shares::{application_name, are_shares_of_one_key};
-use crate::typed::restored_shares::RestoreWriteError;
+use crate::values::shares::backup_shares::{application_name, are_shares_of_one_key};
+use crate::values::shares::restored_shares::RestoreWriteError;
 
 /// A restore or a preview that is under way.
 pub(crate) struct BackupRestore<R> {

@@ -9,10 +9,10 @@ use super::held_rows::HeldRows;
 use super::restore_report::RestoreCounts;
 use crate::store::{Record, Row, Store, StoreTransaction, StoredTable};
 use crate::time::{Now, Stamp};
-use crate::typed::agenda::PAUSED_QUEUES_TABLE;
-use crate::typed::backup_shares::{entry_key, has_elements, has_lineage};
-use crate::typed::decode_value;
-use crate::typed::restored_shares::{RestoreWriteError, comparable_value, restore_shares};
+use crate::values::decode_value;
+use crate::values::entity_state::agenda::PAUSED_QUEUES_TABLE;
+use crate::values::shares::backup_shares::{entry_key, has_elements, has_lineage};
+use crate::values::shares::restored_shares::{RestoreWriteError, comparable_value, restore_shares};
 
 /// How many held rows one step of the removals looks at.
 const REMOVAL_STEP_ROWS: usize = 2_048;

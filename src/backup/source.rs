@@ -8,7 +8,7 @@ use super::format::{BackupReader, BackupSummary};
 use super::memory::MemoryEstimate;
 use crate::store::{Row, Store};
 use crate::time::{Now, Stamp, is_clock_set};
-use crate::typed::backup_shares::are_shares_of_one_key;
+use crate::values::shares::backup_shares::are_shares_of_one_key;
 
 /// The chosen tables of a backup that has passed the check.
 pub(crate) struct BackupSource<R> {

@@ -55,7 +55,7 @@
 
 #[cfg(doc)]
 use crate::{
-    Builder, cluster::*, configuration::*, discovery, engine::*, id::*, patterns::*, roles::*, signals::*, typed::*,
+    Builder, cluster::*, configuration::*, discovery, engine::*, id::*, patterns::*, roles::*, signals::*, values::*,
 };
 
 pub use crate::cluster::{
@@ -73,5 +73,5 @@ pub use crate::roles::{RoleSpecError, WhatIfError};
 pub use crate::signals::{SampleError, SignalsError};
 pub use crate::start::{EntropyError, StartError};
 pub use crate::store::StoreWriteError;
-pub use crate::typed::RowError;
+pub use crate::values::RowError;
 pub use crate::{backup::BackupError, cluster::ExportError, cluster::ImportError};

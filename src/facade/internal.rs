@@ -26,7 +26,7 @@ macro_rules! export_with_testkit {
 
 export_with_testkit! {
     cluster, agreement, crdt, driver, engine, id, membership, patterns, persistence, replication,
-    roles, encryption, store, time, typed, wire
+    roles, encryption, store, time, values, wire
 }
 
 #[cfg(feature = "sabotage")]

@@ -242,7 +242,7 @@
 
 #[cfg(doc)]
 use crate::{
-    Builder, cluster::*, configuration::*, discovery, engine::*, id::*, patterns::*, roles::*, signals::*, typed::*,
+    Builder, cluster::*, configuration::*, discovery, engine::*, id::*, patterns::*, roles::*, signals::*, values::*,
 };
 
 pub use crate::cluster::{

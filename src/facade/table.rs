@@ -139,7 +139,7 @@
 
 #[cfg(doc)]
 use crate::{
-    Builder, cluster::*, configuration::*, discovery, engine::*, id::*, patterns::*, roles::*, signals::*, typed::*,
+    Builder, cluster::*, configuration::*, discovery, engine::*, id::*, patterns::*, roles::*, signals::*, values::*,
 };
 
 pub use crate::cluster::{
@@ -147,4 +147,4 @@ pub use crate::cluster::{
     Watch,
 };
 pub use crate::store::Origin;
-pub use crate::typed::{Bag, BorrowKey, Compact, Counter, Encoding, Lww, Merge, MultiValue, Named, Set, TableValue};
+pub use crate::values::{Bag, BorrowKey, Compact, Counter, Encoding, Lww, Merge, MultiValue, Named, Set, TableValue};

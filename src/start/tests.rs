@@ -11,7 +11,7 @@ use crate::driver::Ended;
 use crate::engine::{Blocker, Event, Liveness, NotReady, Phase, Status};
 use crate::roles::RoleSpec;
 use crate::store::Origin;
-use crate::typed::Lww;
+use crate::values::Lww;
 
 /// Long enough for a busy host; conditions usually hold within a fraction of a second.
 const TIMEOUT: Duration = Duration::from_secs(20);

@@ -43,12 +43,12 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("replication", MIDDLE),
     ("roles", MIDDLE),
     ("signals", MIDDLE),
-    ("typed", &["crdt", "deferred_log", "id", "sabotage", "store", "suggest", "time", "wire"]),
+    ("values", &["crdt", "deferred_log", "id", "sabotage", "store", "suggest", "time", "wire"]),
     ("engine", ENGINE),
     // It must not see `encryption`: a recording holds no key.
     ("recording", &["engine", "id", "log_scope", "membership", "roles", "store", "time", "wire"]),
     ("persistence", &["crdt", "directory_sync", "engine", "id", "store", "time"]),
-    ("backup", &["directory_sync", "replication", "store", "time", "typed"]),
+    ("backup", &["directory_sync", "replication", "store", "time", "values"]),
     // What cloud providers report about the machine.
     ("clouds", &["blocking", "no_sigpipe"]),
     ("discovery", &["blocking", "clouds", "id", "no_sigpipe", "encryption", "time", "wire"]),
@@ -75,7 +75,7 @@ const ENGINE: &[&str] = &[
     "encryption",
     "signals",
     "store",
-    "typed",
+    "values",
     "time",
     "wire",
 ];
@@ -96,7 +96,7 @@ const DRIVER: &[&str] = &[
     "encryption",
     "signals",
     "store",
-    "typed",
+    "values",
     "time",
     "wire",
 ];
@@ -133,7 +133,7 @@ const CLUSTER: &[&str] = &[
     "signals",
     "store",
     "time",
-    "typed",
+    "values",
     "wire",
 ];
 /// `patterns.rs` limits what they take from `driver` and `engine`.
@@ -148,7 +148,7 @@ const PATTERNS: &[&str] = &[
     "sabotage",
     "store",
     "time",
-    "typed",
+    "values",
     "wire",
 ];
 const START: &[&str] = &[
@@ -168,7 +168,7 @@ const START: &[&str] = &[
     "encryption",
     "signals",
     "store",
-    "typed",
+    "values",
 ];
 const OPERATOR: &[&str] = &[
     "backup",
@@ -207,7 +207,7 @@ const TESTKIT: &[&str] = &[
     "encryption",
     "signals",
     "store",
-    "typed",
+    "values",
     "time",
     "wire",
 ];

@@ -14,9 +14,9 @@ use crate::driver::Ended;
 use crate::engine::{Command, Denial, ImportBatch, Reply};
 use crate::roles::QUEUE_PREFIX;
 use crate::store::{ImportCounts, Record, Row, TableCreationRecord, TableName};
-use crate::typed::backup_shares::{SkippedState, application_name};
-use crate::typed::kept_row::{KeptKey, kept_table_name};
-use crate::typed::{Encoding as _, Named, encode_key};
+use crate::values::entity_state::kept_row::{KeptKey, kept_table_name};
+use crate::values::shares::backup_shares::{SkippedState, application_name};
+use crate::values::{Encoding as _, Named, encode_key};
 use crate::wire;
 
 /// Why [`Cluster::export`] wrote no complete backup.

@@ -14,7 +14,7 @@ use crate::cluster::table::{Table, TableConfig, TableError};
 use crate::driver::Ended;
 use crate::engine::{Member, Status};
 use crate::id::{NodeId, ReplicaId};
-use crate::typed::TableValue;
+use crate::values::TableValue;
 
 /// A running node of a cluster.
 ///
@@ -235,7 +235,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::typed::Lww;
+    use crate::values::Lww;
 
     const TIMEOUT: Duration = Duration::from_secs(5);
 

@@ -9,7 +9,7 @@ use super::backup::{ImportError, open_backup_file};
 use crate::backup::{BackupRestore, RestoreReport};
 use crate::engine::Denial;
 use crate::store::StoreWriteError;
-use crate::typed::restored_shares::RestoreWriteError;
+use crate::values::shares::restored_shares::RestoreWriteError;
 
 impl Cluster {
     /// Makes the tables with these names equal to a backup, or all tables of the backup if `tables` is empty.

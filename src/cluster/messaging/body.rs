@@ -7,8 +7,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::engine::Features;
-use crate::typed::message::{DecodeCause, DecodeError, MessageEncoding, MessageParts, decode_message};
-use crate::typed::{EncodedBytes, ValueUsage};
+use crate::values::codec::message::{DecodeCause, DecodeError, MessageEncoding, MessageParts, decode_message};
+use crate::values::{EncodedBytes, ValueUsage};
 
 const VALUE_TAKEN: &str = "the message was already delivered to an inbox";
 

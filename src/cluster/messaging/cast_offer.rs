@@ -12,7 +12,7 @@ use super::inbox::{Inbox, InboxItem};
 use super::packet::{MessageTarget, UndeliveredReason};
 use crate::crdt::codec;
 use crate::id::ReplicaId;
-use crate::typed::message::{MessageEncoding, MessageParts, encode_by_position};
+use crate::values::codec::message::{MessageEncoding, MessageParts, encode_by_position};
 
 /// The target of the call that carries a [`CastHandoverBatch`].
 pub(super) const CAST_HANDOVER_CALL_TARGET: MessageTarget<'static> = MessageTarget::Role("");

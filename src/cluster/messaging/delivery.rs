@@ -20,8 +20,8 @@ use super::span::MessageSpan;
 use super::timed_call::TimedCall;
 use crate::engine::Status;
 use crate::id::ReplicaId;
-use crate::typed::EncodedBytes;
-use crate::typed::message::MessageEncoding;
+use crate::values::EncodedBytes;
+use crate::values::codec::message::MessageEncoding;
 
 /// How often an urgent task tells the entity that it waits for.
 const HURRY_INTERVAL: Duration = Duration::from_millis(50);

@@ -19,7 +19,7 @@ use super::span::MessageSpan;
 use crate::configuration::MAX_HANDLER_NAME;
 use crate::driver::panic_guard::catch_future_panic;
 use crate::id::ReplicaId;
-use crate::typed::message::{DecodeError, MessageEncoding, MessageParts};
+use crate::values::codec::message::{DecodeError, MessageEncoding, MessageParts};
 
 /// Maximum number of concurrent calls of one handler. Further calls wait.
 const MAX_CONCURRENT_HANDLER_CALLS: usize = 256;

@@ -26,9 +26,9 @@ use super::span::{MessageSpan, WaitingTrace};
 use super::timed_call::{CallTag, CancelGuard, TimedCall};
 use crate::driver::panic_guard::catch_panic;
 use crate::id::ReplicaId;
-use crate::typed::EncodedBytes;
 use crate::util::log::log;
 use crate::util::sync::IgnorePoison as _;
+use crate::values::EncodedBytes;
 
 /// Maximum number of messages in an inbox, unless its role sets another one.
 pub(super) const DEFAULT_INBOX_CAPACITY: usize = 1_024;

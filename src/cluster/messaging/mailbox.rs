@@ -19,8 +19,8 @@ use crate::driver::RoleTaskControl;
 use crate::driver::panic_guard::catch_panic;
 use crate::engine::{CastDropReason, PendingReply};
 use crate::id::ReplicaId;
-use crate::typed::message::MessageEncoding;
-use crate::typed::{EncodedBytes, ValueUsage};
+use crate::values::codec::message::MessageEncoding;
+use crate::values::{EncodedBytes, ValueUsage};
 
 /// The messages to a role, one after the other; from [`RoleContext::mailbox`](crate::RoleContext::mailbox).
 ///
@@ -263,7 +263,7 @@ impl<R> fmt::Debug for Responder<R> {
 mod tests {
     use super::*;
     use crate::cluster::messaging::body::MessageBody;
-    use crate::typed::message::MessageParts;
+    use crate::values::codec::message::MessageParts;
 
     #[test]
     fn a_call_with_a_malformed_trace_context_keeps_its_value() {

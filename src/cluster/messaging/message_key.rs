@@ -12,10 +12,10 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::error::MessageError;
 use crate::driver::panic_guard::catch_panic;
 use crate::roles::shard_of_hash;
-use crate::typed::message::MessageEncoding::Positions;
-use crate::typed::message::encode_by_position;
-use crate::typed::to_json;
 use crate::util::text::excerpt;
+use crate::values::codec::message::MessageEncoding::Positions;
+use crate::values::codec::message::encode_by_position;
+use crate::values::to_json;
 
 /// Maximum length of an encoded key, in bytes.
 const MAX_ENTITY_KEY_BYTES: u16 = 1_024;

@@ -23,7 +23,7 @@ use super::timed_call::TimedCall;
 use crate::configuration::MAX_HANDLER_NAME;
 use crate::engine::{Liveness, Member, Status};
 use crate::id::{NodeId, ReplicaId};
-use crate::typed::message::MessageEncoding;
+use crate::values::codec::message::MessageEncoding;
 
 /// A node of the cluster, to call its handlers; from [`Cluster::on_node`](crate::Cluster::on_node). Cloning is cheap.
 /// It does not keep this node alive.

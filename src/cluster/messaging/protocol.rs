@@ -7,8 +7,8 @@ use serde::de::DeserializeOwned;
 use super::packet::MAX_TRACED_BODY_BYTES;
 use super::span::MessageSpan;
 use crate::engine::Status;
-use crate::typed::ValueUsage;
-use crate::typed::message::{MessageEncoding, encode_for_all};
+use crate::values::ValueUsage;
+use crate::values::codec::message::{MessageEncoding, encode_for_all};
 
 /// The types of the messages to a role, and of its answers.
 ///

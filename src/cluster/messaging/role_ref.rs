@@ -23,7 +23,7 @@ use super::span::MessageSpan;
 use super::{MessageError, RoleProtocol};
 use crate::engine::CastDropReason;
 use crate::id::ReplicaId;
-use crate::typed::message::{DecodeError, MessageEncoding};
+use crate::values::codec::message::{DecodeError, MessageEncoding};
 
 /// A handle that sends messages to a role from any node; from [`Cluster::role`](crate::Cluster::role). Cloning is
 /// cheap. It does not keep the node alive.

@@ -27,9 +27,9 @@ use crate::driver::channels::end_state::NodeShutdownState;
 use crate::driver::{AppMessages, Clock, Ended, EnqueueError, RoleTaskControl, WatchReceiver};
 use crate::engine::{AppMessage, CastDropReason, REPLY_SEND_TIMEOUT, Status};
 use crate::id::{NodeId, ReplicaId};
-use crate::typed::message::DecodeError;
 use crate::util::log::log;
 use crate::util::sync::IgnorePoison as _;
+use crate::values::codec::message::DecodeError;
 
 /// Maximum timeout of a call. `Instant` cannot count much further.
 pub(super) const MAX_CALL_TIMEOUT: Duration = Duration::from_secs(30 * 365 * 24 * 3_600);

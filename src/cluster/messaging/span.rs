@@ -22,10 +22,10 @@ use tracing::field::Empty;
 use super::endpoint::{Endpoint, EndpointKind};
 use crate::engine::Status;
 use crate::id::ReplicaId;
-use crate::typed::message::MessageParts;
 use crate::util::log::{GuardedSpan, InSpan, call_subscriber};
 use crate::util::sync::IgnorePoison as _;
 use crate::util::trace_context::{self, Relation};
+use crate::values::codec::message::MessageParts;
 
 /// The span ends when the last clone is dropped. The default is no span.
 #[derive(Clone, Default)]

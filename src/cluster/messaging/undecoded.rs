@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-pub(crate) use crate::typed::message::DecodeCause;
-use crate::typed::message::DecodeError;
 use crate::util::sorted_map::SortedMap;
 use crate::util::sync::IgnorePoison as _;
+pub(crate) use crate::values::codec::message::DecodeCause;
+use crate::values::codec::message::DecodeError;
 
 /// How long the last failure is remembered.
 const FAILURE_LIFETIME: Duration = Duration::from_secs(300);

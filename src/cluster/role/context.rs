@@ -14,9 +14,9 @@ use crate::cluster::Cluster;
 use crate::cluster::messaging::{Inbox, KeyedInbox, Mailbox, MessageError, RoleProtocol};
 use crate::driver::{RoleNotReadyGuard, RoleTaskControl};
 use crate::roles::{FencingToken, RoleSpec};
-use crate::typed::ValueUsage;
-use crate::typed::message::{decode_message, encode_for_all};
 use crate::util::text::Escaped;
+use crate::values::ValueUsage;
+use crate::values::codec::message::{decode_message, encode_for_all};
 
 /// Why a role's task failed. Any error and any text converts to it with `?` or `.into()`.
 pub type RoleError = Box<dyn Error + Send + Sync>;

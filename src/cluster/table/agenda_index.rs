@@ -12,9 +12,9 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::roles::shard_of_hash;
 use crate::time::{Timeline, WallTime};
-use crate::typed::agenda::Due;
-use crate::typed::saved::VersionHead;
-use crate::typed::{ReplicaShareRows, ReplicaShareSnapshot, SecondaryIndex};
+use crate::values::entity_state::agenda::Due;
+use crate::values::entity_state::saved::VersionHead;
+use crate::values::{ReplicaShareRows, ReplicaShareSnapshot, SecondaryIndex};
 
 /// The row of a deleted entity stays this long. By then it has forgotten the calls with the default timeout.
 pub(crate) const DELETED_ROW_RETENTION: Duration = Duration::from_secs(26);

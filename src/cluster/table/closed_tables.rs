@@ -4,8 +4,8 @@ use super::config::TableConfig;
 use super::error::MAX_TABLES;
 use super::row_checks::RowChecker;
 use crate::store::TableName;
-use crate::typed::{KeyCodec, ReplicaShareLayout, ValueCodec};
 use crate::util::sorted_map::SortedMap;
+use crate::values::{KeyCodec, ReplicaShareLayout, ValueCodec};
 
 /// What the call that opens a table decides.
 #[derive(Clone)]

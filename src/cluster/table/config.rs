@@ -76,7 +76,7 @@ impl TableConfig {
     pub const MAX_KEY: usize = crate::store::MAX_KEY;
 
     /// The same for all other tables. In a [`Set`](crate::Set), the key and one element count together.
-    pub const MAX_SHARED_KEY: usize = crate::typed::MAX_REPLICA_SHARE_KEY_BYTES;
+    pub const MAX_SHARED_KEY: usize = crate::values::MAX_REPLICA_SHARE_KEY_BYTES;
 
     /// Maximum length of an encoded value, in bytes.
     pub const MAX_VALUE: usize = crate::store::MAX_VALUE;

@@ -15,7 +15,7 @@ use super::queue::{LossyReceiver, LossySender, lossy_channel};
 use super::skipped_rows::SkippedRowCounters;
 use crate::id::ReplicaId;
 use crate::store::{self, ConflictSink, StoredTable};
-use crate::typed::{Encoding, Lww, RowError, decode_key};
+use crate::values::{Encoding, Lww, RowError, decode_key};
 
 /// Maximum number of unread conflicts. Beyond it, the reader misses the oldest.
 const MAX_UNREAD_CONFLICTS: usize = 16_384;
@@ -126,7 +126,7 @@ mod tests {
     use super::*;
     use crate::crdt::Value;
     use crate::driver::WatchSender;
-    use crate::typed::{decode_value, encode_key, encode_value};
+    use crate::values::{decode_value, encode_key, encode_value};
 
     #[test]
     fn conflicts_are_a_stream() {

@@ -9,7 +9,7 @@ use crate::driver::{Clock, Ended, NodeSpawner, WatchReceiver};
 use crate::id::NodeId;
 use crate::store::{Store, StoreTransaction};
 use crate::time::Now;
-use crate::typed::ReplicaShareAuthor;
+use crate::values::ReplicaShareAuthor;
 
 /// What a table needs: the store, the clock, and whether the node still runs.
 pub(crate) struct TableContext {

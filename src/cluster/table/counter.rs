@@ -6,7 +6,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::{Table, WriteError};
-use crate::typed::{
+use crate::values::{
     BorrowKey, Counter, decode_replica_shares, decode_value, encode_key_inline, encode_value, replica_share_row_key,
     replica_share_row_value,
 };

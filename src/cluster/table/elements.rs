@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use super::watch::{Change, UndecodedTableChange, Watch, WatchDetail};
 use super::{Rows, Table, WriteError};
 use crate::store::{RowChange, StoreTransaction};
-use crate::typed::{
+use crate::values::{
     Bag, BorrowKey, RowError, Set, TableValue, WatchedElements, decode_key, encode_element, encode_key_for_layout,
     encode_key_inline, encode_value_inline,
 };

@@ -8,8 +8,8 @@ use crate::driver::Ended;
 use crate::engine::Blocker;
 use crate::id::NodeId;
 use crate::store;
-use crate::typed::RowError;
 use crate::util::text::Escaped;
+use crate::values::RowError;
 
 /// Maximum number of tables on a node. Each table takes memory, and nodes whose copies differ compare it separately.
 pub(super) const MAX_TABLES: usize = 1_024;

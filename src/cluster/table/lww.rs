@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use super::{Table, WriteError};
 use crate::crdt::Value;
 use crate::store::RowUpdate;
-use crate::typed::{BorrowKey, EncodedBytes, Encoding, Lww, RowError, ValueUsage, encode_key_inline};
+use crate::values::{BorrowKey, EncodedBytes, Encoding, Lww, RowError, ValueUsage, encode_key_inline};
 
 impl<K, V, E> Table<K, Lww<V, E>>
 where
@@ -100,13 +100,13 @@ where
     /// Puts a value that is encoded already.
     pub(crate) fn insert_encoded(&self, key: &K, value: &[u8]) -> Result<(), WriteError> {
         let now = self.context.now_if_running()?;
-        self.shared.store.put_in_table(now, &self.shared.stored, &crate::typed::encode_key(key)?, value, None)?;
+        self.shared.store.put_in_table(now, &self.shared.stored, &crate::values::encode_key(key)?, value, None)?;
         Ok(())
     }
 
     /// The bytes of the value of a key.
     pub(crate) fn get_encoded(&self, key: &K) -> Option<crate::crdt::Value> {
-        self.shared.stored.get(&crate::typed::encode_key(key).ok()?)
+        self.shared.stored.get(&crate::values::encode_key(key).ok()?)
     }
 
     /// Encodes a key and a value, and refuses what readers could not decode.

@@ -10,12 +10,12 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::{Table, WriteError};
 use crate::id::ReplicaId;
 use crate::store::StoreTransaction;
-use crate::typed::{
+use crate::util::deferred_log::log_once;
+use crate::util::log::log;
+use crate::values::{
     BorrowKey, DecodedReplicaShare, Merge, ReplicaSharesOfKey, decode_replica_shares, encode_compact_checked,
     encode_value, merge_replica_shares,
 };
-use crate::util::deferred_log::log_once;
-use crate::util::log::log;
 
 impl<K, C> Table<K, Merge<C>>
 where

@@ -1,4 +1,4 @@
-//! Typed tables for the application: the lens of `crate::typed` over the store of this node.
+//! Typed tables for the application: the lens of `crate::values` over the store of this node.
 //!
 //! ```text
 //!   Table<K, T> ─┬─ reads, the same for every T     reads.rs                           on the caller's thread
@@ -73,7 +73,7 @@ pub use watch::{Change, Watch};
 use self::closed_tables::TableTypes;
 use self::open_tables::OpenTable;
 use crate::store::{LoneCreation, StoreTransaction};
-use crate::typed::{KeyCodec, RowError, TableValue, ValueCodec, check_key_round_trip, is_always_decodable};
+use crate::values::{KeyCodec, RowError, TableValue, ValueCodec, check_key_round_trip, is_always_decodable};
 
 /// A table with a full copy on every node of the cluster.
 ///

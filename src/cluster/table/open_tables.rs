@@ -12,12 +12,12 @@ use super::row_checks::{KeyCheck, RowChecker, check_rows};
 use super::skipped_rows::SkippedRowCounters;
 use crate::driver::NodeSpawner;
 use crate::store::{ChangeSink, RowTypes, Store, StoredTable, SweepSchedule, TableName, thread_holds_store_lock};
-use crate::typed::saved::SAVED_LAYOUT;
-use crate::typed::{
-    ElementIndex, ReplicaShareIndex, ReplicaShareLayout, ReplicaShareRows, TableValue, WatchedElements, describe_schema,
-};
 use crate::util::sorted_map::SortedMap;
 use crate::util::sync::IgnorePoison as _;
+use crate::values::entity_state::saved::SAVED_LAYOUT;
+use crate::values::{
+    ElementIndex, ReplicaShareIndex, ReplicaShareLayout, ReplicaShareRows, TableValue, WatchedElements, describe_schema,
+};
 
 /// Separates the name of a table from the form of its values, in the store.
 const TABLE_CRDT_SUFFIX_SEPARATOR: char = '|';

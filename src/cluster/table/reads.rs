@@ -7,7 +7,7 @@ use super::rows::Rows;
 use super::snapshot::TableSnapshot;
 use super::{Scope, Table};
 use crate::store::StoredTable;
-use crate::typed::{
+use crate::values::{
     BorrowKey, RowError, TableValue, decode_key, encode_key_for_layout, encode_key_inline, merge_replica_shares,
 };
 

@@ -1,7 +1,7 @@
 //! Decodes the rows of a table without returning them, for callers that do not know its types.
 
 use crate::store::{Record, StoredTable};
-use crate::typed::{ElementIndex, ReplicaShareIndex, RowError, TableValue, merge_replica_shares};
+use crate::values::{ElementIndex, ReplicaShareIndex, RowError, TableValue, merge_replica_shares};
 
 /// Decodes a key.
 pub(super) type KeyCheck = fn(&[u8]) -> Result<(), RowError>;

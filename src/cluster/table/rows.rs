@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::skipped_rows::SkippedRowCounters;
-use crate::typed::RowError;
+use crate::values::RowError;
 
 type BoxedRows<K, V> = Box<dyn DoubleEndedIterator<Item = Result<(K, V), RowError>> + Send>;
 

@@ -8,8 +8,8 @@ use super::agenda_index::{AgendaIndex, WorkKind};
 use super::{Table, WriteError};
 use crate::sabotage::{Rule, is_broken};
 use crate::store::StoreTransaction;
-use crate::typed::saved::{Saved, SavedVersion, ranked_versions};
-use crate::typed::{ReplicaShareRows, ReplicaSharesOfKey, RowError, replica_share_row_key, replica_share_row_value};
+use crate::values::entity_state::saved::{Saved, SavedVersion, ranked_versions};
+use crate::values::{ReplicaShareRows, ReplicaSharesOfKey, RowError, replica_share_row_key, replica_share_row_value};
 
 /// A table of saved states, without its types.
 #[derive(Clone)]

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use super::{Table, WriteError};
 use crate::id::ReplicaId;
 use crate::store::StoreTransaction;
-use crate::typed::{
+use crate::values::{
     BorrowKey, Counter, MultiValue, ReplicaSharesOfKey, TableValue, encode_compact_checked, encode_key_for_layout,
     merge_replica_shares, replica_share_row_key, replica_share_row_value,
 };

@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::driver::NodeSpawner;
 use crate::driver::panic_guard::catch_panic;
-use crate::typed::RowError;
 use crate::util::log::log;
 use crate::util::text::Escaped;
+use crate::values::RowError;
 
 /// Counters that all handles and watches of a table share.
 #[derive(Clone, Debug)]

@@ -10,7 +10,7 @@ use super::open_tables::OpenTable;
 use super::rows::Rows;
 use super::skipped_rows::SkippedRowCounters;
 use crate::store::{Record, RowsSnapshot};
-use crate::typed::{
+use crate::values::{
     BorrowKey, ElementSnapshot, ReplicaShareSnapshot, TableValue, decode_key, encode_key, merge_replica_shares,
 };
 

@@ -14,7 +14,7 @@ use super::rows::Rows;
 use super::skipped_rows::SkippedRowCounters;
 use crate::crdt::Value;
 use crate::store::{self, ChangeSink, RowKey};
-use crate::typed::{Compact, Encoding, Lww, RowError, SortedView, SortedViewRow, decode_key};
+use crate::values::{Compact, Encoding, Lww, RowError, SortedView, SortedViewRow, decode_key};
 
 impl<K, V, E> Table<K, Lww<V, E>>
 where

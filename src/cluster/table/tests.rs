@@ -6,7 +6,7 @@ use crate::driver::channels::end_state::NodeShutdownState;
 use crate::driver::{Clock, Ended};
 use crate::id::{NodeId, ReplicaId};
 use crate::store::{self, MAX_KEY, MAX_VALUE, Origin, RowUpdate, Store, StoreConfig, TableName};
-use crate::typed::{Bag, Compact, Counter, Lww, RowError, encode_key, encode_value};
+use crate::values::{Bag, Compact, Counter, Lww, RowError, encode_key, encode_value};
 
 fn table_context() -> Arc<TableContext> {
     let store = Store::new(StoreConfig::new(ReplicaId(1), 0));
@@ -254,11 +254,11 @@ fn the_longest_name_fits_with_every_form() {
     }
     check_name_limit::<Counter>();
     check_name_limit::<Lww<u32>>();
-    check_name_limit::<Lww<u32, crate::typed::Named>>();
+    check_name_limit::<Lww<u32, crate::values::Named>>();
     check_name_limit::<Bag<u32>>();
-    check_name_limit::<crate::typed::Set<u32>>();
-    check_name_limit::<crate::typed::MultiValue<u32>>();
-    check_name_limit::<crate::typed::Merge<crdts::GSet<u32>>>();
+    check_name_limit::<crate::values::Set<u32>>();
+    check_name_limit::<crate::values::MultiValue<u32>>();
+    check_name_limit::<crate::values::Merge<crdts::GSet<u32>>>();
 }
 
 #[tokio::test]
@@ -324,7 +324,7 @@ fn a_standard_type_with_too_many_empty_parts_is_refused() {
 #[test]
 fn standard_types_come_back_without_a_check() {
     type Standard = ((u128, i128, usize, f32, f64), Vec<Option<Option<char>>>, Box<str>, [bool; 2], String);
-    fn check<E: crate::typed::Encoding>() {
+    fn check<E: crate::values::Encoding>() {
         let table = Table::<String, Lww<Standard, E>>::new(table_context(), "standard".into()).unwrap();
         assert!(!table.checks_keys && !table.checks_values);
         for length in [0, 1_000] {
@@ -335,5 +335,5 @@ fn standard_types_come_back_without_a_check() {
         }
     }
     check::<Compact>();
-    check::<crate::typed::Named>();
+    check::<crate::values::Named>();
 }

@@ -9,8 +9,8 @@ use tokio::time::Instant;
 use super::open_tables::{OpenTable, OpenTables, split_table_name_and_crdt_suffix};
 use crate::driver::panic_guard::catch_panic;
 use crate::store::TypeChange;
-use crate::typed::RowError;
-use crate::typed::saved::SAVED_LAYOUT;
+use crate::values::RowError;
+use crate::values::entity_state::saved::SAVED_LAYOUT;
 
 /// How many keys of a table are decoded, unless a reader has skipped a row of it.
 const SAMPLE_KEYS: usize = 1_000;

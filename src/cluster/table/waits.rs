@@ -16,7 +16,7 @@ use super::{Rows, Table, TableSnapshot, WaitError};
 use crate::driver::panic_guard::catch_panic;
 use crate::engine::Blocker;
 use crate::store::{self, ChangeSink, RowsSnapshot};
-use crate::typed::{BorrowKey, TableValue, decode_key, encode_key};
+use crate::values::{BorrowKey, TableValue, decode_key, encode_key};
 
 impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     /// All changes from now on, by this node and by the others.

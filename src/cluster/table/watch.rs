@@ -20,8 +20,8 @@ use super::skipped_rows::SkippedRowCounters;
 use crate::crdt::Value;
 use crate::driver::WatchReceiver;
 use crate::store::{self, ChangeSink, Origin};
-use crate::typed::message::decode_entry;
-use crate::typed::{ReplicaShareRows, RowError, TableValue, WatchedElements, decode_key, merge_replica_shares};
+use crate::values::codec::message::decode_entry;
+use crate::values::{ReplicaShareRows, RowError, TableValue, WatchedElements, decode_key, merge_replica_shares};
 
 /// Default maximum number of unread changes. Beyond it, the watcher misses the oldest.
 const DEFAULT_WATCH_CAPACITY: usize = 16_384;
@@ -314,7 +314,7 @@ mod tests {
     use super::*;
     use crate::driver::WatchSender;
     use crate::id::ReplicaId;
-    use crate::typed::{Lww, encode_key, encode_value};
+    use crate::values::{Lww, encode_key, encode_value};
 
     const AUTHOR: Origin = Origin::Remote(ReplicaId(7));
 

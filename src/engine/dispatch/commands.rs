@@ -7,7 +7,7 @@ use crate::engine::placement::parts;
 use crate::engine::{Command, Denial, Engine, ImportBatch, MemberKeys, Reply, RequestId, Timing, cluster_size};
 use crate::roles::{RoleChange, first_shard_role_name};
 use crate::store::ImportCounts;
-use crate::typed::backup_shares::are_shares_of_one_key;
+use crate::values::shares::backup_shares::are_shares_of_one_key;
 
 impl Engine {
     pub(in crate::engine) fn on_command(&mut self, command: Command) {

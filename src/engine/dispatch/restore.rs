@@ -12,7 +12,7 @@ use crate::engine::{Engine, Event};
 use crate::id::ReplicaId;
 use crate::membership::SwimState;
 use crate::sabotage::{Rule, is_broken};
-use crate::typed::backup_shares::replaced_shares;
+use crate::values::shares::backup_shares::replaced_shares;
 
 /// The pause between two steps of a restore, in which other inputs are handled.
 const RESTORE_STEP_PAUSE: Duration = Duration::from_micros(100);

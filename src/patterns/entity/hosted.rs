@@ -13,9 +13,9 @@ use super::spec::EntitySpec;
 use crate::cluster::messaging::{KeyActivity, KeyedInbox, MessageKey, OwnWork, ReceiverState};
 use crate::cluster::node::{Extension, Node};
 use crate::patterns::report_limit::ReportLimit;
-use crate::typed::KeyCodec;
 use crate::util::sorted_map::SortedMap;
 use crate::util::sync::IgnorePoison as _;
+use crate::values::KeyCodec;
 
 /// A start or an alarm that lasts this long gives up its turn. A call that waits behind it has not timed out yet.
 pub(super) const SLOW_START: Duration = Duration::from_secs(3);

@@ -28,9 +28,9 @@ use crate::engine::Event;
 use crate::patterns::entity::HostedEntityTypes;
 use crate::patterns::entity::saved::{SavedRef, Wakeup};
 use crate::time::exponential_backoff;
-use crate::typed::{RowError, decode_key};
 use crate::util::sync::IgnorePoison as _;
 use crate::util::text::elide_middle;
+use crate::values::{RowError, decode_key};
 
 /// Maximum length of the stored error of a job. The middle of a longer one is left out.
 const MAX_JOB_ERROR_BYTES: usize = 1_024;

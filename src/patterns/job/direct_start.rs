@@ -9,9 +9,9 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::due_job::{DirectStart, DueJob};
 use super::hosted::{HostedQueue, Worker};
 use crate::time::WallTime;
-use crate::typed::encode_key_for_layout;
-use crate::typed::saved::SAVED_LAYOUT;
 use crate::util::sync::IgnorePoison as _;
+use crate::values::encode_key_for_layout;
+use crate::values::entity_state::saved::SAVED_LAYOUT;
 
 /// A free place of this node's worker, which is held for the job with this key.
 pub(super) struct Reservation {

@@ -3,7 +3,7 @@
 use super::spec::MAX_QUEUE_NAME_BYTES;
 use crate::cluster::messaging::MessageError;
 use crate::cluster::table::{TableError, WriteError};
-use crate::typed::RowError;
+use crate::values::RowError;
 
 /// Why a [job](crate::job) was not enqueued, changed or read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

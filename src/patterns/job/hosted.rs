@@ -24,11 +24,11 @@ use crate::driver::WatchSender;
 use crate::engine::{Event, EvictionReason};
 use crate::patterns::entity::saved::{SavedType, SavedTypes, Wakeup};
 use crate::patterns::report_limit::ReportLimit;
-use crate::typed::RowError;
 use crate::util::log::log;
 use crate::util::sorted_map::SortedMap;
 use crate::util::sync::IgnorePoison as _;
 use crate::util::text::Escaped;
+use crate::values::RowError;
 
 /// The part of a stop grace that is kept for saving that an attempt was interrupted.
 const TIME_TO_SAVE_END: Duration = Duration::from_millis(1_500);

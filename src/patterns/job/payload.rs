@@ -6,7 +6,7 @@ use serde::ser::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::error::JobError;
-use crate::typed::{Encoding, Named, RowError, msgpack_to_json};
+use crate::values::{Encoding, Named, RowError, msgpack_to_json};
 
 /// Leaves room in a saved state for the other fields of a job.
 const MAX_JOB_BYTES: usize = 60 << 10;

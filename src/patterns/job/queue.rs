@@ -22,11 +22,11 @@ use super::status::{FailedJob, JobTable, QueueStatus};
 use crate::cluster::handle::Cluster;
 use crate::cluster::messaging::{EndpointKind, MessageError, MessageSpan};
 use crate::patterns::entity::saved::{SavedContext, SavedEntity};
-use crate::typed::ValueUsage;
-use crate::typed::agenda::OutboxEntry;
-use crate::typed::encode_key_for_layout;
-use crate::typed::message::MessageEncoding::Names;
-use crate::typed::saved::SAVED_LAYOUT;
+use crate::values::ValueUsage;
+use crate::values::codec::message::MessageEncoding::Names;
+use crate::values::encode_key_for_layout;
+use crate::values::entity_state::agenda::OutboxEntry;
+use crate::values::entity_state::saved::SAVED_LAYOUT;
 
 /// How many failed jobs are retried or discarded at once.
 const MAX_CONCURRENT_CHANGES: usize = 64;

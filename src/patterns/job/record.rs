@@ -30,8 +30,8 @@ use crate::id::ReplicaId;
 use crate::patterns::entity::saved::{MAX_GRANT_AGE, SavedContext, SavedEntity};
 use crate::sabotage::{Rule, is_broken};
 use crate::time::WallTime;
-use crate::typed::agenda::{Due, RetryState};
-use crate::typed::{Encoding, Named};
+use crate::values::entity_state::agenda::{Due, RetryState};
+use crate::values::{Encoding, Named};
 
 /// The alarm of a job that runs is before this time, and that of any other job is not.
 pub(super) const FIRST_WAITING_TIME: WallTime = WallTime::from_millis(1);

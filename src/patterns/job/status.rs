@@ -13,8 +13,8 @@ use crate::cluster::table::{SavedTable, TableError};
 use crate::patterns::entity::saved::states_table;
 use crate::roles::QUEUE_PREFIX;
 use crate::time::WallTime;
-use crate::typed::saved::Saved;
-use crate::typed::{RowError, decode_key, encode_key};
+use crate::values::entity_state::saved::Saved;
+use crate::values::{RowError, decode_key, encode_key};
 
 /// A queue in numbers; from [`Jobs::status`](super::Jobs::status).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

@@ -13,8 +13,8 @@ use crate::cluster::table::{LossySender, WatchSink};
 use crate::crdt::Value;
 use crate::id::ReplicaId;
 use crate::store::{ChangeSink, Origin, RowChange, Store};
-use crate::typed::encode_key_inline;
 use crate::util::sync::IgnorePoison as _;
+use crate::values::encode_key_inline;
 
 /// The first entry of a replica in a group has arrived, or its last one was removed. Liveness is no such change.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -9,8 +9,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::store::MAX_VALUE;
-use crate::typed::message::MessageEncoding;
-use crate::typed::{RowError, ValueUsage};
+use crate::values::codec::message::MessageEncoding;
+use crate::values::{RowError, ValueUsage};
 
 /// A value in both encodings.
 pub(super) struct NamedValue {

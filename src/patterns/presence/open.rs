@@ -19,9 +19,9 @@ use crate::driver::{NodeSpawner, WatchReceiver};
 use crate::engine::Status;
 use crate::id::ReplicaId;
 use crate::store::{StoreWriteError, StoredTable, TableName, encode_owner_row_key, thread_holds_store_lock};
-use crate::typed::RowError;
-use crate::typed::message::DecodeError;
 use crate::util::sync::IgnorePoison as _;
+use crate::values::RowError;
+use crate::values::codec::message::DecodeError;
 
 /// Maximum number of unread [`OwnerChange`]s.
 const MAX_UNREAD_OWNER_CHANGES: usize = 16_384;

@@ -13,9 +13,9 @@ use super::typed::Presence;
 use crate::cluster::handle::Cluster;
 use crate::cluster::node::Extension;
 use crate::store::thread_holds_store_lock;
-use crate::typed::{Lww, describe_schema};
 use crate::util::sorted_map::SortedMap;
 use crate::util::sync::IgnorePoison as _;
+use crate::values::{Lww, describe_schema};
 
 /// The open presences of a node, by name.
 #[derive(Default)]

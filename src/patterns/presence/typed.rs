@@ -13,8 +13,8 @@ use super::open::{OpenPresence, PresenceEntryGuard};
 use super::row::{MAX_GROUP_BYTES, PresenceId};
 use crate::cluster::table::{Watch, WriteError};
 use crate::crdt::Value;
-use crate::typed::message::{decode_entry, decode_message, mark_if_ambiguous};
-use crate::typed::{BorrowKey, RowError, encode_compact_checked, encode_key};
+use crate::values::codec::message::{decode_entry, decode_message, mark_if_ambiguous};
+use crate::values::{BorrowKey, RowError, encode_compact_checked, encode_key};
 
 /// Entries in groups, each of which lives as long as its guard and its node; see the [module](crate::presence).
 ///

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use super::{ServerConfig, ServerContext};
 use crate::cluster::{Change, Lagged};
 use crate::engine::CastDropReason;
-use crate::typed::TableValue;
+use crate::values::TableValue;
 
 /// Why a server cannot continue. Any error and any text converts to it with `?` or `.into()`.
 pub type ServerError = Box<dyn Error + Send + Sync>;

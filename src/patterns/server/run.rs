@@ -14,8 +14,8 @@ use super::{CallError, DistrServer, Refusal, ServerContext, ServerState};
 use crate::cluster::role::format_error_chain;
 use crate::cluster::{Change, Lagged, Scope, Watch};
 use crate::driver::panic_guard::catch_future_panic;
-use crate::typed::TableValue;
 use crate::util::log::log;
+use crate::values::TableValue;
 
 type DistrServerTableValue<S> = <<S as DistrServer>::Value as TableValue>::Value;
 type DistrServerTableChange<S> = Result<Change<<S as DistrServer>::Key, DistrServerTableValue<S>>, Lagged>;

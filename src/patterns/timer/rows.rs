@@ -9,7 +9,7 @@ use crate::cluster::table::{Table, TableConfig, TableError, split_table_name_and
 use crate::engine::Status;
 use crate::id::NodeId;
 use crate::time::WallTime;
-use crate::typed::Merge;
+use crate::values::Merge;
 
 const TIMERS_TABLE: &str = "unisono.timers";
 

@@ -19,8 +19,8 @@ use super::subscription::Subscription;
 use crate::cluster::handle::Cluster;
 use crate::cluster::messaging::{EndpointKind, MessageSpan};
 use crate::patterns::presence::OpenPresence;
-use crate::typed::ValueUsage;
-use crate::typed::message::{MessageEncoding, encode_for_all};
+use crate::values::ValueUsage;
+use crate::values::codec::message::{MessageEncoding, encode_for_all};
 
 /// Messages of type `T` under one name; see the [module](crate::topic).
 ///

@@ -22,7 +22,7 @@ use crate::cluster::messaging::{EndpointKind, MessageSpan};
 use crate::cluster::table::WaitError;
 use crate::engine::ReplicateTo;
 use crate::patterns::presence::OpenPresence;
-use crate::typed::message::MessageParts;
+use crate::values::codec::message::MessageParts;
 
 const DEFAULT_SUBSCRIPTION_CAPACITY: usize = 1_024;
 

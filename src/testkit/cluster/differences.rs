@@ -12,8 +12,8 @@ use crate::crdt::Value;
 use crate::engine::RoleStatus;
 use crate::roles::ClaimState;
 use crate::store::{RowKey, TableName};
-use crate::typed::decode_key;
 use crate::util::text::Escaped;
+use crate::values::decode_key;
 
 /// Maximum number of rows shown for each table. The others are counted.
 const MAX_DIFFERING_ROWS_SHOWN: usize = 5;

@@ -10,9 +10,9 @@ use super::node_snapshot::NodeSnapshot;
 use super::state_error::StateError;
 use super::table_state::{TableState, capture_tables};
 use crate::roles::ShardName;
-use crate::typed::TableValue;
 use crate::util::suggest::closest_name;
 use crate::util::text::Escaped;
+use crate::values::TableValue;
 
 /// What all nodes of a cluster agree on, when nothing is left to move. See
 /// [the tutorial](super::TestCluster#assert-the-converged-state).

@@ -10,7 +10,7 @@ use serde_json::Value as Json;
 use super::node_snapshot::NodeSnapshot;
 use crate::cluster::table::{split_table_name_and_crdt_suffix, table_name_in_store};
 use crate::store::{RowsSnapshot, TableName};
-use crate::typed::{EncodedValue, TableValue, decode_key, group_shares};
+use crate::values::{EncodedValue, TableValue, decode_key, group_shares};
 
 #[derive(Clone)]
 pub(super) struct TableState {

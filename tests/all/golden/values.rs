@@ -13,7 +13,7 @@ use unisono::internal::roles::{Claim, ClaimState, FencingToken, Handover, Instan
 use unisono::internal::signals::{self, Part, SignalKind};
 use unisono::internal::store::{Row, RowKey, TableName, encode_owner_row_key, split_owner_key};
 use unisono::internal::time::Stamp;
-use unisono::internal::typed::{self, Compact, Counter, Encoding, Named, ReplicaShareAuthor, Set, TableValue};
+use unisono::internal::values::{self, Compact, Counter, Encoding, Named, ReplicaShareAuthor, Set, TableValue};
 use unisono::member::WallTime;
 use unisono::{NodeId, ReplicaId, internal::wire};
 
@@ -151,9 +151,9 @@ fn application() -> Vec<Sample> {
 /// The key and the value of a share, and the value of its table.
 fn share<T: TableValue>(name: &str, part: &[u8], payload: &[u8]) -> ([Sample; 2], T::Value) {
     let author = ReplicaShareAuthor::new(LARRY, &node("larry"));
-    let key = typed::replica_share_row_key(&wire::encode("B-AB 123"), part, LARRY).unwrap();
-    let row = typed::replica_share_row_value(author, payload);
+    let key = values::replica_share_row_key(&wire::encode("B-AB 123"), part, LARRY).unwrap();
+    let row = values::replica_share_row_value(author, payload);
     let group = BTreeMap::from([(RowKey::from(&key[..]), Value::from(&row[..]))]);
-    let value = typed::merge_replica_shares::<T>(&group).unwrap().unwrap();
+    let value = values::merge_replica_shares::<T>(&group).unwrap().unwrap();
     ([Sample::new(format!("key.{name}"), key), Sample::new(format!("row.{name}"), row)], value)
 }

@@ -7,7 +7,7 @@ use unisono::internal::engine::Features;
 use unisono::internal::id::ReplicaId;
 use unisono::internal::store::{Store, StoreConfig, StoredTable};
 use unisono::internal::time::{Instant, Now};
-use unisono::internal::typed::{
+use unisono::internal::values::{
     ReplicaShareAuthor, ReplicaShareIndex, TableValue, merge_replica_shares, replica_share_row_key,
     replica_share_row_value,
 };

@@ -16,10 +16,10 @@ use crate::cluster::messaging::timed_call::{CallTag, TimedCall};
 use crate::driver::IncomingMessageHandler;
 use crate::engine::{AppMessage, Arrived, CastDropReason, MessageEvent, Unsent};
 use crate::id::ReplicaId;
-use crate::typed::ValueUsage;
-use crate::typed::message::MessageEncoding;
 use crate::util::log::log;
 use crate::util::sync::IgnorePoison as _;
+use crate::values::ValueUsage;
+use crate::values::codec::message::MessageEncoding;
 
 impl IncomingMessageHandler for MessageRouter {
     fn on_message(self: Arc<Self>, event: MessageEvent) {

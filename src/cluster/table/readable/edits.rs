@@ -15,12 +15,12 @@ use crate::cluster::table::open_tables::OpenTable;
 use crate::cluster::table::{Table, WriteError};
 use crate::roles::QUEUE_PREFIX;
 use crate::store::RowUpdate;
-use crate::typed::saved::{Saved, SavedVersion};
-use crate::typed::{
+use crate::util::text::with_json_escapes;
+use crate::values::entity_state::saved::{Saved, SavedVersion};
+use crate::values::{
     Counter, EncodedParts, MultiValue, Set, TableValue, decode_value, keep_unchanged_job_parts, merge_replica_shares,
     part_of_row_key, replica_share_row_key,
 };
-use crate::util::text::with_json_escapes;
 
 /// Why a key was not set or removed.
 #[derive(Debug, thiserror::Error)]

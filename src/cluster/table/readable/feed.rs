@@ -10,7 +10,7 @@ use super::row::ReadableRow;
 use super::view::{JsonTable, UndecodedEntry};
 use crate::crdt::{RowKey, Value};
 use crate::store::{ChangeSink, Origin, RowChange};
-use crate::typed::{ElementsVersion, EncodedValue, ReplicaShareRows, WatchedElements};
+use crate::values::{ElementsVersion, EncodedValue, ReplicaShareRows, WatchedElements};
 
 /// Maximum number of changes that wait for a reader.
 const MAX_QUEUED_ROW_CHANGES: usize = 1_024;

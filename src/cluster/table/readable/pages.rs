@@ -9,7 +9,7 @@ use super::row::{ReadableRow, compare_keys, escape_bytes};
 use super::view::{JsonTable, UndecodedEntry, guarded};
 use crate::cluster::table::open_tables::OpenTable;
 use crate::store::ScanPosition;
-use crate::typed::{ElementsVersion, EncodedValue, plain_text};
+use crate::values::{ElementsVersion, EncodedValue, plain_text};
 
 /// How many members of a set or a bag are shown in a list or a change, and how many for a single key.
 pub(super) const MAX_MEMBERS_IN_LIST: usize = 100;

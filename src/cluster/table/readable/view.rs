@@ -13,7 +13,7 @@ use crate::engine::Status;
 use crate::id::ReplicaId;
 use crate::store::{RowsSnapshot, Store, StoredTable};
 use crate::time::Stamp;
-use crate::typed::{Counter, EncodedValue, KeyCodec, ValueCodec, group_shares};
+use crate::values::{Counter, EncodedValue, KeyCodec, ValueCodec, group_shares};
 
 /// A key and its value before they are decoded.
 pub(super) struct UndecodedEntry {

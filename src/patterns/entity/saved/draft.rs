@@ -10,9 +10,9 @@ use super::protocol::{Answer, Caller, DeliveryReport};
 use crate::sabotage::{Rule, is_broken};
 use crate::store::MAX_VALUE;
 use crate::time::Stamp;
-use crate::typed::ReplicaShareRows;
-use crate::typed::agenda::{Due, OutboxEntry, RetryState};
-use crate::typed::saved::{Ballot, SavedVersion, ranked_versions};
+use crate::values::ReplicaShareRows;
+use crate::values::entity_state::agenda::{Due, OutboxEntry, RetryState};
+use crate::values::entity_state::saved::{Ballot, SavedVersion, ranked_versions};
 use crate::wire;
 
 /// Maximum size of an encoded state and its outbox. The rest of a row is for its header and the shortest log of calls.

@@ -12,8 +12,8 @@ use super::terms::SavedShard;
 use crate::cluster::messaging::{MessageKey, OwnCallError, OwnWork};
 use crate::cluster::role::RoleContext;
 use crate::time::ExponentialBackoff;
-use crate::typed::ValueUsage;
-use crate::typed::message::MessageEncoding::Names;
+use crate::values::ValueUsage;
+use crate::values::codec::message::MessageEncoding::Names;
 
 /// A key that has work that is due. Its shard does not move for balance while this exists.
 pub(super) struct DueKey {

@@ -10,8 +10,8 @@ use super::due_key::DueKey;
 use super::protocol::{DeliveryReport, Request};
 use crate::cluster::messaging::MessageError;
 use crate::patterns::entity::hosted::SLOW_START;
-use crate::typed::agenda::OutboxEntry;
-use crate::typed::saved::{SavedVersion, ranked_versions};
+use crate::values::entity_state::agenda::OutboxEntry;
+use crate::values::entity_state::saved::{SavedVersion, ranked_versions};
 use crate::wire;
 
 pub(super) async fn run_alarm(mut due: DueKey) {

@@ -7,9 +7,9 @@ use serde::{Deserialize, Deserializer, Serialize};
 use super::behaviour::SavedEntity;
 use crate::cluster::handle::Cluster;
 use crate::cluster::table::{Table, TableConfig, TableError, WriteError};
-use crate::typed::kept_row::{KeptKey, kept_table_name};
-use crate::typed::saved::SavedVersion;
-use crate::typed::{Encoding, Lww, Named, RowError, decode_key};
+use crate::values::entity_state::kept_row::{KeptKey, kept_table_name};
+use crate::values::entity_state::saved::SavedVersion;
+use crate::values::{Encoding, Lww, Named, RowError, decode_key};
 
 const MAX_LISTED_IDS: usize = 100;
 

@@ -6,8 +6,8 @@ use super::saved_ref::EntityKey;
 use super::saved_type::states_table;
 use crate::cluster::handle::Cluster;
 use crate::cluster::table::{SavedTable, TableError};
-use crate::typed::saved::{SAVED_LAYOUT, Saved};
-use crate::typed::{Encoding, Named, RowError, encode_key_for_layout};
+use crate::values::entity_state::saved::{SAVED_LAYOUT, Saved};
+use crate::values::{Encoding, Named, RowError, encode_key_for_layout};
 
 /// Why saved states were not read.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]

@@ -26,12 +26,12 @@ use crate::roles::PartitionPolicy;
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Stamp;
 use crate::time::span::saturating_millis;
-use crate::typed::ValueUsage;
-use crate::typed::agenda::OutboxEntry;
-use crate::typed::message::MessageEncoding::Names;
-use crate::typed::saved::SAVED_LAYOUT;
-use crate::typed::{BorrowKey, RowError, encode_key_for_layout};
 use crate::util::sync::IgnorePoison as _;
+use crate::values::ValueUsage;
+use crate::values::codec::message::MessageEncoding::Names;
+use crate::values::entity_state::agenda::OutboxEntry;
+use crate::values::entity_state::saved::SAVED_LAYOUT;
+use crate::values::{BorrowKey, RowError, encode_key_for_layout};
 
 /// A call is repeated for at most this long, whatever its timeout. So long its entity may have to remember it.
 const MAX_REPEAT_TIME: Duration = Duration::from_secs(3_600);

@@ -15,11 +15,11 @@ use crate::cluster::table::agenda_index::WorkKind;
 use crate::cluster::table::{SavedTable, TableConfig, TableError};
 use crate::patterns::entity::EntitySpec;
 use crate::time::WallTime;
-use crate::typed::kept_row::KeptKey;
-use crate::typed::saved::{Saved, ranked_versions};
-use crate::typed::{Encoding, Named, to_json};
 use crate::util::sorted_map::SortedMap;
 use crate::util::sync::IgnorePoison as _;
+use crate::values::entity_state::kept_row::KeptKey;
+use crate::values::entity_state::saved::{Saved, ranked_versions};
+use crate::values::{Encoding, Named, to_json};
 
 /// How many outboxes of a type a node delivers at once, and how many keys it settles.
 const MAX_CONCURRENT_WORK: usize = 16;

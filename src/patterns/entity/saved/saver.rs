@@ -13,8 +13,8 @@ use super::terms::{SavedShard, ShardTerm};
 use crate::cluster::table::{WaitError, WriteError};
 use crate::engine::{PendingReply, Verdict};
 use crate::time::Stamp;
-use crate::typed::saved::Ballot;
 use crate::util::sync::IgnorePoison as _;
+use crate::values::entity_state::saved::Ballot;
 
 /// With this many answers in the draft, the entity takes no further call.
 const MAX_WAITING_ANSWERS: usize = 1_024;

@@ -7,7 +7,7 @@ use super::draft::{DraftContent, MAX_STATE_BYTES};
 use super::protocol::Answer;
 use crate::driver::panic_guard::catch_panic;
 use crate::time::Timeline;
-use crate::typed::{Encoding, Named, RowError, update_state};
+use crate::values::{Encoding, Named, RowError, update_state};
 
 /// The state of a draft, decoded.
 pub(super) struct LoadedState<E> {

@@ -21,8 +21,8 @@ use crate::id::ReplicaId;
 use crate::patterns::entity::shard::RunningShard;
 use crate::patterns::entity::{EntityContext, EntityMailbox, EntitySpec};
 use crate::sabotage::{Rule, is_broken};
-use crate::typed::saved::{SAVED_LAYOUT, ranked_versions};
-use crate::typed::{Encoding, Named, encode_key_for_layout};
+use crate::values::entity_state::saved::{SAVED_LAYOUT, ranked_versions};
+use crate::values::{Encoding, Named, encode_key_for_layout};
 use crate::wire;
 
 /// Runs a shard of saved entities until it is asked to end. `alarm_work` looks after the alarms.

@@ -17,8 +17,8 @@ use crate::patterns::entity::shard::RunningShard;
 use crate::patterns::entity::staleness::has_rival;
 use crate::roles::{FencingToken, PartitionPolicy};
 use crate::sabotage::{Rule, is_broken};
-use crate::typed::saved::{Ballot, SavedVersion, StoredToken};
 use crate::util::sync::IgnorePoison as _;
+use crate::values::entity_state::saved::{Ballot, SavedVersion, StoredToken};
 
 /// How long a save may still take after its shard was asked to end. After that, the callers repeat their calls.
 const LAST_SAVE_TIMEOUT: Duration = Duration::from_secs(1);

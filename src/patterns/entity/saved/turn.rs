@@ -18,9 +18,9 @@ use crate::driver::panic_guard::catch_future_panic;
 use crate::engine::MAX_APP_MESSAGE;
 use crate::id::ReplicaId;
 use crate::time::Stamp;
-use crate::typed::ValueUsage;
-use crate::typed::agenda::OutboxEntry;
-use crate::typed::message::MessageEncoding::Names;
+use crate::values::ValueUsage;
+use crate::values::codec::message::MessageEncoding::Names;
+use crate::values::entity_state::agenda::OutboxEntry;
 use crate::wire;
 
 /// Leaves room for the headers of a message.

@@ -1,7 +1,7 @@
 //! The stored form of a job.
 
 use super::*;
-use crate::typed::to_json;
+use crate::values::to_json;
 
 #[test]
 fn the_stored_forms_stay() {

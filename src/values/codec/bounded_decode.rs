@@ -1,0 +1,373 @@
+//! Decodes a value of the application, with bounds that its encoding does not have. Without them, a deeply nested value
+//! overflows the stack of its reader, and a list of items that take no bytes keeps the reader busy without an end.
+
+use std::cell::{Cell, RefCell};
+use std::{fmt, io};
+
+use serde::de::{
+    DeserializeOwned, DeserializeSeed, Deserializer, EnumAccess, Error, MapAccess, SeqAccess, VariantAccess, Visitor,
+};
+
+use super::form::Form;
+use super::msgpack::is_binary;
+use super::value_error::{MAX_DECODE_NESTING_DEPTH, ValueCause, too_deep_message};
+
+/// A value may always contain this many items that take no bytes, such as `()`.
+const ZERO_SIZED_ITEM_BUDGET: usize = 65_536;
+
+/// Why bytes do not decode.
+pub(super) struct ValueDecodeError {
+    /// Of a byte of the part that fails; `usize::MAX` if that is not known.
+    pub(super) offset: usize,
+    pub(super) cause: ValueCause,
+}
+
+impl ValueDecodeError {
+    /// The reason alone, for a reader.
+    #[cold]
+    pub(super) fn into_text(self) -> String {
+        match self.cause {
+            ValueCause::NotDecoded(why) => why,
+            ValueCause::TooDeep => too_deep_message(),
+            _ => "its type requires the self-describing encoding (field names)".to_owned(),
+        }
+    }
+}
+
+/// The state of one decoding. The offsets stay zero unless the format uses [`Self::reader`].
+pub(super) struct DecodeState {
+    form: Form,
+    parts_left: Cell<usize>,
+    pub(super) has_variant: Cell<bool>,
+    offset: Cell<usize>,
+    offset_of_last_part: Cell<usize>,
+    /// Of the innermost part that has failed.
+    offset_of_failure: Cell<Option<usize>>,
+    /// Of the parts that have asked for the form, if that is readable.
+    offsets_that_asked: RefCell<Vec<usize>>,
+    /// Of the bytes that may begin a string of bytes, if the form is readable. Such a part is compact all the same.
+    binary_offsets: Vec<usize>,
+}
+
+impl DecodeState {
+    #[inline]
+    pub(super) fn new(bytes: &[u8], form: Form) -> Self {
+        // A byte belongs to one part on each level.
+        let parts = bytes.len().saturating_mul(MAX_DECODE_NESTING_DEPTH).saturating_add(ZERO_SIZED_ITEM_BUDGET);
+        let mut binary_offsets = Vec::new();
+        if form == Form::Readable {
+            binary_offsets.extend((0..bytes.len()).filter(|offset| is_binary(&bytes[*offset..])));
+        }
+        Self {
+            binary_offsets,
+            form,
+            parts_left: Cell::new(parts),
+            has_variant: Cell::new(false),
+            offset: Cell::new(0),
+            offset_of_last_part: Cell::new(0),
+            offset_of_failure: Cell::new(None),
+            offsets_that_asked: RefCell::default(),
+        }
+    }
+
+    #[inline]
+    pub(super) fn decode<'de, T: DeserializeOwned, D: Deserializer<'de>>(&self, decoder: D) -> Result<T, D::Error> {
+        T::deserialize(WithDecodeBudget(decoder, DecodeBudget { levels: MAX_DECODE_NESTING_DEPTH, state: self }))
+    }
+
+    pub(super) fn reader<'a>(&'a self, bytes: &'a [u8]) -> CountingReader<'a> {
+        CountingReader { rest: bytes, offset: &self.offset }
+    }
+
+    pub(super) fn offset(&self) -> usize {
+        self.offset.get()
+    }
+
+    /// postcard drops the text of an error, so the spent budget tells the cause.
+    #[cold]
+    pub(super) fn failure(&self, error: &dyn fmt::Display) -> ValueDecodeError {
+        let is_spent = self.parts_left.get() == 0;
+        let cause = if is_spent { ValueCause::TooDeep } else { ValueCause::NotDecoded(error.to_string()) };
+        ValueDecodeError { offset: self.offset_of_failure.get().unwrap_or(usize::MAX), cause }
+    }
+
+    pub(super) fn into_offsets_that_asked(self) -> Vec<usize> {
+        self.offsets_that_asked.into_inner()
+    }
+}
+
+pub(super) struct CountingReader<'a> {
+    rest: &'a [u8],
+    offset: &'a Cell<usize>,
+}
+
+impl io::Read for CountingReader<'_> {
+    #[inline]
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.rest.read(buffer)?;
+        self.offset.update(|offset| offset + count);
+        Ok(count)
+    }
+
+    #[inline]
+    fn read_exact(&mut self, buffer: &mut [u8]) -> io::Result<()> {
+        self.rest.read_exact(buffer)?;
+        self.offset.update(|offset| offset + buffer.len());
+        Ok(())
+    }
+}
+
+/// Whether a type consists only of standard types that can always be decoded. A name that is not known here gives
+/// `false`, so a compiler that names types differently only causes checks that are not needed.
+pub(crate) fn is_always_decodable<K>() -> bool {
+    const PRIMITIVE_TYPE_NAMES: &str = "bool char str u8 u16 u32 u64 u128 usize i8 i16 i32 i64 i128 isize f32 f64";
+    const STD_TYPE_NAMES: [&str; 4] =
+        ["alloc::string::String", "alloc::vec::Vec", "alloc::boxed::Box", "core::option::Option"];
+    let is_length = |word: &str| word.bytes().all(|byte| byte.is_ascii_digit());
+    let is_known = |word: &str| {
+        is_length(word) || STD_TYPE_NAMES.contains(&word) || PRIMITIVE_TYPE_NAMES.split(' ').any(|known| known == word)
+    };
+    let name = std::any::type_name::<K>();
+    // The decoder limits the depth, and the number of parts that take no bytes.
+    let is_bounded = name.matches(['<', '(', '[']).count() < MAX_DECODE_NESTING_DEPTH / 2
+        && !name.contains("()")
+        && !name.contains("; 0]");
+    is_bounded && name.split(['<', '>', '(', ')', '[', ']', ',', ';', ' ']).all(is_known)
+}
+
+/// How many more levels and parts may be decoded.
+#[derive(Clone, Copy)]
+struct DecodeBudget<'a> {
+    levels: usize,
+    state: &'a DecodeState,
+}
+
+impl DecodeBudget<'_> {
+    /// Accounts for one part, and returns what is left inside it.
+    fn enter_level<E: Error>(self) -> Result<Self, E> {
+        let left = self.levels.checked_sub(1).zip(self.state.parts_left.take().checked_sub(1));
+        let (levels, parts) = left.ok_or_else(|| E::custom("out of bounds"))?;
+        self.state.parts_left.set(parts);
+        Ok(Self { levels, ..self })
+    }
+}
+
+/// Wraps each participant in a decoding, so that the bounds reach all levels.
+struct WithDecodeBudget<'a, T>(T, DecodeBudget<'a>);
+
+macro_rules! simple {
+    ($($method:ident)*) => { $(
+        #[inline]
+        fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Self::Error> {
+            self.0.$method(WithDecodeBudget(visitor, self.1))
+        }
+    )* };
+}
+
+macro_rules! nested {
+    ($($method:ident($($name:ident: $type:ty),*))*) => { $(
+        fn $method<V: Visitor<'de>>(self, $($name: $type,)* visitor: V) -> Result<V::Value, Self::Error> {
+            self.0.$method($($name,)* WithDecodeBudget(visitor, self.1))
+        }
+    )* };
+}
+
+macro_rules! leaves {
+    ($($method:ident($type:ty))*) => { $(
+        fn $method<E: Error>(self, value: $type) -> Result<Self::Value, E> {
+            self.0.$method(value)
+        }
+    )* };
+}
+
+type FieldNames = &'static [&'static str];
+
+impl<'de, D: Deserializer<'de>> Deserializer<'de> for WithDecodeBudget<'_, D> {
+    type Error = D::Error;
+
+    simple! {
+        deserialize_any deserialize_ignored_any deserialize_identifier deserialize_unit deserialize_bool
+        deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64 deserialize_i128 deserialize_f32
+        deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128 deserialize_f64
+        deserialize_char deserialize_str deserialize_string deserialize_bytes deserialize_byte_buf
+    }
+
+    nested! {
+        deserialize_option() deserialize_seq() deserialize_map() deserialize_tuple(length: usize)
+        deserialize_newtype_struct(name: &'static str) deserialize_tuple_struct(name: &'static str, length: usize)
+        deserialize_struct(name: &'static str, fields: FieldNames)
+        deserialize_enum(name: &'static str, variants: FieldNames)
+    }
+
+    fn deserialize_unit_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, D::Error> {
+        self.0.deserialize_unit_struct(name, WithDecodeBudget(visitor, self.1))
+    }
+
+    fn is_human_readable(&self) -> bool {
+        let state = self.1.state;
+        if state.form == Form::Readable {
+            state.offsets_that_asked.borrow_mut().push(state.offset_of_last_part.get());
+        }
+        state.form == Form::Readable && state.binary_offsets.binary_search(&state.offset_of_last_part.get()).is_err()
+    }
+}
+
+impl<'de, V: Visitor<'de>> Visitor<'de> for WithDecodeBudget<'_, V> {
+    type Value = V::Value;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.expecting(f)
+    }
+
+    leaves! {
+        visit_i8(i8) visit_i16(i16) visit_i32(i32) visit_i64(i64) visit_i128(i128) visit_f32(f32) visit_bool(bool)
+        visit_u8(u8) visit_u16(u16) visit_u32(u32) visit_u64(u64) visit_u128(u128) visit_f64(f64) visit_char(char)
+        visit_str(&str) visit_borrowed_str(&'de str) visit_string(String)
+        visit_bytes(&[u8]) visit_borrowed_bytes(&'de [u8]) visit_byte_buf(Vec<u8>)
+    }
+
+    fn visit_unit<E: Error>(self) -> Result<V::Value, E> {
+        self.0.visit_unit()
+    }
+
+    fn visit_none<E: Error>(self) -> Result<V::Value, E> {
+        self.0.visit_none()
+    }
+
+    fn visit_some<D: Deserializer<'de>>(self, inner: D) -> Result<V::Value, D::Error> {
+        self.0.visit_some(WithDecodeBudget(inner, self.1.enter_level()?))
+    }
+
+    fn visit_newtype_struct<D: Deserializer<'de>>(self, inner: D) -> Result<V::Value, D::Error> {
+        self.0.visit_newtype_struct(WithDecodeBudget(inner, self.1.enter_level()?))
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, inner: A) -> Result<V::Value, A::Error> {
+        self.0.visit_seq(WithDecodeBudget(inner, self.1))
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, inner: A) -> Result<V::Value, A::Error> {
+        self.0.visit_map(WithDecodeBudget(inner, self.1))
+    }
+
+    fn visit_enum<A: EnumAccess<'de>>(self, inner: A) -> Result<V::Value, A::Error> {
+        self.1.state.has_variant.set(true);
+        self.0.visit_enum(WithDecodeBudget(inner, self.1))
+    }
+}
+
+impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for WithDecodeBudget<'_, S> {
+    type Value = S::Value;
+
+    fn deserialize<D: Deserializer<'de>>(self, inner: D) -> Result<S::Value, D::Error> {
+        let state = self.1.state;
+        let offset = state.offset();
+        state.offset_of_last_part.set(offset);
+        let result = self.0.deserialize(WithDecodeBudget(inner, self.1.enter_level()?));
+        if result.is_err() {
+            state.offset_of_failure.update(|innermost| innermost.or(Some(offset)));
+        }
+        result
+    }
+}
+
+impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for WithDecodeBudget<'_, A> {
+    type Error = A::Error;
+
+    fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, A::Error> {
+        self.0.next_element_seed(WithDecodeBudget(seed, self.1))
+    }
+
+    fn size_hint(&self) -> Option<usize> {
+        self.0.size_hint()
+    }
+}
+
+impl<'de, A: MapAccess<'de>> MapAccess<'de> for WithDecodeBudget<'_, A> {
+    type Error = A::Error;
+
+    fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, A::Error> {
+        self.0.next_key_seed(WithDecodeBudget(seed, self.1))
+    }
+
+    fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, A::Error> {
+        self.0.next_value_seed(WithDecodeBudget(seed, self.1))
+    }
+
+    fn size_hint(&self) -> Option<usize> {
+        self.0.size_hint()
+    }
+}
+
+impl<'a, 'de, A: EnumAccess<'de>> EnumAccess<'de> for WithDecodeBudget<'a, A> {
+    type Error = A::Error;
+    type Variant = WithDecodeBudget<'a, A::Variant>;
+
+    fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, Self::Variant), A::Error> {
+        self.0.variant_seed(seed).map(|(name, variant)| (name, WithDecodeBudget(variant, self.1)))
+    }
+}
+
+impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for WithDecodeBudget<'_, A> {
+    type Error = A::Error;
+
+    nested! { tuple_variant(length: usize) struct_variant(fields: FieldNames) }
+
+    fn unit_variant(self) -> Result<(), A::Error> {
+        self.0.unit_variant()
+    }
+
+    fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, A::Error> {
+        self.0.newtype_variant_seed(WithDecodeBudget(seed, self.1))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde::{Deserialize, Serialize};
+
+    use super::*;
+    use crate::values::{Compact, Encoding, Named};
+
+    #[derive(Serialize, Deserialize, PartialEq, Debug)]
+    enum NestedChain {
+        End,
+        Link(Box<NestedChain>),
+    }
+
+    fn nested_chain(links: usize) -> NestedChain {
+        (0..links).fold(NestedChain::End, |rest, _| NestedChain::Link(Box::new(rest)))
+    }
+
+    #[test]
+    fn a_value_that_is_too_deep_to_be_read_is_not_written() {
+        fn check<E: Encoding>() {
+            let (deepest, deeper) =
+                (nested_chain(MAX_DECODE_NESTING_DEPTH), nested_chain(MAX_DECODE_NESTING_DEPTH + 1));
+            assert_eq!(E::value::<NestedChain>(&E::bytes(&deepest, false).unwrap()).unwrap(), deepest);
+            let error = E::bytes(&deeper, false).err().unwrap().to_string();
+            assert!(error.contains("256 levels") && !error.contains("Named"), "{error}");
+            let mut chain = nested_chain(100_000);
+            assert_eq!(E::bytes(&chain, false).err().unwrap().to_string(), error);
+            // Dropping it whole would overflow the stack too.
+            while let NestedChain::Link(rest) = chain {
+                chain = *rest;
+            }
+        }
+        check::<Compact>();
+        check::<Named>();
+    }
+
+    #[test]
+    fn only_standard_types_are_always_readable() {
+        assert!(is_always_decodable::<String>() && is_always_decodable::<(u64, Option<Vec<[u8; 16]>>)>());
+        assert!(!is_always_decodable::<NestedChain>() && !is_always_decodable::<(u8, Vec<serde_json::Value>)>());
+    }
+
+    #[test]
+    fn forged_nesting_is_refused_in_message_pack() {
+        let chain = Named::value::<NestedChain>(&b"\x81\xa4Link".repeat(10_000)).unwrap_err();
+        assert!(chain.to_string().contains("256 levels"));
+        assert!(Named::value::<serde_json::Value>(&[0x91; 60_000]).unwrap_err().to_string().contains("256 levels"));
+    }
+}

@@ -1,0 +1,238 @@
+//! The encodings of the values of a table.
+//!
+//! ```text
+//!   Compact   postcard: no names, no types     smallest and fastest; all nodes need the same type
+//!   Named     MessagePack, fields by name      nodes may know more or fewer fields than others
+//! ```
+
+use std::ops::Deref;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::encoded_bytes::EncodedBytes;
+use super::format::{Format, MessagePack, Postcard};
+use super::msgpack::is_byte_permutation;
+use super::round_trip::{ValueUsage, check_key, encode_checked, encode_for_comparison};
+use super::row_codec::{RowError, check_value_len, decode_value};
+use super::unknown_fields::{Misfits, keep_unknown_fields};
+
+/// How a table of [`Lww`](crate::values::Lww) rows encodes its values: [`Compact`] or [`Named`].
+///
+/// Only this crate implements it, because all nodes must use the same encodings. Both refuse a value that [could not be
+/// read again](crate::versions#values-that-do-not-round-trip).
+pub trait Encoding: sealed::SealedEncoding + 'static {
+    /// The suffix of the name of the store table.
+    #[doc(hidden)]
+    const SUFFIX: Option<&'static str>;
+
+    /// Encodes a value. With `checked`, returns an error if the bytes would not decode to the same value.
+    #[doc(hidden)]
+    fn bytes<V>(value: &V, checked: bool) -> Result<impl Deref<Target = [u8]>, RowError>
+    where
+        V: Serialize + DeserializeOwned;
+
+    /// Decodes a value.
+    #[doc(hidden)]
+    fn value<V: DeserializeOwned>(bytes: &[u8]) -> Result<V, RowError>;
+
+    /// Encodes a value that was made from the one in `old`. Keeps the fields of `old` that `V` does not have.
+    #[doc(hidden)]
+    fn update<V: Serialize + DeserializeOwned>(old: &[u8], value: &V) -> Result<Vec<u8>, RowError>;
+}
+
+/// The default encoding of values: [postcard](https://postcard.jamesmunns.com).
+///
+/// It contains neither names nor types, so all nodes need the same type. A program whose type has one more
+/// field cannot read the rows.
+///
+/// A value that [could not be read again](crate::versions#values-that-do-not-round-trip) is refused with
+/// [`RowError::OneWay`]. So every written value is decoded once. The first hundred writes of a node to a table, and one
+/// in sixteen after that, are also refused if the result differs; all are if it has another variant. `insert` needs no
+/// check for a type that consists only of numbers, `bool`, `char`, `String`, `Vec`, `Box`, `Option`, tuples and arrays.
+#[doc(alias = "postcard")]
+#[derive(Debug)]
+pub enum Compact {}
+
+/// Values as [MessagePack](https://msgpack.org) with field names, for types that change while the cluster runs.
+///
+/// It also takes `#[serde(tag)]`, `untagged`, `flatten` and `serde_json::Value`, with [few
+/// exceptions](crate::versions#values-that-do-not-round-trip). Rows contain the field names, so they are larger than
+/// with [`Compact`].
+///
+/// Programs of two versions can read each other's rows. Unknown fields are ignored. A missing field takes its
+/// `#[serde(default)]`, or `None` if it is an `Option`. [`Table::update`](crate::Table::update) keeps the fields that
+/// this program does not know. [`Table::insert`](crate::Table::insert) writes the whole row, without them.
+///
+/// A table has the same encoding on all nodes. To change the encoding, open a table with another name. When all nodes
+/// know both tables, copy the rows: `new.insert_many(old.iter())`.
+///
+/// ```
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let cluster = unisono::Cluster::builder().name("doc-named").port(0).start().await?;
+/// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+/// use serde::{Deserialize, Serialize};
+/// use unisono::{Lww, Table, table::Named};
+///
+/// #[derive(Serialize, Deserialize)]
+/// struct Car {
+///     space: u32,
+///     // Came with a later version, whose nodes run beside those of the former.
+///     #[serde(default, skip_serializing_if = "Option::is_none")]
+///     colour: Option<String>,
+/// }
+///
+/// let cars: Table<String, Lww<Car, Named>> = cluster.table("cars")?;
+/// cars.insert("B-AB 123", &Car { space: 417, colour: None })?;
+/// assert_eq!(cars.get("B-AB 123").unwrap().space, 417);
+/// # Ok(())
+/// # }
+/// ```
+#[doc(alias("MessagePack", "msgpack"))]
+#[derive(Debug)]
+pub enum Named {}
+
+impl Encoding for Compact {
+    const SUFFIX: Option<&'static str> = None;
+
+    fn bytes<V>(value: &V, checked: bool) -> Result<impl Deref<Target = [u8]>, RowError>
+    where
+        V: Serialize + DeserializeOwned,
+    {
+        encode_and_check::<V, Self>(value, checked)
+    }
+
+    #[inline]
+    fn value<V: DeserializeOwned>(bytes: &[u8]) -> Result<V, RowError> {
+        decode_value(bytes)
+    }
+
+    fn update<V: Serialize + DeserializeOwned>(_: &[u8], value: &V) -> Result<Vec<u8>, RowError> {
+        encode_compact_checked(value)
+    }
+}
+
+impl Encoding for Named {
+    const SUFFIX: Option<&'static str> = Some("named");
+
+    fn bytes<V>(value: &V, checked: bool) -> Result<impl Deref<Target = [u8]>, RowError>
+    where
+        V: Serialize + DeserializeOwned,
+    {
+        encode_and_check::<V, Self>(value, checked)
+    }
+
+    fn value<V: DeserializeOwned>(bytes: &[u8]) -> Result<V, RowError> {
+        MessagePack::decode(bytes).map_err(|failure| RowError::Decode { what: "value", why: failure.into_text() })
+    }
+
+    fn update<V: Serialize + DeserializeOwned>(old: &[u8], value: &V) -> Result<Vec<u8>, RowError> {
+        with_unknown_fields::<V>(old, &encode_and_check::<V, Self>(value, true)?, Misfits::Refuse)
+    }
+}
+
+/// As [`Encoding::update`] of [`Named`], for a state that is encoded. It drops the unknown fields that have no place.
+pub(crate) fn update_state<V: Serialize + DeserializeOwned>(old: &[u8], new: &[u8]) -> Result<Vec<u8>, RowError> {
+    with_unknown_fields::<V>(old, new, Misfits::Drop)
+}
+
+fn with_unknown_fields<V>(old: &[u8], new: &[u8], misfits: Misfits) -> Result<Vec<u8>, RowError>
+where
+    V: Serialize + DeserializeOwned,
+{
+    let as_known = |bytes: &[u8]| {
+        encode_for_comparison::<V, MessagePack>(&Named::value(bytes)?)
+            .map_err(|error| RowError::not_written("value", &error))
+    };
+    let known = as_known(old)?;
+    if is_byte_permutation(&known, old) {
+        return Ok(new.to_vec());
+    }
+    let reads_as = |bytes: &[u8], value: &[u8]| {
+        let Ok(read) = as_known(bytes) else { return false };
+        // `value` itself need not come back equal.
+        is_byte_permutation(&read, value) || as_known(value).is_ok_and(|value| is_byte_permutation(&read, &value))
+    };
+    let bytes = keep_unknown_fields(new, old, &known, &reads_as, misfits)?;
+    check_value_len(&bytes)?;
+    Ok(bytes)
+}
+
+/// Encodes an element of a set or a bag.
+pub(crate) fn encode_element<V: Serialize + DeserializeOwned>(element: &V) -> Result<EncodedBytes, RowError> {
+    let mut bytes = EncodedBytes::new();
+    encode_row_value::<V, Postcard>(element, ValueUsage::Element, &mut bytes)?;
+    Ok(bytes)
+}
+
+/// As [`Encoding::bytes`] of [`Compact`], for the parts of values that consist of shares.
+pub fn encode_compact_checked<V: Serialize + DeserializeOwned>(value: &V) -> Result<Vec<u8>, RowError> {
+    encode_and_check::<V, Compact>(value, true).map(EncodedBytes::into_vec)
+}
+
+fn encode_and_check<V, E>(value: &V, is_compared: bool) -> Result<EncodedBytes, RowError>
+where
+    V: Serialize + DeserializeOwned,
+    E: Encoding,
+{
+    let mut bytes = EncodedBytes::new();
+    E::encode_into(value, ValueUsage::stored(is_compared), &mut bytes)?;
+    Ok(bytes)
+}
+
+#[inline]
+fn encode_row_value<V, F>(value: &V, usage: ValueUsage, bytes: &mut EncodedBytes) -> Result<(), RowError>
+where
+    V: Serialize + DeserializeOwned,
+    F: Format,
+{
+    let encoded = encode_checked::<V, F>(value, usage, bytes);
+    encoded.map_err(|error| RowError::not_written("value", &error))?;
+    check_value_len(bytes)
+}
+
+/// As [`check_key`], with the error of a row.
+#[inline]
+pub(crate) fn check_key_round_trip<K>(bytes: &[u8], is_compared: bool) -> Result<(), RowError>
+where
+    K: Serialize + DeserializeOwned,
+{
+    check_key::<K>(bytes, is_compared).map_err(|error| RowError::not_written("key", &error))
+}
+
+mod sealed {
+    use super::{
+        DeserializeOwned, EncodedBytes, MessagePack, Postcard, RowError, Serialize, ValueUsage, encode_row_value,
+    };
+
+    pub trait SealedEncoding {
+        /// Replaces `bytes` by the encoding of a value.
+        #[doc(hidden)]
+        fn encode_into<V>(value: &V, usage: ValueUsage, bytes: &mut EncodedBytes) -> Result<(), RowError>
+        where
+            V: Serialize + DeserializeOwned;
+    }
+
+    impl SealedEncoding for super::Compact {
+        #[inline]
+        fn encode_into<V>(value: &V, usage: ValueUsage, bytes: &mut EncodedBytes) -> Result<(), RowError>
+        where
+            V: Serialize + DeserializeOwned,
+        {
+            encode_row_value::<V, Postcard>(value, usage, bytes)
+        }
+    }
+
+    impl SealedEncoding for super::Named {
+        fn encode_into<V>(value: &V, usage: ValueUsage, bytes: &mut EncodedBytes) -> Result<(), RowError>
+        where
+            V: Serialize + DeserializeOwned,
+        {
+            encode_row_value::<V, MessagePack>(value, usage, bytes)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

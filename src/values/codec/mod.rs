@@ -1,0 +1,22 @@
+//! Turns keys, values and messages into bytes and JSON, and back, and checks that a value round-trips.
+
+mod both_forms;
+pub(super) mod bounded_decode;
+mod bounded_encode;
+pub(super) mod encoded_bytes;
+pub(super) mod encoding;
+mod field_names;
+pub(super) mod form;
+pub(super) mod format;
+pub(super) mod from_json;
+pub(super) mod json_codec;
+mod json_losses;
+pub(crate) mod message;
+mod msgpack;
+pub(super) mod round_trip;
+pub(super) mod row_codec;
+mod shapes;
+pub(super) mod to_json;
+pub(super) mod unknown_fields;
+mod value_error;
+mod value_path;
