@@ -3,9 +3,9 @@
 //! ```text
 //!   application's runtime                      the node's own thread
 //!     role tasks, handlers, strategies ◀─────── event loop, sockets, streams, beacons on the subnet
-//!     heartbeat, once a second ─────────────▶ monitor ─┬─ no beat for 5 s ───────────────▶ Pulse::Stalled
-//!       └─ dropped with the runtime                    ├─ no beat for the stall timeout ─▶ Pulse::Hung
-//!            └─▶ NodeShutdownState                     └─ beats again ──────────────────▶ Pulse::Turns
+//!     heartbeat, once a second ─────────────▶ monitor ─┬─ no beat for 5 s ───────────────▶ AppHealth::Stalled
+//!       └─ dropped with the runtime                    ├─ no beat for the stall timeout ─▶ AppHealth::Hung
+//!            └─▶ NodeShutdownState                     └─ beats again ──────────────────▶ AppHealth::Responsive
 //! ```
 //!
 //! A node cannot answer probes on a runtime whose workers are all busy. On its own thread it can, so code that
@@ -25,7 +25,7 @@ use tokio::time::{Instant, sleep};
 use super::channels::end_state::{Ended, NodeShutdownState};
 use super::channels::ordered_watch::WatchReceiver;
 use super::ticks::{TICK_INTERVAL, TickReceiver, Ticker};
-use crate::engine::Pulse;
+use crate::engine::AppHealth;
 
 /// How often the own thread polls tasks before it looks at the sockets again. One poll of the event loop can take
 /// milliseconds on a busy host, and a mass start took longer with tokio's default of 61.
@@ -91,7 +91,7 @@ pub struct AppRuntime {
 
 /// Reports to the event loop whether the application's runtime makes progress.
 pub(super) struct AppRuntimeWatchdog {
-    pub(super) pulses: mpsc::Receiver<Pulse>,
+    pub(super) health_reports: mpsc::Receiver<AppHealth>,
     /// Turns true when the node ends, for example because that runtime is gone.
     pub(super) gone: WatchReceiver<bool>,
     listening: Arc<()>,
@@ -123,7 +123,7 @@ impl AppRuntimeWatchdog {
         tasks: &mut JoinSet<()>,
     ) -> Self {
         let (told, news) = mpsc::channel(1);
-        let beats = Self { pulses: news, gone: end.watch_stopped(), listening: Arc::default() };
+        let beats = Self { health_reports: news, gone: end.watch_stopped(), listening: Arc::default() };
         if let Some(AppRuntime { runtime, timeout }) = application {
             let listening = Arc::downgrade(&beats.listening);
             let heart = AppRuntimeHeartbeatSender { beats: Arc::default(), end: end.clone(), listening };
@@ -146,9 +146,9 @@ async fn monitor_app_runtime_heartbeats(
     beats: Arc<AtomicU64>,
     mut ticks: TickReceiver,
     timeout: Duration,
-    told: mpsc::Sender<Pulse>,
+    told: mpsc::Sender<AppHealth>,
 ) {
-    let (mut heard, mut silence, mut pulse) = (0, Duration::ZERO, Pulse::Turns);
+    let (mut heard, mut silence, mut app_health) = (0, Duration::ZERO, AppHealth::Responsive);
     let mut last_tick = Instant::now();
     while ticks.changed().await.is_ok() {
         let passed = std::mem::replace(&mut last_tick, Instant::now()).elapsed();
@@ -156,12 +156,12 @@ async fn monitor_app_runtime_heartbeats(
         let beats = beats.load(Ordering::Relaxed);
         silence = if std::mem::replace(&mut heard, beats) == beats { silence + passed } else { Duration::ZERO };
         let now = match silence {
-            Duration::ZERO => Pulse::Turns,
-            silence if silence >= timeout => Pulse::Hung,
-            silence if silence >= SILENCE_UNTIL_APP_STALLED => Pulse::Stalled,
-            _ => pulse,
+            Duration::ZERO => AppHealth::Responsive,
+            silence if silence >= timeout => AppHealth::Hung,
+            silence if silence >= SILENCE_UNTIL_APP_STALLED => AppHealth::Stalled,
+            _ => app_health,
         };
-        if std::mem::replace(&mut pulse, now) != now && told.send(now).await.is_err() {
+        if std::mem::replace(&mut app_health, now) != now && told.send(now).await.is_err() {
             return;
         }
     }
@@ -200,8 +200,8 @@ mod tests {
                 told,
             ));
             let mut next = async || (news.recv().await.unwrap(), begin.elapsed().as_millis() / pause.as_millis());
-            assert_eq!(next().await, (Pulse::Stalled, ticks_until_stalled));
-            assert_eq!(next().await, (Pulse::Hung, ticks_until_hung));
+            assert_eq!(next().await, (AppHealth::Stalled, ticks_until_stalled));
+            assert_eq!(next().await, (AppHealth::Hung, ticks_until_hung));
         }
     }
 
@@ -217,10 +217,10 @@ mod tests {
             told,
         ));
         let mut next = async || (news.recv().await.unwrap(), begin.elapsed().as_secs());
-        assert_eq!(next().await, (Pulse::Stalled, 6));
-        assert_eq!(next().await, (Pulse::Hung, 31));
+        assert_eq!(next().await, (AppHealth::Stalled, 6));
+        assert_eq!(next().await, (AppHealth::Hung, 31));
         beats.fetch_add(1, Ordering::Relaxed);
-        assert_eq!(next().await, (Pulse::Turns, 32));
+        assert_eq!(next().await, (AppHealth::Responsive, 32));
         beats.fetch_add(1, Ordering::Relaxed);
         sleep(Duration::from_millis(4_500)).await;
         beats.fetch_add(1, Ordering::Relaxed);

@@ -272,10 +272,10 @@ impl ControlSources {
             || self.address_changes.poll_recv(context),
             |news| node.on_address_change(news),
         ) | handle_batch(
-            || self.heartbeats.pulses.poll_recv(context),
-            |pulse| {
-                let aborted = node.roles.set_app_runtime_health(pulse);
-                node.on_input(Input::Application(pulse));
+            || self.heartbeats.health_reports.poll_recv(context),
+            |app_health| {
+                let aborted = node.roles.set_app_runtime_health(app_health);
+                node.on_input(Input::Application(app_health));
                 aborted.into_iter().for_each(|report| node.on_input(Input::Role(report)));
             },
         ) | self.poll_discovery(node, context)

@@ -63,7 +63,7 @@ pub(crate) use api::examination::{ExaminedAddressOrigin, NetworkPathProbeResults
 pub use api::founding::{FoundingConfig, LookupProgress};
 pub use api::import::ImportBatch;
 pub(crate) use api::input::FRAME_PROGRESS_INTERVAL;
-pub use api::input::{Command, Input, Pulse, ReplicateTo, RequestId, StreamId};
+pub use api::input::{AppHealth, Command, Input, ReplicateTo, RequestId, StreamId};
 pub use api::output::{Denial, Output, Reply, Unsaved};
 pub use api::reasons::{EvictionReason, JoinObstacle, StopReason};
 pub(crate) use api::shard_events::EventLines;
@@ -114,8 +114,8 @@ pub struct Engine {
     streams: transport::stream_table::StreamTable,
     join: lifecycle::join::JoinState,
     /// The content of the data directory, until the node is ready.
-    past: Option<lifecycle::past::Past>,
-    gathering: Option<lifecycle::gathering::Gathering>,
+    recovered: Option<lifecycle::recovered::RecoveredState>,
+    bootstrap_barrier: Option<lifecycle::bootstrap_barrier::BootstrapBarrier>,
     confirmation: lifecycle::confirmation::FoundingConfirmation,
     system: placement::SystemTables,
     view: placement::View,
@@ -160,8 +160,8 @@ impl Engine {
             witnesses: witnesses::Witnesses::default(),
             streams: transport::stream_table::StreamTable::default(),
             join: lifecycle::join::JoinState::default(),
-            past: None,
-            gathering: None,
+            recovered: None,
+            bootstrap_barrier: None,
             lasting_problems: Default::default(),
             confirmation: Default::default(),
             system: placement::SystemTables::new(),
@@ -270,8 +270,8 @@ impl Engine {
                 self.placement.on_role_task_report(&mut self.cx, report);
             }
             Input::Command(command) => self.on_command(command),
-            Input::Application(pulse) => {
-                self.local.on_application_health_changed(&mut self.cx, &self.members, &mut self.system, pulse);
+            Input::Application(app_health) => {
+                self.local.on_application_health_changed(&mut self.cx, &self.members, &mut self.system, app_health);
             }
             Input::RandomNumber(number) => self.on_random_number(number),
             Input::KeyRefused { address, keys } => self.transport.on_key_refused(&mut self.cx, address, keys),

@@ -27,7 +27,7 @@ use tokio::task::JoinSet;
 use super::role_control::RoleTaskControl;
 use crate::driver::channels::ordered_watch::{WatchReceiver, WatchSender};
 use crate::driver::panic_guard::{catch_future_panic, catch_panic};
-use crate::engine::{Pulse, RoleReport};
+use crate::engine::{AppHealth, RoleReport};
 use crate::roles::{FencingToken, InstanceId, RoleStart};
 use crate::util::log_scope::LogScope;
 use crate::util::sorted_map::SortedMap;
@@ -109,8 +109,8 @@ impl RoleTasks {
 
     /// The runtime of the tasks hangs, or works again. When it hangs, all tasks that were asked to stop
     /// before are reported as aborted.
-    pub(crate) fn set_app_runtime_health(&mut self, pulse: Pulse) -> Vec<RoleReport> {
-        self.hung = pulse == Pulse::Hung;
+    pub(crate) fn set_app_runtime_health(&mut self, app_health: AppHealth) -> Vec<RoleReport> {
+        self.hung = app_health == AppHealth::Hung;
         let is_asked = |controls: &RoleTaskControlSenders| controls.stop.get() || controls.is_asked_to_move.get();
         let asked = self.running.iter().filter(|(_, controls)| self.hung && is_asked(controls));
         let asked: Vec<_> = asked.map(|(start, _)| start.clone()).collect();

@@ -122,7 +122,7 @@ pub enum Input {
     Messaging(Vec<AppMessage>),
     /// The runtime of the application stopped responding, or responds again. Roles run on it.
     #[doc(hidden)]
-    Application(Pulse),
+    Application(AppHealth),
     /// The random number that [`Output::RequestRandomNumber`](crate::engine::Output::RequestRandomNumber) asked for.
     RandomNumber(u64),
     /// The process at an address says that it shares no key with this node. The encryption layer reports
@@ -149,13 +149,12 @@ pub enum Input {
 }
 
 /// Whether the runtime of the application responds, if the node does not run on that runtime itself.
-#[doc(alias = "application_health")]
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
-pub enum Pulse {
+pub enum AppHealth {
     /// It responds.
-    #[doc(alias = "responsive")]
     #[default]
-    Turns,
+    #[serde(rename = "Turns")]
+    Responsive,
     /// It has not responded for some seconds: the node gets no more roles.
     Stalled,
     /// It has not responded for the stall timeout: other members take over its roles.

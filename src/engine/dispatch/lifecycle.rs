@@ -1,7 +1,7 @@
 //! Forming a cluster, becoming ready, and leaving.
 
 use crate::crdt::{DepartureProof, Roster};
-use crate::engine::lifecycle::gathering::Gathering;
+use crate::engine::lifecycle::bootstrap_barrier::BootstrapBarrier;
 use crate::engine::lifecycle::join::JoinState;
 use crate::engine::lifecycle::leave::LeaveStep;
 use crate::engine::net_context::net;
@@ -15,13 +15,15 @@ impl Engine {
     /// Takes the next step of joining, or of the confirmation after that.
     pub(in crate::engine) fn on_join_timer(&mut self) {
         let Self { cx, system, view, replication, names, .. } = self;
-        if let Some(gathering) = &mut self.gathering {
-            if !cx.is_leaving() && gathering.poll(net!(self), replication) {
-                self.end_gathering();
+        if let Some(bootstrap_barrier) = &mut self.bootstrap_barrier {
+            if !cx.is_leaving() && bootstrap_barrier.poll(net!(self), replication) {
+                self.release_barrier();
             }
         } else if cx.has_joined_or_founded_cluster() {
             self.confirmation.confirm_if_waited_enough(net!(self), system, view, replication);
-        } else if let Some(is_unconfirmed) = self.past.as_ref().and_then(|past| past.ready_as_unconfirmed) {
+        } else if let Some(is_unconfirmed) =
+            self.recovered.as_ref().and_then(|recovered| recovered.ready_as_unconfirmed)
+        {
             self.restore_and_become_ready(is_unconfirmed);
         } else if self.join.try_join(net!(self), names) {
             self.bootstrap_new_cluster();
@@ -51,7 +53,7 @@ impl Engine {
         self.join = JoinState::default();
         self.transport.postponed_lists = None;
         self.cx.timers.stop(EngineTimer::Join);
-        self.gathering = Gathering::open_store(&mut self.cx);
+        self.bootstrap_barrier = BootstrapBarrier::open_store(&mut self.cx);
         self.cx.coalescer.skip_pause();
         // This node's own entry in the roster counts from now on.
         self.merge_and_broadcast_roster(None, &Roster::default());
@@ -81,7 +83,7 @@ impl Engine {
         if let Some(directory) = self.voters.disks().announced_directory() {
             self.cx.set_member_row(DIRECTORY_ROW_KEY, Some(&directory.to_be_bytes()));
         }
-        if self.gathering.is_none() {
+        if self.bootstrap_barrier.is_none() {
             self.become_ready();
         }
         self.replication.speed_up_digests(&mut self.cx);
@@ -96,9 +98,9 @@ impl Engine {
     }
 
     /// Makes a gathering node ready: it holds the rows of all disks.
-    pub(in crate::engine) fn end_gathering(&mut self) {
-        let Some(gathering) = self.gathering.take_if(|_| !self.cx.is_leaving()) else { return };
-        gathering.end(&self.cx);
+    pub(in crate::engine) fn release_barrier(&mut self) {
+        let Some(bootstrap_barrier) = self.bootstrap_barrier.take_if(|_| !self.cx.is_leaving()) else { return };
+        bootstrap_barrier.end(&self.cx);
         self.cx.coalescer.skip_pause();
         self.become_ready();
     }

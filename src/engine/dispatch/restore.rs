@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use crate::engine::api::disk::{DiskInput, DiskSummary};
-use crate::engine::lifecycle::past::Past;
+use crate::engine::lifecycle::recovered::RecoveredState;
 use crate::engine::net_context::net;
 use crate::engine::protocol::message::DatagramMessage;
 use crate::engine::timers::EngineTimer;
@@ -31,53 +31,55 @@ impl Engine {
         if self.cx.has_joined_or_founded_cluster() {
             return;
         }
-        let past = self.past.get_or_insert_default();
+        let recovered = self.recovered.get_or_insert_default();
         match input {
-            DiskInput::Rows(rows) => past.add_replicated_rows(rows),
-            DiskInput::LocalRows(rows) => past.local.add_rows(rows),
+            DiskInput::Rows(rows) => recovered.add_replicated_rows(rows),
+            DiskInput::LocalRows(rows) => recovered.local.add_rows(rows),
             DiskInput::End(summary) => self.on_disk_loaded(*summary),
         }
     }
 
     fn on_disk_loaded(&mut self, summary: DiskSummary) {
-        let Self { cx, members, transport, past: Some(past), .. } = self else { return };
-        past.local.checkpoint = summary.local_checkpoint;
-        cx.store.unsent().restore_local(cx.now, std::mem::take(&mut past.local));
-        past.predecessor = summary.checkpoint.as_ref().filter(|_| summary.is_own).map(|checkpoint| checkpoint.replica);
-        past.set_aside = summary.set_aside;
-        past.owner = summary.owner;
-        past.directory = summary.directory;
-        past.adopt_stale = summary.adopt_stale;
+        let Self { cx, members, transport, recovered: Some(recovered), .. } = self else { return };
+        recovered.local.checkpoint = summary.local_checkpoint;
+        cx.store.unsent().restore_local(cx.now, std::mem::take(&mut recovered.local));
+        recovered.predecessor =
+            summary.checkpoint.as_ref().filter(|_| summary.is_own).map(|checkpoint| checkpoint.replica);
+        recovered.set_aside = summary.set_aside;
+        recovered.owner = summary.owner;
+        recovered.directory = summary.directory;
+        recovered.adopt_stale = summary.adopt_stale;
         for address in summary.checkpoint.iter().flat_map(|checkpoint| &checkpoint.addresses) {
             transport.known_addresses.insert(cx.now.instant, *address);
             transport.silent_stored_addresses.push(*address);
             cx.founding.expect_members();
         }
         transport.ping_known_addresses(cx, members);
-        past.replicated.checkpoint = summary.checkpoint;
-        past.replicated.finish_loading(replaced_shares);
+        recovered.replicated.checkpoint = summary.checkpoint;
+        recovered.replicated.finish_loading(replaced_shares);
     }
 
     /// Makes this node ready once its store has the rows of its disk: it has pulled everything, or has no contact node.
     pub(in crate::engine) fn restore_and_become_ready(&mut self, is_unconfirmed: bool) {
-        if let Some(past) = &mut self.past {
-            past.ready_as_unconfirmed = Some(is_unconfirmed);
-            if !past.is_judged {
+        if let Some(recovered) = &mut self.recovered {
+            recovered.ready_as_unconfirmed = Some(is_unconfirmed);
+            if !recovered.is_judged {
                 if self.cx.is_leaving() {
                     return;
                 }
                 self.cx.inherit_non_voter_flag();
-                past.rival = past.find_rival(&self.cx, &self.members);
-                if let Some(rival) = past.rival {
+                recovered.rival = recovered.find_rival(&self.cx, &self.members);
+                if let Some(rival) = recovered.rival {
                     self.replication.request_digest(net!(self), rival, false);
                     return self.cx.timers.set(EngineTimer::Join, self.cx.now.instant + RIVAL_QUERY_INTERVAL);
                 }
-                past.judge(&self.cx);
-                if let Some(disk) = past.replicated.checkpoint.as_ref().filter(|_| !past.has_complete_list()) {
+                recovered.judge(&self.cx);
+                if let Some(disk) = recovered.replicated.checkpoint.as_ref().filter(|_| !recovered.has_complete_list())
+                {
                     self.witnesses.await_addresses(&self.cx, disk.addresses.clone());
                 }
             }
-            let is_done = self.cx.store.restore(self.cx.now, &mut past.replicated);
+            let is_done = self.cx.store.restore(self.cx.now, &mut recovered.replicated);
             self.replication.adopt_time_of_store(&self.cx);
             self.system.invalidate_all();
             if !is_done {
@@ -85,7 +87,8 @@ impl Engine {
             }
             self.witnesses.on_restored(&self.cx);
         }
-        let Past { predecessor, set_aside, directory, forgotten, .. } = self.past.take().unwrap_or_default();
+        let RecoveredState { predecessor, set_aside, directory, forgotten, .. } =
+            self.recovered.take().unwrap_or_default();
         if let Some((path, reason)) = set_aside {
             self.cx.emit_event(Event::DataSetAside { path, reason });
         }
@@ -104,7 +107,7 @@ impl Engine {
 
     /// Ends this node if the sender of a digest has its data directory. No row of the disk has been merged yet.
     pub(in crate::engine) fn refuse_copied_directory(&mut self, sender: ReplicaId) {
-        if self.past.as_mut().and_then(|past| past.rival.take_if(|rival| *rival == sender)).is_none() {
+        if self.recovered.as_mut().and_then(|recovered| recovered.rival.take_if(|rival| *rival == sender)).is_none() {
             return;
         }
         let Some(node) = self.members.node_id_of_replica(sender) else { return };

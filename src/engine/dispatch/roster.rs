@@ -34,7 +34,9 @@ impl Engine {
     /// Evicts all replicas of a node for an operator. It no longer counts for a majority, and its disk is not awaited.
     pub(in crate::engine) fn evict_node_on_operator_request(&mut self, node: &NodeId) -> Result<(), Denial> {
         let runs = match self.members.replicas_of_node_to_evict(&self.cx, node) {
-            Err(Denial::NotReady) if self.past.as_mut().is_some_and(|past| past.forget(node)) => return Ok(()),
+            Err(Denial::NotReady) if self.recovered.as_mut().is_some_and(|recovered| recovered.forget(node)) => {
+                return Ok(());
+            }
             Err(Denial::Unknown(_)) => Vec::new(),
             runs => runs?,
         };

@@ -140,10 +140,10 @@ impl Engine {
                     self.confirmation.on_pull_complete(&mut self.cx, &mut self.system, peer);
                 }
                 if all_taken
-                    && let Some(gathering) = &mut self.gathering
-                    && gathering.on_pull(&self.cx, &self.replication, peer, context)
+                    && let Some(bootstrap_barrier) = &mut self.bootstrap_barrier
+                    && bootstrap_barrier.on_pull(&self.cx, &self.replication, peer, context)
                 {
-                    self.end_gathering();
+                    self.release_barrier();
                 }
                 self.replication.request_digest(net!(self), peer, false);
             }

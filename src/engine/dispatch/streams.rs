@@ -144,7 +144,7 @@ impl Engine {
             let Self { streams, system, view, replication, .. } = self;
             match (decode_frame(bytes), streams.open.get(&stream).map(|state| &state.phase)) {
                 (Ok(FrameBody::Rows(rows)), Some(StreamPhase::Pulling(_))) if !is_part => {
-                    let disk = self.past.as_ref().map(|past| &past.replicated);
+                    let disk = self.recovered.as_ref().map(|recovered| &recovered.replicated);
                     replication.on_session_rows(net!(self), system, view, stream, rows, disk)
                 }
                 (Ok(FrameBody::Rows(rows)), Some(StreamPhase::ReceivingPush)) => {

@@ -1,8 +1,8 @@
 //! Joining and leaving: how a node is admitted or founds a cluster, and how it hands over its
 //! roles and rows at the end.
 
+pub(super) mod bootstrap_barrier;
 pub(super) mod confirmation;
-pub(super) mod gathering;
 mod goodbye;
 pub(super) mod join;
 mod join_answers;
@@ -11,7 +11,7 @@ pub(super) mod leave;
 pub(super) mod leave_stages;
 #[cfg(test)]
 mod leave_tests;
-pub(super) mod past;
+pub(super) mod recovered;
 mod saving_rows;
 mod unsaved_rows;
 mod yield_name;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::engine::admission::NameOwnership;
 use crate::engine::context::Context;
-use crate::engine::lifecycle::gathering::gathering_reason;
+use crate::engine::lifecycle::bootstrap_barrier::bootstrap_barrier_reason;
 use crate::engine::members::Members;
 use crate::engine::messaging::Messaging;
 use crate::engine::net_context::NetContext;
@@ -57,7 +57,7 @@ pub(in crate::engine) fn reason_node_not_ready(
     names: &NameOwnership,
 ) -> Blocker {
     if cx.has_joined_or_founded_cluster() {
-        return Blocker::NotReady { why: gathering_reason(cx, members) };
+        return Blocker::NotReady { why: bootstrap_barrier_reason(cx, members) };
     }
     let known = members.live_peers_incl_unadmitted().len();
     let why = names.join_refusal_reason(cx, transport).or_else(|| transport.key_refusal_reason(cx, members));

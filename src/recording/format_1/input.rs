@@ -7,7 +7,7 @@ use bytes::Bytes;
 use serde::Deserialize;
 
 use super::config::TimingV1;
-use crate::engine::{AppMessage, Command, Input, Pulse, ReplicateTo, RequestId, RoleReport, StreamId};
+use crate::engine::{AppHealth, AppMessage, Command, Input, ReplicateTo, RequestId, RoleReport, StreamId};
 use crate::id::{NodeId, ReplicaId};
 use crate::roles::{InstanceId, RoleSpec};
 use crate::time::Instant;
@@ -31,7 +31,7 @@ pub(crate) enum InputV1 {
     Role(RoleReportV1),
     Command(CommandV1),
     Messaging(Vec<AppMessageV1>),
-    Application(Pulse),
+    Application(AppHealth),
     RandomNumber(u64),
     KeyRefused { address: SocketAddr, keys: Vec<String> },
 }
@@ -56,7 +56,7 @@ impl From<InputV1> for Input {
             InputV1::Role(report) => Self::Role(report.into()),
             InputV1::Command(command) => Self::Command(command.into()),
             InputV1::Messaging(messages) => Self::Messaging(messages.into_iter().map(Into::into).collect()),
-            InputV1::Application(pulse) => Self::Application(pulse),
+            InputV1::Application(app_health) => Self::Application(app_health),
             InputV1::RandomNumber(number) => Self::RandomNumber(number),
             InputV1::KeyRefused { address, keys } => {
                 Self::KeyRefused { address, keys: keys.iter().filter_map(|id| id.parse().ok()).collect() }

@@ -25,7 +25,7 @@ use crate::driver::engine_channels::{EngineChannels, EngineRequestReceiver};
 use crate::driver::tasks::role_task::RoleTasks;
 use crate::driver::{Clock, RoleRunner, SILENCE_UNTIL_APP_STALLED};
 use crate::encryption::KeySet;
-use crate::engine::{Event, Input, MessageEvent, Pulse, Reply, RequestId, RoleReport, Status};
+use crate::engine::{AppHealth, Event, Input, MessageEvent, Reply, RequestId, RoleReport, Status};
 use crate::recording::Recorder;
 use crate::roles::{FencingToken, InstanceId, RoleStart};
 use crate::signals::GaugeBoard;
@@ -44,7 +44,7 @@ pub(super) struct TestClusterApp {
     keep_alive: oneshot::Receiver<Infallible>,
     stall_timeout: Duration,
     /// While the application hangs: what the node will notice, and when.
-    coming_pulses: Option<VecDeque<(Pulse, Pin<Box<Sleep>>)>>,
+    coming_health_reports: Option<VecDeque<(AppHealth, Pin<Box<Sleep>>)>>,
     /// Inputs that a hang has caused.
     pending: VecDeque<Input>,
 }
@@ -88,7 +88,7 @@ impl TestClusterApp {
             keys: handle.keys.subscribe(),
             keep_alive,
             stall_timeout,
-            coming_pulses: None,
+            coming_health_reports: None,
             pending: VecDeque::new(),
         }));
         handle.into_cluster(run, driver)
@@ -99,15 +99,15 @@ impl TestClusterApp {
         RoleTasks::new(runner, stop_grace)
     }
 
-    fn on_pulse(&mut self, pulse: Pulse) {
-        self.pending.push_back(Input::Application(pulse));
-        self.pending.extend(self.roles.set_app_runtime_health(pulse).into_iter().map(Input::Role));
+    fn on_app_health(&mut self, app_health: AppHealth) {
+        self.pending.push_back(Input::Application(app_health));
+        self.pending.extend(self.roles.set_app_runtime_health(app_health).into_iter().map(Input::Role));
     }
 
-    fn poll_pulse(&mut self, context: &mut Context<'_>) -> Option<Pulse> {
-        let coming = self.coming_pulses.as_mut()?;
+    fn poll_app_health(&mut self, context: &mut Context<'_>) -> Option<AppHealth> {
+        let coming = self.coming_health_reports.as_mut()?;
         let is_due = coming.front_mut()?.1.as_mut().poll(context).is_ready();
-        if is_due { coming.pop_front().map(|(pulse, _)| pulse) } else { None }
+        if is_due { coming.pop_front().map(|(app_health, _)| app_health) } else { None }
     }
 }
 
@@ -122,11 +122,11 @@ impl SimulatedHostApp for TestClusterApp {
 
     fn set_hanging(&mut self, is_hanging: bool) {
         if is_hanging {
-            let stalled = (Pulse::Stalled, Box::pin(sleep(SILENCE_UNTIL_APP_STALLED.min(self.stall_timeout))));
-            let hung = (Pulse::Hung, Box::pin(sleep(self.stall_timeout)));
-            self.coming_pulses.get_or_insert([stalled, hung].into());
-        } else if self.coming_pulses.take().is_some() {
-            self.on_pulse(Pulse::Turns);
+            let stalled = (AppHealth::Stalled, Box::pin(sleep(SILENCE_UNTIL_APP_STALLED.min(self.stall_timeout))));
+            let hung = (AppHealth::Hung, Box::pin(sleep(self.stall_timeout)));
+            self.coming_health_reports.get_or_insert([stalled, hung].into());
+        } else if self.coming_health_reports.take().is_some() {
+            self.on_app_health(AppHealth::Responsive);
         }
     }
 
@@ -175,13 +175,13 @@ impl SimulatedHostApp for TestClusterApp {
         if let Poll::Ready(Some(())) = self.outbox_ready.poll_recv(context) {
             return Poll::Ready(SimulatedAppAction::Input(Input::StoreChanged));
         }
-        if let Some(pulse) = self.poll_pulse(context) {
-            self.on_pulse(pulse);
+        if let Some(app_health) = self.poll_app_health(context) {
+            self.on_app_health(app_health);
         }
         if let Some(input) = self.pending.pop_front() {
             return Poll::Ready(SimulatedAppAction::Input(input));
         }
-        if self.coming_pulses.is_none()
+        if self.coming_health_reports.is_none()
             && let Poll::Ready(report) = self.roles.poll_report(context)
         {
             return Poll::Ready(SimulatedAppAction::Input(Input::Role(report)));

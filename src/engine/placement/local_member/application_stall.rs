@@ -9,7 +9,7 @@
 //! The driver ends the tasks of a hung application as far as it can, and reports them as ended. Their successors
 //! have higher fencing tokens. If an old task wakes up, the systems that it writes to refuse its writes.
 
-use crate::engine::Pulse;
+use crate::engine::AppHealth;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::placement::local_member::LocalMember;
@@ -22,9 +22,9 @@ impl LocalMember {
         cx: &mut Context,
         members: &Members,
         system: &mut SystemTables,
-        pulse: Pulse,
+        app_health: AppHealth,
     ) {
-        if std::mem::replace(&mut self.pulse, pulse) != pulse && cx.is_ready() && !cx.is_leaving() {
+        if std::mem::replace(&mut self.app_health, app_health) != app_health && cx.is_ready() && !cx.is_leaving() {
             self.publish_member_info(cx, members, system);
         }
     }

@@ -18,7 +18,7 @@ mod flapping;
 mod rebalance_delay;
 mod signals;
 
-use crate::engine::Pulse;
+use crate::engine::AppHealth;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::placement::system_tables::{SystemTable, SystemTables};
@@ -30,7 +30,7 @@ use crate::wire;
 pub(in crate::engine) struct LocalMember {
     flapping: flapping::FlapDetector,
     /// Whether the application's runtime responds.
-    pulse: Pulse,
+    app_health: AppHealth,
     failing_disk: failing_disk::FailingDisk,
     rebalance_delay: rebalance_delay::RebalanceDelay,
     signals: signals::LoadSignalPublisher,
@@ -53,8 +53,8 @@ impl LocalMember {
             allows_rebalance: self.rebalance_delay.is_declared,
             unready: self.flapping.should_avoid_hosting_roles(),
             is_leaving: cx.is_leaving(),
-            late: self.flapping.is_responding_too_slowly() || self.pulse == Pulse::Hung,
-            stalled: self.pulse != Pulse::Turns,
+            late: self.flapping.is_responding_too_slowly() || self.app_health == AppHealth::Hung,
+            stalled: self.app_health != AppHealth::Responsive,
         };
         system.write_own_row(cx, SystemTable::Members, &[], Some(&wire::encode(&info)));
         system.invalidate_members();

@@ -16,7 +16,7 @@ use crate::wire;
 
 /// What a node has loaded from its data directory.
 #[derive(Debug, Default)]
-pub(in crate::engine) struct Past {
+pub(in crate::engine) struct RecoveredState {
     pub(in crate::engine) replicated: Restore,
     pub(in crate::engine) local: Restore,
     /// The former process of this node, which has ended.
@@ -38,7 +38,7 @@ pub(in crate::engine) struct Past {
     pub(in crate::engine) forgotten: BTreeSet<NodeId>,
 }
 
-impl Past {
+impl RecoveredState {
     pub(in crate::engine) fn add_replicated_rows(&mut self, rows: Vec<Row>) {
         for row in rows.iter().filter(|row| row.table.as_str() == DISK_LIST_TABLE) {
             let disk = row.entry.value.as_ref().and_then(|value| wire::decode(value).ok());

@@ -26,9 +26,9 @@ use crate::wire;
 
 /// The name of the owner row, in the table of members. It holds the number of members to wait for, and says that the
 /// owner has merged its own disk.
-const GATHERING_ROW_KEY: &[u8] = b"gathering";
+const BARRIER_ROW_KEY: &[u8] = b"gathering";
 
-const GATHERING_POLL_INTERVAL: Duration = Duration::from_millis(50);
+const BARRIER_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// For how long a gathering island waits to hold the rows of a running cluster that it has met. That cluster removes
 /// the old rows of the island meanwhile. Under steady writes the rows are never equal.
@@ -36,7 +36,7 @@ const MAX_ISLAND_COMPARISON_TIME: Duration = Duration::from_secs(3);
 
 /// The wait of a member for the disks of the others.
 #[derive(Debug)]
-pub(in crate::engine) struct Gathering {
+pub(in crate::engine) struct BootstrapBarrier {
     needed: usize,
     /// The other live members that gather, and since when they are these.
     peers: Vec<ReplicaId>,
@@ -45,10 +45,10 @@ pub(in crate::engine) struct Gathering {
     met_cluster_at: Option<Instant>,
 }
 
-impl Gathering {
+impl BootstrapBarrier {
     /// Opens the store. Returns the wait, if this node has founded with `min_nodes` or no member is ready.
     pub(in crate::engine) fn open_store(cx: &mut Context) -> Option<Self> {
-        let asked = cx.member_rows(GATHERING_ROW_KEY).into_iter().filter_map(|(_, row)| wire::decode(&row).ok());
+        let asked = cx.member_rows(BARRIER_ROW_KEY).into_iter().filter_map(|(_, row)| wire::decode(&row).ok());
         let needed: usize = asked.max().unwrap_or(cx.config.founding.min_nodes);
         let gathers = needed > 1 && cx.declared_members().is_empty() && !is_broken(Rule::ReadyBeforeDisksMerge);
         cx.store.hold_application(gathers);
@@ -57,7 +57,7 @@ impl Gathering {
             return None;
         }
         cx.set_member_row(PROTOCOL_FEATURES_ROW_KEY, Some(&wire::encode(&cx.config.features)));
-        cx.set_member_row(GATHERING_ROW_KEY, Some(&wire::encode(&needed)));
+        cx.set_member_row(BARRIER_ROW_KEY, Some(&wire::encode(&needed)));
         cx.timers.set(EngineTimer::Join, cx.now.instant);
         Some(Self { needed, peers: Vec::new(), since: cx.now.instant, met_cluster_at: None })
     }
@@ -65,13 +65,13 @@ impl Gathering {
     /// Takes the next step. Returns whether this node ends the wait.
     pub(in crate::engine) fn poll(&mut self, net: &mut NetContext<'_>, replication: &mut Replication) -> bool {
         let now = net.cx.now.instant;
-        net.cx.timers.set(EngineTimer::Join, now + GATHERING_POLL_INTERVAL);
+        net.cx.timers.set(EngineTimer::Join, now + BARRIER_POLL_INTERVAL);
         let is_live = |member: &ReplicaId| net.members.live_roster_peers().contains(member);
         if let Some(ready) = net.cx.declared_members().into_iter().find(is_live) {
             replication.pull_from(net, ready, RepairKind::Rosters);
             return false;
         }
-        let peers = gathering_peers(net.cx, net.members);
+        let peers = peers_at_barrier(net.cx, net.members);
         if peers != self.peers {
             self.peers = peers;
             self.since = now;
@@ -117,14 +117,14 @@ impl Gathering {
 
     /// Lets the application write.
     pub(in crate::engine) fn end(self, cx: &Context) {
-        cx.set_member_row(GATHERING_ROW_KEY, None);
+        cx.set_member_row(BARRIER_ROW_KEY, None);
         cx.store.hold_application(false);
     }
 }
 
 /// Why a gathering node is not ready.
-pub(in crate::engine) fn gathering_reason(cx: &Context, members: &Members) -> NotReady {
-    NotReady::MergesDisks { members: count_voters(cx, &gathering_peers(cx, members)) }
+pub(in crate::engine) fn bootstrap_barrier_reason(cx: &Context, members: &Members) -> NotReady {
+    NotReady::MergesDisks { members: count_voters(cx, &peers_at_barrier(cx, members)) }
 }
 
 /// Among these peers and this node.
@@ -133,7 +133,7 @@ fn count_voters(cx: &Context, peers: &[ReplicaId]) -> usize {
     members.filter(|member| !cx.features_of(**member).contains(Features::IS_NON_VOTER)).count()
 }
 
-fn gathering_peers(cx: &Context, members: &Members) -> Vec<ReplicaId> {
-    let owners = cx.member_rows(GATHERING_ROW_KEY).into_iter().map(|(owner, _)| owner);
+fn peers_at_barrier(cx: &Context, members: &Members) -> Vec<ReplicaId> {
+    let owners = cx.member_rows(BARRIER_ROW_KEY).into_iter().map(|(owner, _)| owner);
     owners.filter(|owner| members.live_roster_peers().contains(owner)).collect()
 }
