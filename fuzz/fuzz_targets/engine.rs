@@ -1,5 +1,5 @@
 //! Bytes as a script of everything that can happen to engines. Real events are time, arrivals in any order, losses,
-//! cuts, restarts, writes, wrong clocks, examinations and tasks that fail. Forged events are invented frames and
+//! cuts, restarts, writes, wrong clocks, probe reports and tasks that fail. Forged events are invented frames and
 //! reports, and streams that close twice.
 //!
 //! ```text
@@ -148,7 +148,7 @@ fn write(pair: &mut Pair, at: usize, key: u8, value: Option<&[u8]>) {
     }
 }
 
-/// The application asks for a round trip between any two replicas, or for an examination.
+/// The application asks for a round trip between any two replicas, or for a probe report.
 fn request_diagnosis(pair: &mut Pair, at: usize, is_trip: bool, script: &mut Script<'_>) {
     let byte = script.byte();
     let request = RequestId((8 + byte % 4).into());

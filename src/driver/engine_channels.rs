@@ -224,7 +224,7 @@ impl EngineChannels {
         // Most casts are dropped outside the engine.
         match &mut reply {
             Reply::Stats(stats) => stats.casts_dropped = self.messaging.dropped.total(),
-            Reply::Vitals(vitals) => vitals.stats.casts_dropped = self.messaging.dropped.total(),
+            Reply::EngineMetrics(engine_metrics) => engine_metrics.stats.casts_dropped = self.messaging.dropped.total(),
             _ => {}
         }
         self.pending_requests.reply(request, reply);

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 
-use crate::engine::Tally;
+use crate::engine::EngineCounters;
 use crate::engine::api::config::EngineConfig;
 use crate::engine::api::event::Event;
 use crate::engine::api::input::{RequestId, StreamId};
@@ -48,7 +48,7 @@ pub(in crate::engine) struct Context {
     pub(in crate::engine) outputs: VecDeque<Output>,
     pub(in crate::engine) held: held_outputs::HeldOutputs,
     pub(in crate::engine) stats: EngineStats,
-    pub(in crate::engine) tally: Tally,
+    pub(in crate::engine) counters: EngineCounters,
     pub(in crate::engine) status: StatusPublisher,
     pub(in crate::engine) coalescer: ChangeCoalescer,
     pub(in crate::engine) founding: FoundingState,
@@ -84,7 +84,7 @@ impl Context {
             outputs: VecDeque::new(),
             held: Default::default(),
             stats: EngineStats::default(),
-            tally: Tally::default(),
+            counters: EngineCounters::default(),
             status: StatusPublisher::default(),
             coalescer: ChangeCoalescer::new(),
             founding: FoundingState::new(now.instant, &config),
@@ -132,14 +132,14 @@ impl Context {
 
     /// Reports an event to the application, once the status shows its cause.
     pub(in crate::engine) fn emit_event(&mut self, event: Event) {
-        self.tally.count_event(self.now.instant, &event);
+        self.counters.count_event(self.now.instant, &event);
         self.output_after_status(Output::Event(event));
     }
 
     /// Sends a datagram, and counts it.
     pub(in crate::engine) fn transmit_datagram(&mut self, to: SocketAddr, bytes: Bytes) {
         self.stats.count_sent_datagram(&bytes);
-        self.tally.sent.add(&bytes);
+        self.counters.sent.add(&bytes);
         self.outputs.push_back(Output::Datagram { to, bytes });
     }
 

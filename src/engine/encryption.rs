@@ -141,10 +141,12 @@ impl EngineEncryptionLayer {
             Output::Event(Event::ReplicaChanged { new, .. }) => self.endpoint.rekey(new.0),
             Output::Event(event) => self.observer.record_event(self.now, event),
             Output::Reply { reply: Reply::Examined(seen), .. } => {
-                self.observer.add_to_doctor_examination(self.now, &self.endpoint, seen);
+                self.observer.add_to_doctor_probe_report(self.now, &self.endpoint, seen);
             }
             Output::Reply { reply: Reply::Stats(stats), .. } => stats.seal = self.endpoint.stats(),
-            Output::Reply { reply: Reply::Vitals(vitals), .. } => vitals.stats.seal = self.endpoint.stats(),
+            Output::Reply { reply: Reply::EngineMetrics(engine_metrics), .. } => {
+                engine_metrics.stats.seal = self.endpoint.stats()
+            }
             Output::Reply { reply: Reply::Keys(members), .. } => {
                 for member in members {
                     member.keys = self.endpoint.peer_key_ids_at_address(member.address).to_vec();

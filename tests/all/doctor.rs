@@ -1,4 +1,4 @@
-//! The doctor in simulated clusters and on loopback. Examinations that take seconds are in
+//! The doctor in simulated clusters and on loopback. Probe reports that take seconds are in
 //! `tests/realtime/doctor.rs`, and firewalls in `tests/hosts/doctor.rs`.
 
 use std::time::Duration;
@@ -166,7 +166,7 @@ async fn a_refusal_of_kubernetes_and_a_missing_token_are_found_at_once() {
 }
 
 #[test]
-fn a_path_that_opens_during_the_examination_is_not_reported_as_blocked() {
+fn a_path_that_opens_during_the_probe_report_is_not_reported_as_blocked() {
     TestCluster::run_seeds(sample(0..4), |cluster| async move {
         let [larry, ..] = three(&cluster, cluster.seed() % 2 == 1).await;
         let add = |rule: NetworkRule| {

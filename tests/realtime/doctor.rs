@@ -1,4 +1,4 @@
-//! The doctor on loopback, where an examination takes seconds.
+//! The doctor on loopback, where a probe report takes seconds.
 
 use unisono::config::{DiscoveryConfig, DiscoveryKind};
 use unisono::doctor::Check;

@@ -175,8 +175,9 @@ impl Cluster {
     /// Takes the snapshot of an export.
     pub(crate) async fn begin_export(&self, tables: &[&str]) -> Result<Export, ExportError> {
         let context = &self.node.context;
-        let name = |reply| if let Reply::Vitals(vitals) = reply { Some(vitals.cluster) } else { None };
-        let asked = self.query_engine(Duration::MAX, |request| Command::Vitals { request }, name).await;
+        let name =
+            |reply| if let Reply::EngineMetrics(engine_metrics) = reply { Some(engine_metrics.cluster) } else { None };
+        let asked = self.query_engine(Duration::MAX, |request| Command::EngineMetrics { request }, name).await;
         let cluster = asked.map_err(|_| ExportError::Gone(context.node_end_reason()))?;
         if !context.store.is_ready() {
             return Err(ExportError::NotReady);

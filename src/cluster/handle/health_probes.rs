@@ -41,8 +41,10 @@ impl Cluster {
 
     /// The measurements of the engine; `None` if it does not answer.
     #[cfg(feature = "metrics-data")]
-    pub(crate) async fn engine_metrics(&self) -> Option<Box<crate::engine::Vitals>> {
-        let vitals = |reply| if let crate::engine::Reply::Vitals(vitals) = reply { Some(vitals) } else { None };
-        self.query_engine(ENGINE_REPLY_TIMEOUT, |request| Command::Vitals { request }, vitals).await.ok()
+    pub(crate) async fn engine_metrics(&self) -> Option<Box<crate::engine::EngineMetrics>> {
+        let engine_metrics = |reply| {
+            if let crate::engine::Reply::EngineMetrics(engine_metrics) = reply { Some(engine_metrics) } else { None }
+        };
+        self.query_engine(ENGINE_REPLY_TIMEOUT, |request| Command::EngineMetrics { request }, engine_metrics).await.ok()
     }
 }

@@ -263,7 +263,8 @@ pub enum Command {
         request: RequestId,
     },
     /// Return the measurements of this node.
-    Vitals {
+    #[serde(rename = "Vitals")]
+    EngineMetrics {
         /// The number that the reply carries.
         request: RequestId,
     },

@@ -198,10 +198,10 @@ pub enum Reply {
     Keys(Vec<crate::engine::MemberKeys>),
     /// The measurements.
     #[doc(hidden)]
-    Vitals(Box<crate::engine::Vitals>),
+    EngineMetrics(Box<crate::engine::EngineMetrics>),
     /// What the probes have shown. The encryption layer adds what it has seen.
     #[doc(hidden)]
-    Examined(Box<crate::engine::Examination>),
+    Examined(Box<crate::engine::ProbeReport>),
     /// The shortest round trip; `None` if none was reported in time.
     RoundTrip(Option<Duration>),
     /// What became of the rows of a backup.

@@ -36,7 +36,9 @@ impl Engine {
                     &role,
                 );
             }
-            Command::Vitals { request } => self.cx.reply_after_status(request, Reply::Vitals(Box::new(self.vitals()))),
+            Command::EngineMetrics { request } => {
+                self.cx.reply_after_status(request, Reply::EngineMetrics(Box::new(self.engine_metrics())))
+            }
             Command::Problems { request } => self.cx.reply_after_status(request, Reply::Problems(self.problems())),
             Command::PendingRollbacks { request } => {
                 let pending = self.registry.pending_rollbacks(

@@ -22,7 +22,7 @@ impl Engine {
             self.cx.stats.malformed += 1;
             return true;
         };
-        self.cx.tally.received.add(bytes);
+        self.cx.counters.received.add(bytes);
         self.transport.budget.begin_inbound_datagram(from, bytes.len());
         if !self.transport.can_read_version(front) {
             if self.transport.on_unsupported_version_datagram(&mut self.cx, &self.members, from, front) {

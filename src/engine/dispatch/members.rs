@@ -88,7 +88,7 @@ impl Engine {
                 self.cx.emit_event(Event::Suspected { node: identity.node, replica: identity.replica });
             }
             MemberChange::Refuted(identity) => {
-                self.cx.tally.refuted += 1;
+                self.cx.counters.refuted += 1;
                 self.members.watchers.on_suspicion_refuted(self.cx.now.instant, identity.replica);
             }
             MemberChange::Down { identity, reported_by: told_by } => {

@@ -58,7 +58,7 @@ impl Engine {
     }
 
     pub(in crate::engine) fn on_connect_failed(&mut self, stream: StreamId, refused: bool) {
-        self.cx.tally.streams_failed += 1;
+        self.cx.counters.streams_failed += 1;
         if let Some(state) = self.streams.open.remove(&stream) {
             self.on_stream_lost(stream, &state, refused, None);
         }

@@ -9,7 +9,7 @@ use super::probe_io::{DOCTOR_PROBE_ROUND_INTERVAL, DoctorIo, ReceivedDoctorMessa
 use super::recent_map::{BoundedExpiringMap, DOCTOR_PEER_PRESENCE_TTL};
 use super::responder::DoctorProbeResponder;
 use super::round_trips::DoctorRoundTripMeter;
-use crate::engine::api::examination::ExaminedAddressOrigin;
+use crate::engine::api::probe_report::ExaminedAddressOrigin;
 use crate::engine::protocol::probe::{DoctorMessage, DoctorProbeResponse, StreamConnectResult};
 use crate::engine::transport::stream_table::StreamPhase;
 use crate::engine::{Command, Input, Reply, RequestId, StreamId};
@@ -25,7 +25,7 @@ pub(in crate::engine) struct NetworkDoctor {
     pub(in crate::engine) join_checks: JoinChecks,
     /// The addresses that were found lately, and at which no member lives.
     candidate_addresses: BoundedExpiringMap<SocketAddr, ExaminedAddressOrigin>,
-    /// All requests share one examination.
+    /// All requests share one probe report.
     requests: BTreeSet<RequestId>,
     examiner: Option<DoctorPathProber>,
     responder: DoctorProbeResponder,
@@ -118,7 +118,7 @@ impl NetworkDoctor {
     fn on_address_found(&mut self, io: &mut DoctorIo<'_>, address: SocketAddr, lead: ExaminedAddressOrigin) {
         let there = io.members.swim.member_at_address(address);
         if there.is_none_or(|(process, _)| !io.members.live_roster_peers().contains(&process.replica)) {
-            // The sender of a beacon may have ended when the next examination begins.
+            // The sender of a beacon may have ended when the next probe report begins.
             self.candidate_addresses.insert(
                 io.cx.now.instant,
                 address,

@@ -1,4 +1,4 @@
-//! One examination: rounds of probes to each address, until all have passed or the time is over.
+//! One probe report: rounds of probes to each address, until all have passed or the time is over.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -9,7 +9,7 @@ use rand::seq::SliceRandom;
 
 use super::probe_io::{DOCTOR_PROBE_TIMEOUT, DoctorIo, MIN_DOCTOR_PROBE_BYTES, ReceivedDoctorMessage};
 use crate::engine::StreamId;
-use crate::engine::api::examination::{Examination, ExaminedAddressOrigin, NetworkPathProbeResults};
+use crate::engine::api::probe_report::{ExaminedAddressOrigin, NetworkPathProbeResults, ProbeReport};
 use crate::engine::protocol::probe::{DoctorMessage, DoctorProbeRequest, DoctorProbeResponse, StreamConnectResult};
 use crate::membership::SwimState;
 use crate::time::Instant;
@@ -26,7 +26,7 @@ const MAX_DOCTOR_UNVERIFIED_ADDRESSES: usize = 16;
 const MAX_PINGS_PER_UNVERIFIED_ADDRESS: u32 = 2;
 
 /// Minimum duration, in which other processes can answer beacons.
-const MIN_DOCTOR_EXAMINATION_DURATION: Duration = Duration::from_millis(500);
+const MIN_DOCTOR_PROBE_REPORT_DURATION: Duration = Duration::from_millis(500);
 
 /// No address is added later than this after the start, because a stream needs 2 s to time out.
 const DOCTOR_NEW_ADDRESS_CUTOFF: Duration = Duration::from_millis(1_800);
@@ -87,7 +87,7 @@ impl DoctorPathProber {
         examiner
     }
 
-    /// Adds an address to the examination, unless [`DOCTOR_NEW_ADDRESS_CUTOFF`] has passed or the limits are reached.
+    /// Adds an address to the probe report, unless [`DOCTOR_NEW_ADDRESS_CUTOFF`] has passed or the limits are reached.
     pub(super) fn add_address(&mut self, io: &mut DoctorIo<'_>, to: SocketAddr, lead: ExaminedAddressOrigin) {
         let has_room = self.paths.len() < MAX_DOCTOR_PROBED_ADDRESSES
             && io.cx.now.instant.since(self.began) <= DOCTOR_NEW_ADDRESS_CUTOFF;
@@ -119,17 +119,17 @@ impl DoctorPathProber {
         }
     }
 
-    /// Whether the examination is over. With `listens`, it takes the whole time.
+    /// Whether the probe report is over. With `listens`, it takes the whole time.
     pub(super) fn is_complete(&self, now: Instant, listens: bool) -> bool {
         let all_done = !listens && self.paths.values().all(|path| path.is_done(self.beacons));
-        now.since(self.began) >= if all_done { MIN_DOCTOR_EXAMINATION_DURATION } else { DOCTOR_PROBE_TIMEOUT }
+        now.since(self.began) >= if all_done { MIN_DOCTOR_PROBE_REPORT_DURATION } else { DOCTOR_PROBE_TIMEOUT }
     }
 
-    pub(super) fn finish(self, io: &mut DoctorIo<'_>) -> Examination {
+    pub(super) fn finish(self, io: &mut DoctorIo<'_>) -> ProbeReport {
         self.streams.into_keys().for_each(|stream| io.close_stream(stream));
         let paths = self.paths.into_iter().map(|(address, path)| (address, path.observations)).collect();
         let probe_timeout = io.cx.config.timing.membership.probe_timeout;
-        Examination { paths, skipped: self.skipped, probe_timeout, refusals: Vec::new() }
+        ProbeReport { paths, skipped: self.skipped, probe_timeout, refusals: Vec::new() }
     }
 
     pub(super) fn probe_all(&mut self, io: &mut DoctorIo<'_>) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::probe_io::{DOCTOR_PROBE_TIMEOUT, DoctorIo, MIN_DOCTOR_PROBE_BYTES, ReceivedDoctorMessage};
 use super::recent_map::BoundedExpiringMap;
 use crate::engine::StreamId;
-use crate::engine::api::examination::NetworkPathProbeResults;
+use crate::engine::api::probe_report::NetworkPathProbeResults;
 use crate::engine::protocol::probe::{DoctorMessage, DoctorProbeRequest, DoctorProbeResponse, StreamConnectResult};
 use crate::time::Instant;
 use crate::util::sorted_map::SortedMap;

@@ -1,4 +1,4 @@
-//! What the encryption layer adds to an examination, because the engine does not see it or does not keep it.
+//! What the encryption layer adds to a probe report, because the engine does not see it or does not keep it.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::probe_io::DOCTOR_PROBE_TIMEOUT;
 use super::recent_map::{BoundedExpiringMap, DOCTOR_PEER_PRESENCE_TTL};
 use crate::encryption::{self, SealEndpoint};
-use crate::engine::api::examination::Examination;
+use crate::engine::api::probe_report::ProbeReport;
 use crate::engine::{Command, Event, Input};
 use crate::time::Instant;
 use crate::wire;
@@ -16,20 +16,20 @@ const DOCTOR_NAME_CONFLICT_REPORT_TTL: Duration = Duration::from_secs(600);
 
 #[derive(Clone, Debug, Default)]
 pub(in crate::engine) struct SealDiagnosticsCollector {
-    /// The sources of handshakes during an examination. If one direction is blocked, only handshakes arrive in the
+    /// The sources of handshakes during a probe report. If one direction is blocked, only handshakes arrive in the
     /// other.
     handshake_sources: BoundedExpiringMap<SocketAddr, ()>,
-    /// When an examination was last asked for.
-    examination_requested_at: Option<Instant>,
+    /// When a probe report was last asked for.
+    probe_report_requested_at: Option<Instant>,
     key_events: BoundedExpiringMap<(SocketAddr, bool), Event>,
     name_events: BoundedExpiringMap<SocketAddr, Event>,
 }
 
 impl SealDiagnosticsCollector {
     pub(in crate::engine) fn record_input(&mut self, now: Instant, input: &Input) {
-        let examines = self.examination_requested_at.is_some_and(|asked| now.since(asked) <= DOCTOR_PROBE_TIMEOUT);
+        let examines = self.probe_report_requested_at.is_some_and(|asked| now.since(asked) <= DOCTOR_PROBE_TIMEOUT);
         match input {
-            Input::Command(Command::Examine { .. }) => self.examination_requested_at = Some(now),
+            Input::Command(Command::Examine { .. }) => self.probe_report_requested_at = Some(now),
             Input::Datagram { from, bytes }
                 if examines && wire::datagram_kind(bytes) == Ok(encryption::kind::HANDSHAKE) =>
             {
@@ -48,20 +48,20 @@ impl SealDiagnosticsCollector {
         }
     }
 
-    pub(in crate::engine) fn add_to_doctor_examination(
+    pub(in crate::engine) fn add_to_doctor_probe_report(
         &self,
         now: Instant,
         endpoint: &SealEndpoint,
-        examination: &mut Examination,
+        probe_report: &mut ProbeReport,
     ) {
-        for (address, seen) in &mut examination.paths {
+        for (address, seen) in &mut probe_report.paths {
             seen.greeted = self.handshake_sources.get_if_newer_than(now, DOCTOR_PROBE_TIMEOUT, *address).is_some();
             seen.sealed = !endpoint.peer_key_ids_at_address(*address).is_empty();
         }
-        examination
+        probe_report
             .refusals
             .extend(self.key_events.iter_newer_than(now, DOCTOR_PEER_PRESENCE_TTL).map(|(_, event)| event.clone()));
-        examination.refusals.extend(
+        probe_report.refusals.extend(
             self.name_events.iter_newer_than(now, DOCTOR_NAME_CONFLICT_REPORT_TTL).map(|(_, event)| event.clone()),
         );
     }

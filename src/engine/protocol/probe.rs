@@ -29,7 +29,7 @@ pub(in crate::engine) enum DoctorMessage {
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub(in crate::engine) struct DoctorProbeRequest {
-    /// Random, and the same for all questions of one examination to one address.
+    /// Random, and the same for all questions of one probe report to one address.
     pub(in crate::engine) number: u64,
     pub(in crate::engine) sent: Instant,
     /// The name and the advertised address of the sender.

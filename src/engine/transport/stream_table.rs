@@ -199,7 +199,7 @@ impl StreamTable {
     }
 
     pub(in crate::engine) fn on_accepted(&mut self, cx: &mut Context, stream: StreamId, from: SocketAddr) {
-        cx.tally.streams_accepted += 1;
+        cx.counters.streams_accepted += 1;
         self.open.insert(stream, Stream::new(cx.now.instant, from, false, StreamPhase::AwaitingHello));
     }
 
@@ -210,7 +210,7 @@ impl StreamTable {
         transport: &Transport,
         stream: StreamId,
     ) {
-        cx.tally.streams_connected += 1;
+        cx.counters.streams_connected += 1;
         let hello = Hello {
             common_versions: transport.common_versions(members),
             cluster: cx.config.cluster.clone(),

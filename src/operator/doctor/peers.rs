@@ -9,7 +9,7 @@ use super::network_paths::{DoctorLocalNode, NetworkPathEndpoint, diagnose_networ
 use crate::configuration::Preset;
 use crate::encryption::KeyId;
 use crate::engine::{
-    Event, Examination, ExaminedAddressOrigin, JoinObstacle, NetworkPathProbeResults, StreamConnectResult,
+    Event, ExaminedAddressOrigin, JoinObstacle, NetworkPathProbeResults, ProbeReport, StreamConnectResult,
 };
 use crate::id::NodeId;
 use crate::time::MAX_CLOCK_DRIFT;
@@ -20,21 +20,21 @@ const MAX_NAMED_ROUND_TRIPS: usize = 3;
 
 type ObservedPath<'a> = (NetworkPathEndpoint<'a>, &'a NetworkPathProbeResults);
 
-pub(crate) fn diagnose_peers(own: &DoctorLocalNode, examination: &Examination) -> Vec<Finding> {
+pub(crate) fn diagnose_peers(own: &DoctorLocalNode, probe_report: &ProbeReport) -> Vec<Finding> {
     let paths =
-        examination.paths.iter().map(|(address, seen)| (NetworkPathEndpoint(seen.node.as_ref(), *address), seen));
+        probe_report.paths.iter().map(|(address, seen)| (NetworkPathEndpoint(seen.node.as_ref(), *address), seen));
     let (mut answered, others): (Vec<ObservedPath<'_>>, Vec<_>) = paths.partition(|(_, seen)| seen.replica.is_some());
-    let mut findings = diagnose_duplicate_names(own, &answered, examination);
+    let mut findings = diagnose_duplicate_names(own, &answered, probe_report);
     for (there, _) in answered.iter().filter(|(_, seen)| seen.has_same_address) {
         let why = JoinObstacle::SameAddress { advertised: own.address };
         let event = Event::CannotJoin { address: there.1, why };
         findings.push(Check::Advertise.finding_from_event(Severity::Error, &event).about_peers([there.1]));
     }
     answered.retain(|(_, seen)| !seen.is_alias);
-    let mut refused = diagnose_key_mismatches(own, examination, &mut findings);
+    let mut refused = diagnose_key_mismatches(own, probe_report, &mut findings);
     // A process whose name is taken ends, so its silence is no second problem.
     let name_holder = |event: &Event| if let Event::NameTaken { address, .. } = event { Some(*address) } else { None };
-    refused.extend(examination.refusals.iter().filter_map(name_holder));
+    refused.extend(probe_report.refusals.iter().filter_map(name_holder));
     for (there, seen) in others.into_iter().filter(|(there, _)| !refused.contains(&there.1)) {
         let finding = if seen.is_foreign {
             Some(foreign_cluster_finding(own, there, seen))
@@ -45,7 +45,7 @@ pub(crate) fn diagnose_peers(own: &DoctorLocalNode, examination: &Examination) -
     }
     findings.extend(answered.iter().flat_map(|(there, seen)| diagnose_network_path(own, *there, seen)));
     findings.extend(diagnose_clock_skew(&answered));
-    findings.extend(diagnose_round_trips(examination.probe_timeout, &answered));
+    findings.extend(diagnose_round_trips(probe_report.probe_timeout, &answered));
     findings.extend(diagnose_broadcast(own, &answered));
     // One node on loopback is the usual first step, and needs no remark.
     if findings.is_empty() && answered.is_empty() && own.broadcasts && !own.address.ip().is_loopback() {
@@ -57,8 +57,8 @@ pub(crate) fn diagnose_peers(own: &DoctorLocalNode, examination: &Examination) -
             remedy,
         ));
     }
-    if examination.skipped > 0 {
-        let problem = format!("{} members were not examined", examination.skipped);
+    if probe_report.skipped > 0 {
+        let problem = format!("{} members were not examined", probe_report.skipped);
         findings.push(Check::Incomplete.finding(
             Severity::Note,
             problem,
@@ -76,7 +76,7 @@ pub(crate) fn duplicate_name_finding(node: &NodeId, one: SocketAddr, other: Sock
 fn diagnose_duplicate_names(
     own: &DoctorLocalNode,
     answered: &[ObservedPath<'_>],
-    examination: &Examination,
+    probe_report: &ProbeReport,
 ) -> Vec<Finding> {
     let mut holders = BTreeMap::from([(&own.node, (Some(own.replica), own.address))]);
     let (mut findings, mut told) = (Vec::new(), BTreeSet::new());
@@ -88,7 +88,7 @@ fn diagnose_duplicate_names(
         }
         told.insert(address);
     }
-    for event in &examination.refusals {
+    for event in &probe_report.refusals {
         if let Event::NameTaken { node, address, .. } = event
             && !told.contains(address)
         {
@@ -106,13 +106,13 @@ fn diagnose_duplicate_names(
 /// Adds a finding for each address without a common key, unless it has answered since. Returns these addresses.
 fn diagnose_key_mismatches(
     own: &DoctorLocalNode,
-    examination: &Examination,
+    probe_report: &ProbeReport,
     findings: &mut Vec<Finding>,
 ) -> BTreeSet<SocketAddr> {
     let mut refused = BTreeSet::new();
-    for event in &examination.refusals {
+    for event in &probe_report.refusals {
         let (Event::NotAuthentic { address, .. } | Event::KeyRefused { address, .. }) = event else { continue };
-        let seen = examination.paths.get(address);
+        let seen = probe_report.paths.get(address);
         if seen.is_none_or(|seen| seen.replica.is_none()) && refused.insert(*address) {
             let is_wanted = seen.is_some_and(|seen| seen.lead > ExaminedAddressOrigin::ReportedByPeer);
             let severity = if is_wanted { Severity::Error } else { Severity::Warning };

@@ -134,9 +134,9 @@ impl Cluster {
     async fn diagnose_network(&self) -> Option<Vec<Finding>> {
         let strategies = self.discovery();
         let beacons = strategies.iter().any(doctor::is_broadcast_strategy);
-        let answer = |reply| if let Reply::Examined(examination) = reply { Some(examination) } else { None };
+        let answer = |reply| if let Reply::Examined(probe_report) = reply { Some(probe_report) } else { None };
         let asked = self.query_engine(Duration::MAX, |request| Command::Examine { request, beacons }, answer);
-        let examination = send_doctor_beacons_during(&self.node.discovery_tasks, asked).await.ok()?;
+        let probe_report = send_doctor_beacons_during(&self.node.discovery_tasks, asked).await.ok()?;
         let members = self.keyring().members().await.ok()?;
         let keys = self.node.keys.borrow().clone();
         let own = DoctorLocalNode {
@@ -149,7 +149,7 @@ impl Cluster {
             has_lookups: !strategies.iter().all(doctor::is_broadcast_strategy),
             scans_local_ports: strategies.iter().any(|strategy| strategy.name == "local"),
         };
-        Some([doctor::diagnose_peers(&own, &examination), doctor::diagnose_encryption(&keys, &members)].concat())
+        Some([doctor::diagnose_peers(&own, &probe_report), doctor::diagnose_encryption(&keys, &members)].concat())
     }
 
     #[cfg(feature = "clouds")]
@@ -162,12 +162,15 @@ impl Cluster {
     }
 }
 
-/// Sends beacons of the doctor while an examination is awaited.
-pub(super) async fn send_doctor_beacons_during<T>(finders: &DiscoveryTasks, examination: impl Future<Output = T>) -> T {
-    let mut examination = std::pin::pin!(examination);
+/// Sends beacons of the doctor while a probe report is awaited.
+pub(super) async fn send_doctor_beacons_during<T>(
+    finders: &DiscoveryTasks,
+    probe_report: impl Future<Output = T>,
+) -> T {
+    let mut probe_report = std::pin::pin!(probe_report);
     loop {
         finders.send_doctor_beacon();
-        if let Ok(result) = tokio::time::timeout(Duration::from_millis(200), &mut examination).await {
+        if let Ok(result) = tokio::time::timeout(Duration::from_millis(200), &mut probe_report).await {
             return result;
         }
     }

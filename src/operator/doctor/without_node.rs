@@ -10,7 +10,7 @@ use crate::configuration::{Config, ConfigError, Settings};
 use crate::discovery::StrategyStatus;
 use crate::driver::{self, BindError, Clock, Driver, DriverConfig};
 use crate::encryption::KeySet;
-use crate::engine::{Command, DoctorOnlyEngine, Engine, Examination, Reply};
+use crate::engine::{Command, DoctorOnlyEngine, Engine, ProbeReport, Reply};
 use crate::membership::Identity;
 use crate::operator::doctor;
 use crate::operator::doctor::running_node::send_doctor_beacons_during;
@@ -52,9 +52,9 @@ impl Config {
             Err(error) => return vec![start_error_to_doctor_finding(&error)],
         };
         let mut findings = match examine(&driver, own.broadcasts).await {
-            Some(examination) => {
-                let mut findings = doctor::diagnose_peers(&own, &examination);
-                if findings.is_empty() && examination.paths.values().all(|seen| seen.replica.is_none()) {
+            Some(probe_report) => {
+                let mut findings = doctor::diagnose_peers(&own, &probe_report);
+                if findings.is_empty() && probe_report.paths.values().all(|seen| seen.replica.is_none()) {
                     let problem = "no other node was found within 4 s, so no network path was checked";
                     findings.push(Check::Incomplete.finding(Severity::Note, problem, "add a running node to `peers`"));
                 }
@@ -84,8 +84,8 @@ impl Config {
         let (driver, ..) = config.start_probe_only_node().await?;
         let began = tokio::time::Instant::now();
         let mut found = Vec::new();
-        while let Some(examination) = examine(&driver, true).await {
-            let answered = examination.paths.iter().filter(|(_, seen)| seen.replica.is_some() && !seen.is_alias);
+        while let Some(probe_report) = examine(&driver, true).await {
+            let answered = probe_report.paths.iter().filter(|(_, seen)| seen.replica.is_some() && !seen.is_alias);
             found.extend(answered.map(|(address, _)| *address));
             if !found.is_empty() || began.elapsed() >= span {
                 break;
@@ -167,11 +167,11 @@ fn check_writable(directory: &Path) -> io::Result<()> {
     fs::remove_dir(&probe)
 }
 
-async fn examine(driver: &Driver, beacons: bool) -> Option<Box<Examination>> {
+async fn examine(driver: &Driver, beacons: bool) -> Option<Box<ProbeReport>> {
     let commander = driver.command_sender();
     let asked = async { commander.request(|request| Command::Examine { request, beacons }).await.ok()?.next().await };
     let reply = send_doctor_beacons_during(&driver.discovery_tasks(), asked).await?;
-    if let Reply::Examined(examination) = reply { Some(examination) } else { None }
+    if let Reply::Examined(probe_report) = reply { Some(probe_report) } else { None }
 }
 
 fn start_error_to_doctor_finding(error: &StartError) -> Finding {

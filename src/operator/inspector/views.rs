@@ -11,7 +11,7 @@ use super::state::{InspectorApiError, InspectorState};
 use crate::cluster::table::{JsonTable, split_table_name_and_crdt_suffix};
 use crate::discovery::StrategyStatus;
 use crate::driver::Ended;
-use crate::engine::{Event, Liveness, Member, MemberKeys, Phase, RoleHost, RoleStatus, Status, Vitals};
+use crate::engine::{EngineMetrics, Event, Liveness, Member, MemberKeys, Phase, RoleHost, RoleStatus, Status};
 use crate::membership::DownCause;
 use crate::persistence::StorageStatus;
 use crate::recording::Recording;
@@ -27,24 +27,25 @@ impl InspectorState {
     /// All that the page shows at once. If the node does not answer, this is its last state.
     pub(super) async fn state_json(&self) -> Value {
         let (cluster, keyring) = (&self.cluster, self.cluster.keyring());
-        let vitals = cluster.engine_metrics().await;
-        let keys = if vitals.is_some() { keyring.members().await.unwrap_or_default() } else { Vec::new() };
-        let (status, vitals) = (cluster.status(), vitals.as_deref());
-        let members: Vec<_> = status.members.iter().map(|it| self.member_json(&status, it, vitals, &keys)).collect();
+        let engine_metrics = cluster.engine_metrics().await;
+        let keys = if engine_metrics.is_some() { keyring.members().await.unwrap_or_default() } else { Vec::new() };
+        let (status, engine_metrics) = (cluster.status(), engine_metrics.as_deref());
+        let members: Vec<_> =
+            status.members.iter().map(|it| self.member_json(&status, it, engine_metrics, &keys)).collect();
         let moves = self.history.lock().ignore_poison().moves.recent.clone();
         // At the end of a leave, the event loop closes its sockets and takes no more requests.
-        let is_closing = vitals.is_none() && status.phase == Phase::Left;
+        let is_closing = engine_metrics.is_none() && status.phase == Phase::Left;
         let ended = cluster.ended().or(is_closing.then_some(Ended::Left)).map(|why| why.to_string());
         let mut state = json!({
             "at_ms": cluster.node.context.wall_ms(),
-            "cluster": vitals.map(|vitals| &vitals.cluster),
+            "cluster": engine_metrics.map(|engine_metrics| &engine_metrics.cluster),
             "node": status.node,
             "version": env!("CARGO_PKG_VERSION"),
             "phase": status.phase,
-            "ended": ended.or_else(|| vitals.is_none().then(|| "its event loop is not responding".to_owned())),
-            "agreed": status.agreed && vitals.is_some(),
-            "blocker": vitals.and_then(|vitals| vitals.blocker.as_ref()).map(ToString::to_string),
-            "health": vitals.map(|vitals| vitals.probes.health),
+            "ended": ended.or_else(|| engine_metrics.is_none().then(|| "its event loop is not responding".to_owned())),
+            "agreed": status.agreed && engine_metrics.is_some(),
+            "blocker": engine_metrics.and_then(|engine_metrics| engine_metrics.blocker.as_ref()).map(ToString::to_string),
+            "health": engine_metrics.map(|engine_metrics| engine_metrics.probes.health),
             "keys": keyring.ids(),
             "key_mode": keyring.mode(),
             "shows_rows": self.options.shows_rows,
@@ -64,8 +65,17 @@ impl InspectorState {
         state
     }
 
-    fn member_json(&self, status: &Status, member: &Member, vitals: Option<&Vitals>, keys: &[MemberKeys]) -> Value {
-        let measured = vitals.and_then(|vitals| vitals.members.get(&member.replica)).cloned().unwrap_or_default();
+    fn member_json(
+        &self,
+        status: &Status,
+        member: &Member,
+        engine_metrics: Option<&EngineMetrics>,
+        keys: &[MemberKeys],
+    ) -> Value {
+        let measured = engine_metrics
+            .and_then(|engine_metrics| engine_metrics.members.get(&member.replica))
+            .cloned()
+            .unwrap_or_default();
         let keys = keys.iter().find(|keys| keys.address == member.address);
         json!({
             "node": member.node,

@@ -7,7 +7,7 @@ use super::data::{Metrics, Sample};
 use crate::cluster::handle::{Cluster, OperateError};
 use crate::cluster::table::split_table_name_and_crdt_suffix;
 use crate::driver::DriverCounters;
-use crate::engine::{DatagramCounts, EngineStats, Liveness, Phase, Status, Tally, Vitals};
+use crate::engine::{DatagramCounts, EngineCounters, EngineMetrics, EngineStats, Liveness, Phase, Status};
 use crate::persistence::StorageStatus;
 use crate::roles::ShardName;
 use crate::util::sync::IgnorePoison as _;
@@ -28,25 +28,25 @@ impl Cluster {
     ///
     /// [`OperateError::Gone`], or [`OperateError::NoAnswer`] if the event loop does not answer within 5 s.
     pub async fn metrics(&self) -> Result<Metrics, OperateError> {
-        let vitals = self
+        let engine_metrics = self
             .engine_metrics()
             .await
             .ok_or_else(|| self.ended().map_or(OperateError::NoAnswer, OperateError::Gone))?;
         let (mut all, status) = (Metrics::default(), self.status());
-        all.add_member_metrics(&status, &vitals);
-        all.add_role_metrics(&status, &vitals.tally);
+        all.add_member_metrics(&status, &engine_metrics);
+        all.add_role_metrics(&status, &engine_metrics.counters);
         all.add_timer_metrics(&self.node);
         self.node
-            .with_driver_counters(|counts| all.add_traffic_metrics(&vitals, counts))
+            .with_driver_counters(|counts| all.add_traffic_metrics(&engine_metrics, counts))
             .ok_or_else(|| OperateError::Gone(self.node.context.node_end_reason()))?;
-        all.add_table_metrics(self, &vitals);
+        all.add_table_metrics(self, &engine_metrics);
         all.add_presence_metrics(self);
         self.storage().iter().for_each(|storage| all.add_storage_metrics(storage));
         all.add_entity_metrics(self);
         all.add_job_metrics(self);
         all.add_discovery_metrics(self);
         all.add_discovered_member_metrics(self);
-        all.add_call_and_load_metrics(self, &vitals.stats);
+        all.add_call_and_load_metrics(self, &engine_metrics.stats);
         all.add_topic_metrics(self);
         Ok(all)
     }
@@ -87,8 +87,8 @@ impl Metrics {
         }
     }
 
-    fn add_member_metrics(&mut self, status: &Status, vitals: &Vitals) {
-        let Vitals { tally, probes, .. } = vitals;
+    fn add_member_metrics(&mut self, status: &Status, engine_metrics: &EngineMetrics) {
+        let EngineMetrics { counters, probes, .. } = engine_metrics;
         let labels =
             vec![("version", env!("CARGO_PKG_VERSION").into()), ("protocol", MAX_PROTOCOL_VERSION.to_string().into())];
         self.push(
@@ -113,7 +113,7 @@ impl Metrics {
             "state",
             states,
         );
-        let events = Tally::MEMBER_EVENTS.into_iter().zip(tally.member_events);
+        let events = EngineCounters::MEMBER_EVENTS.into_iter().zip(counters.member_events);
         self.add_labeled_counts(
             ("unisono_member_events_total", "Membership events observed by this node."),
             "event",
@@ -128,7 +128,7 @@ impl Metrics {
         self.add_histogram(
             "unisono_convergence_seconds",
             "Time from a disagreement about members or roles until the cluster converged again.",
-            tally.convergence,
+            counters.convergence,
         );
         self.add_histogram(
             "unisono_probe_rtt_seconds",
@@ -139,13 +139,13 @@ impl Metrics {
         self.add(
             "unisono_suspicions_refuted_total",
             "Members that were suspected of having failed, but proved to be alive.",
-            tally.refuted as f64,
+            counters.refuted as f64,
         );
-        let offset = vitals.clock_offset_ms as f64 / 1e3;
+        let offset = engine_metrics.clock_offset_ms as f64 / 1e3;
         self.add("unisono_clock_offset_seconds", "This host's wall clock minus the cluster's shared clock.", offset);
     }
 
-    fn add_role_metrics(&mut self, status: &Status, tally: &Tally) {
+    fn add_role_metrics(&mut self, status: &Status, counters: &EngineCounters) {
         let metrics = [
             ("unisono_role_wanted", "Desired number of instances of the role."),
             ("unisono_role_assigned", "Instances of the role that are assigned to a node."),
@@ -165,32 +165,32 @@ impl Metrics {
         self.add(
             "unisono_role_moves_total",
             "Role instances that this node handed over to other nodes.",
-            tally.role_moves as f64,
+            counters.role_moves as f64,
         );
-        self.add("unisono_role_failures_total", "Role tasks that failed on this node.", tally.role_failures as f64);
+        self.add("unisono_role_failures_total", "Role tasks that failed on this node.", counters.role_failures as f64);
         self.add_histogram(
             "unisono_role_takeover_seconds",
             "Failover time: how long until a lost role instance was running again.",
-            tally.gaps,
+            counters.gaps,
         );
         self.add(
             "unisono_role_overlap_seconds_total",
             "Time during which a role had more running instances than desired.",
-            tally.overlap.as_secs_f64(),
+            counters.overlap.as_secs_f64(),
         );
         let help = "Time during which a role had too few instances, added when the role recovers.";
-        self.add("unisono_role_gap_seconds_total", help, tally.gaps.sum().as_secs_f64());
+        self.add("unisono_role_gap_seconds_total", help, counters.gaps.sum().as_secs_f64());
     }
 
-    fn add_traffic_metrics(&mut self, vitals: &Vitals, counts: &DriverCounters) {
-        let Vitals { tally, stats, .. } = vitals;
+    fn add_traffic_metrics(&mut self, engine_metrics: &EngineMetrics, counts: &DriverCounters) {
+        let EngineMetrics { counters, stats, .. } = engine_metrics;
         let samples = |at: usize| {
             let of = |(direction, counts): (&'static str, DatagramCounts)| {
                 DatagramCounts::KINDS.into_iter().zip(counts.0).map(move |(kind, numbers)| {
                     Sample::new(vec![("direction", direction.into()), ("kind", kind.into())], numbers[at] as f64)
                 })
             };
-            [("sent", tally.sent), ("received", tally.received)].into_iter().flat_map(of).collect()
+            [("sent", counters.sent), ("received", counters.received)].into_iter().flat_map(of).collect()
         };
         self.push(
             "unisono_datagrams_total",
@@ -204,11 +204,11 @@ impl Metrics {
         );
         let dropped = ("unisono_datagrams_dropped_total", "UDP datagrams and TCP frames that were dropped.");
         self.add_labeled_counts(dropped, "reason", dropped_traffic_counts(stats, counts));
-        self.add("unisono_streams_open", "Open TCP connections to other nodes.", vitals.streams_open as f64);
+        self.add("unisono_streams_open", "Open TCP connections to other nodes.", engine_metrics.streams_open as f64);
         let results = [
-            ("connected", tally.streams_connected),
-            ("accepted", tally.streams_accepted),
-            ("failed", tally.streams_failed),
+            ("connected", counters.streams_connected),
+            ("accepted", counters.streams_accepted),
+            ("failed", counters.streams_failed),
             (
                 "refused",
                 stats.hellos_refused
@@ -230,7 +230,7 @@ impl Metrics {
         );
     }
 
-    fn add_table_metrics(&mut self, cluster: &Cluster, vitals: &Vitals) {
+    fn add_table_metrics(&mut self, cluster: &Cluster, engine_metrics: &EngineMetrics) {
         let store = &cluster.node.context.store;
         let tables = store.all_tables();
         let rows = tables.iter().filter(|table| !table.name().is_reserved()).map(|table| {
@@ -251,13 +251,14 @@ impl Metrics {
             "Writes from other nodes that lost to a concurrent write from this node.",
             conflicts,
         );
-        let lag = vitals.members.values().map(|member| member.lag).max().unwrap_or_default().as_secs_f64();
+        let lag = engine_metrics.members.values().map(|member| member.lag).max().unwrap_or_default().as_secs_f64();
         self.add(
             "unisono_replication_lag_seconds",
             "Age of this node's oldest write that a live member has not received yet.",
             lag,
         );
-        let age = vitals.members.values().map(|member| member.difference_age).max().unwrap_or_default().as_secs_f64();
+        let age =
+            engine_metrics.members.values().map(|member| member.difference_age).max().unwrap_or_default().as_secs_f64();
         self.add(
             "unisono_table_difference_seconds",
             "Age of the oldest divergence from a live member's rows that anti-entropy has not yet repaired.",
@@ -266,7 +267,7 @@ impl Metrics {
         self.add(
             "unisono_repair_sessions_total",
             "Anti-entropy repair sessions that this node started to fetch missing rows.",
-            vitals.stats.pulls as f64,
+            engine_metrics.stats.pulls as f64,
         );
     }
 

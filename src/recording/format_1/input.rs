@@ -80,7 +80,7 @@ pub(crate) enum CommandV1 {
     Explain { request: RequestId, role: String },
     WhatIf { request: RequestId },
     Keys { request: RequestId },
-    Vitals { request: RequestId },
+    EngineMetrics { request: RequestId },
     Examine { request: RequestId, beacons: bool },
     RoundTrip { request: RequestId, from: ReplicaId, to: ReplicaId },
 }
@@ -103,7 +103,7 @@ impl From<CommandV1> for Command {
             CommandV1::Explain { request, role } => Self::Explain { request, role },
             CommandV1::WhatIf { request } => Self::WhatIf { request },
             CommandV1::Keys { request } => Self::Keys { request },
-            CommandV1::Vitals { request } => Self::Vitals { request },
+            CommandV1::EngineMetrics { request } => Self::EngineMetrics { request },
             CommandV1::Examine { request, beacons } => Self::Examine { request, beacons },
             CommandV1::RoundTrip { request, from, to } => Self::RoundTrip { request, from, to },
         }

@@ -65,10 +65,12 @@ fn a_joiner_to_a_large_cluster_opens_few_streams() {
     let mut simulation = cluster_at_rest(forwarding_node);
     drop(join(&mut simulation));
     let joiner = *simulation.nodes().last().unwrap();
-    simulation.feed_engine(joiner.0, Input::Command(Command::Vitals { request: RequestId(1) }));
-    let Some((_, Reply::Vitals(vitals))) = simulation.replies(joiner).last() else { panic!("no vitals") };
+    simulation.feed_engine(joiner.0, Input::Command(Command::EngineMetrics { request: RequestId(1) }));
+    let Some((_, Reply::EngineMetrics(engine_metrics))) = simulation.replies(joiner).last() else {
+        panic!("no engine metrics")
+    };
     // One to its contact node, three to the members that it watches, and one before it knows them all.
-    assert!(vitals.tally.streams_connected <= 5, "{}", vitals.tally.streams_connected);
+    assert!(engine_metrics.counters.streams_connected <= 5, "{}", engine_metrics.counters.streams_connected);
 }
 
 #[cfg(feature = "slow-tests")]

@@ -222,7 +222,7 @@ impl PlacementController {
             cx.status.mark_urgent();
         }
         if edge.is_some_and(|edge| edge != AgreementTransition::Converged) {
-            cx.tally.diverged.get_or_insert(cx.now.instant);
+            cx.counters.diverged.get_or_insert(cx.now.instant);
         }
         if edge == Some(AgreementTransition::Converged) {
             let view = self.input.candidates.iter().map(|candidate| candidate.node.clone()).collect();

@@ -2,11 +2,11 @@
 
 use crate::engine::protocol::message::MemberInfo;
 use crate::engine::queries::convergence_waiters::reason_node_not_ready;
-use crate::engine::{Engine, MemberVitals, Vitals};
+use crate::engine::{Engine, EngineMetrics, MemberMetrics};
 use crate::membership::Identity;
 
 impl Engine {
-    pub(in crate::engine) fn vitals(&self) -> Vitals {
+    pub(in crate::engine) fn engine_metrics(&self) -> EngineMetrics {
         let Self { cx, members, transport, replication, names, .. } = self;
         let all = members.swim.members().map(|(identity, _)| identity).chain([members.swim.identity()]);
         let blocker = if cx.is_ready() {
@@ -14,23 +14,23 @@ impl Engine {
         } else {
             Some(reason_node_not_ready(cx, members, transport, names))
         };
-        Vitals {
+        EngineMetrics {
             cluster: cx.config.cluster.clone(),
             stats: self.stats(),
-            tally: cx.tally,
+            counters: cx.counters,
             probes: members.swim.probe_stats(),
             streams_open: self.streams.open.len(),
             clock_offset_ms: replication.peers.time.lead_ms().saturating_sub(replication.peers.time.offset_ms()),
             blocker,
-            members: all.map(|identity| (identity.replica, self.member_vitals(identity))).collect(),
+            members: all.map(|identity| (identity.replica, self.member_metrics(identity))).collect(),
         }
     }
 
-    fn member_vitals(&self, &Identity { replica, address, .. }: &Identity) -> MemberVitals {
+    fn member_metrics(&self, &Identity { replica, address, .. }: &Identity) -> MemberMetrics {
         let (info, is_live) = (self.system.member_info(replica), self.members.live_roster_peers().contains(&replica));
         let peer = self.replication.peers.get(replica).filter(|_| is_live);
         let own = (replica == self.cx.own_id).then_some(self.cx.config.protocol);
-        MemberVitals {
+        MemberMetrics {
             round_trip: peer.and_then(|peer| peer.clock.round_trip()),
             clock_offset_ms: peer
                 .and_then(|peer| peer.clock.offset_ms()?.checked_sub(self.replication.peers.time.lead_ms())),

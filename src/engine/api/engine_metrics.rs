@@ -16,15 +16,14 @@ use crate::time::{Histogram, Instant};
 use crate::wire::{self, Versions};
 
 /// The measurements of an engine at one moment.
-#[doc(alias = "metrics")]
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub struct Vitals {
+pub struct EngineMetrics {
     /// The name of the cluster.
     pub cluster: String,
     /// The counters of drops and repairs.
     pub stats: EngineStats,
     /// The other counters.
-    pub tally: Tally,
+    pub counters: EngineCounters,
     /// The probes of SWIM.
     pub probes: Probes,
     /// The number of open streams.
@@ -34,12 +33,12 @@ pub struct Vitals {
     /// Why this node is not ready, or the members do not agree.
     pub blocker: Option<Blocker>,
     /// This node and all members that it knows.
-    pub members: BTreeMap<ReplicaId, MemberVitals>,
+    pub members: BTreeMap<ReplicaId, MemberMetrics>,
 }
 
 /// What this node has measured of one member.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
-pub struct MemberVitals {
+pub struct MemberMetrics {
     /// The smoothed round trip of digests.
     pub round_trip: Option<Duration>,
     /// The time that it announces minus the clock of this host, in milliseconds.
@@ -75,9 +74,8 @@ impl DatagramCounts {
 }
 
 /// Counters since the start.
-#[doc(alias = "counters")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize)]
-pub struct Tally {
+pub struct EngineCounters {
     /// Datagrams sent.
     pub sent: DatagramCounts,
     /// Datagrams received with the right sum.
@@ -106,7 +104,7 @@ pub struct Tally {
     pub(in crate::engine) diverged: Option<Instant>,
 }
 
-impl Tally {
+impl EngineCounters {
     /// The names of the events about members.
     pub const MEMBER_EVENTS: [&str; 7] = ["joined", "suspected", "down", "left", "rejoined", "stalled", "evicted"];
 

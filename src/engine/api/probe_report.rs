@@ -14,7 +14,7 @@ use crate::wire::{ENCRYPTION_OVERHEAD_BYTES, MAX_DATAGRAM_BYTES};
 /// The result of [`Command::Examine`](crate::engine::Command::Examine).
 #[doc(alias = "diagnostics")]
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct Examination {
+pub struct ProbeReport {
     pub(crate) paths: BTreeMap<SocketAddr, NetworkPathProbeResults>,
     /// How many members were left out, because there are too many.
     pub(crate) skipped: usize,
@@ -34,7 +34,7 @@ pub(crate) enum ExaminedAddressOrigin {
     ReportedByPeer,
     /// A strategy found it.
     Discovered,
-    /// A process has given it as its own during the examination.
+    /// A process has given it as its own during the probe report.
     Advertised,
     Member,
 }
