@@ -10,7 +10,7 @@ pub(in crate::engine) struct ListedDisk {
     pub(in crate::engine) node: NodeId,
     /// The process that wrote the row. If the roster knows it, the cluster has not stopped since.
     pub(in crate::engine) writer: ReplicaId,
-    pub(in crate::engine) standing: DiskStanding,
+    pub(in crate::engine) vote_status: DiskVoteStatus,
     /// Whether all members kept the list. If not, it may lack disks.
     pub(in crate::engine) is_list_complete: bool,
     /// Whether the wait of its writer was over also for what needs a majority.
@@ -19,7 +19,7 @@ pub(in crate::engine) struct ListedDisk {
 
 /// What a disk means for a majority of the list.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(in crate::engine) enum DiskStanding {
+pub(in crate::engine) enum DiskVoteStatus {
     /// It counts for a majority if it is present, and against one if it is not.
     Voter,
     /// Its node leaves or has left, so the others may go on as a smaller cluster. After a stop of all, it only counts
@@ -42,10 +42,11 @@ mod tests {
     #[test]
     fn the_stored_form_stays() {
         let node = NodeId::new("a").unwrap();
-        let standing = DiskStanding::Left;
-        let disk = ListedDisk { node, writer: ReplicaId(7), standing, is_list_complete: true, is_wait_over: false };
+        let vote_status = DiskVoteStatus::Left;
+        let disk = ListedDisk { node, writer: ReplicaId(7), vote_status, is_list_complete: true, is_wait_over: false };
         assert_eq!(crate::wire::encode(&disk), [1, b'a', 7, 1, 1, 0]);
-        let standings = [DiskStanding::Voter, DiskStanding::Left, DiskStanding::Returned, DiskStanding::NonVoter];
-        assert_eq!(crate::wire::encode(&standings), [0, 1, 2, 3]);
+        let vote_statuses =
+            [DiskVoteStatus::Voter, DiskVoteStatus::Left, DiskVoteStatus::Returned, DiskVoteStatus::NonVoter];
+        assert_eq!(crate::wire::encode(&vote_statuses), [0, 1, 2, 3]);
     }
 }

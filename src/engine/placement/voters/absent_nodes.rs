@@ -84,7 +84,7 @@ fn recently_alive<'a>(cx: &Context, members: &'a Members) -> BTreeSet<&'a NodeId
 
 impl Voters {
     pub(super) fn update_absent_nodes(&mut self, members: &Members, system: &SystemTables, view: &View) {
-        let mut counted = self.nodes_counted_beside_roster(members, system, self.disks.census.is_kept_by_view);
+        let mut counted = self.nodes_counted_beside_roster(members, system, self.disks.inventory.is_kept_by_view);
         counted.retain(|_| view.has_role_agreement());
         self.absent.counted = counted.into_iter().take(MAX_MEMBERS).cloned().collect();
     }
@@ -96,13 +96,13 @@ impl Voters {
         with_disks: bool,
     ) -> BTreeSet<&'a NodeId> {
         let evicted = system.absent_nodes().iter().filter(|node| !is_name_admitted(members, node));
-        evicted.chain(self.disks.census.nodes_counted_beside_roster().filter(|_| with_disks)).collect()
+        evicted.chain(self.disks.inventory.nodes_counted_beside_roster().filter(|_| with_disks)).collect()
     }
 
     /// The absent nodes that count, without those whose disks are missing since a stop of all.
     pub(super) fn evicted_nodes_in_quorum(&self) -> Vec<NodeId> {
-        let missing = self.disks.census.missing_nodes();
-        let is_evicted = |node: &&NodeId| self.disks.census.has_quorum() || missing.binary_search(node).is_err();
+        let missing = self.disks.inventory.missing_nodes();
+        let is_evicted = |node: &&NodeId| self.disks.inventory.has_quorum() || missing.binary_search(node).is_err();
         self.absent.counted.iter().filter(is_evicted).cloned().collect()
     }
 

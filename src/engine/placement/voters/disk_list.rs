@@ -3,7 +3,7 @@
 //! A removal removes only the row that it has seen, so lists that were made apart unite. A node that
 //! [waits](super::disk_wait) changes nothing: a second restart must wait for the same disks.
 
-use super::disk_census::{CensusEntry, Whereabouts};
+use super::disk_inventory::{DiskPresence, InventoryEntry};
 use super::disk_wait::DiskWait;
 use crate::agreement::FingerprintAgreement;
 use crate::engine::Features;
@@ -12,7 +12,7 @@ use crate::engine::members::Members;
 use crate::engine::placement::system_tables::{SystemTable, SystemTables};
 use crate::engine::placement::view::View;
 use crate::engine::placement::voters::Voters;
-use crate::engine::protocol::listed_disk::{DiskStanding, ListedDisk};
+use crate::engine::protocol::listed_disk::{DiskVoteStatus, ListedDisk};
 use crate::id::{NodeId, ReplicaId};
 use crate::sabotage::{Rule, is_broken};
 use crate::wire;
@@ -31,14 +31,14 @@ impl Voters {
             && self.list_own_disk(cx, members, system, view, agreement);
         if self.may_remove_disks(cx, system, view, agreement) {
             let has_majority = self.has_majority(cx, members, system, view);
-            let has_quorum = self.disks.census.has_quorum();
-            let is_obsolete = |entry: &CensusEntry| match entry.whereabouts {
-                Whereabouts::Present | Whereabouts::InRoster => false,
-                _ if entry.disk.standing == DiskStanding::NonVoter => true,
-                Whereabouts::Replaced => has_quorum,
-                Whereabouts::Away => {
-                    let has_left =
-                        entry.disk.standing == DiskStanding::Left || members.leavers.contains_key(&entry.disk.writer);
+            let has_quorum = self.disks.inventory.has_quorum();
+            let is_obsolete = |entry: &InventoryEntry| match entry.presence {
+                DiskPresence::Present | DiskPresence::InRoster => false,
+                _ if entry.disk.vote_status == DiskVoteStatus::NonVoter => true,
+                DiskPresence::Replaced => has_quorum,
+                DiskPresence::Away => {
+                    let has_left = entry.disk.vote_status == DiskVoteStatus::Left
+                        || members.leavers.contains_key(&entry.disk.writer);
                     let still_counts = system.absent_nodes().contains(&entry.disk.node);
                     has_quorum && entry.is_current && !still_counts && (has_left || has_majority)
                 }
@@ -52,7 +52,7 @@ impl Voters {
     /// Removes the disks whose nodes are not in the roster. Call this when a majority has lasted for `evict_after`.
     pub(super) fn unlist_absent_disks(&self, cx: &mut Context, system: &mut SystemTables) {
         if self.disks.wait == DiskWait::Over || is_broken(Rule::WaitingNodeUnlists) {
-            let absent = self.directories_where(|entry| entry.whereabouts == Whereabouts::Away);
+            let absent = self.directories_where(|entry| entry.presence == DiskPresence::Away);
             unlist(cx, system, &absent);
         }
     }
@@ -86,21 +86,21 @@ impl Voters {
         if listed.is_some_and(|disk| has_copy(disk.writer) && view.contains(disk.writer)) {
             return false;
         }
-        let has_quorum = self.disks.census.has_quorum();
-        let standing = match listed.map(|disk| disk.standing) {
-            Some(DiskStanding::Voter) if has_quorum && cx.is_leaving() => DiskStanding::Left,
+        let has_quorum = self.disks.inventory.has_quorum();
+        let vote_status = match listed.map(|disk| disk.vote_status) {
+            Some(DiskVoteStatus::Voter) if has_quorum && cx.is_leaving() => DiskVoteStatus::Left,
             // A member that has just come may have a longer list. Then it does not agree.
-            Some(_) if has_quorum && !cx.is_leaving() && agreement.is_agreed() => DiskStanding::Voter,
-            Some(DiskStanding::Left) if !self.disks.census.is_current(directory) => DiskStanding::Returned,
-            Some(standing) => standing,
+            Some(_) if has_quorum && !cx.is_leaving() && agreement.is_agreed() => DiskVoteStatus::Voter,
+            Some(DiskVoteStatus::Left) if !self.disks.inventory.is_current(directory) => DiskVoteStatus::Returned,
+            Some(vote_status) => vote_status,
             None if cx.is_leaving() => return false,
-            None if has_quorum => DiskStanding::Voter,
-            None => DiskStanding::NonVoter,
+            None if has_quorum => DiskVoteStatus::Voter,
+            None => DiskVoteStatus::NonVoter,
         };
         let node = &members.swim.identity().node;
         let is_list_complete = view.features_of_declared_members().contains(Features::DISK_LIST);
         let is_wait_over = self.disks.wait == DiskWait::Over;
-        let disk = ListedDisk { node: node.clone(), writer: cx.own_id, standing, is_list_complete, is_wait_over };
+        let disk = ListedDisk { node: node.clone(), writer: cx.own_id, vote_status, is_list_complete, is_wait_over };
         if listed == Some(&disk) || !write_disk_row(cx, system, directory, Some(&disk)) {
             return false;
         }
@@ -124,13 +124,13 @@ impl Voters {
                 && system.member_info(*member).is_some_and(|info| !info.is_leaving)
         };
         !matches!(self.disks.wait, DiskWait::Waiting(_))
-            && self.disks.census.entries.iter().any(|entry| entry.whereabouts != Whereabouts::Present)
+            && self.disks.inventory.entries.iter().any(|entry| entry.presence != DiskPresence::Present)
             && agreement.is_agreed()
             && view.members().find(keeps_list) == Some(cx.own_id)
     }
 
-    fn directories_where(&self, is_wanted: impl Fn(&CensusEntry) -> bool) -> Vec<u64> {
-        self.disks.census.entries.iter().filter(|entry| is_wanted(entry)).map(|entry| entry.directory).collect()
+    fn directories_where(&self, is_wanted: impl Fn(&InventoryEntry) -> bool) -> Vec<u64> {
+        self.disks.inventory.entries.iter().filter(|entry| is_wanted(entry)).map(|entry| entry.directory).collect()
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::disk_census::{DiskCensus, Whereabouts};
+use super::disk_inventory::{DiskInventory, DiskPresence};
 use crate::engine::HOUSEKEEPING_INTERVAL;
 use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};
@@ -35,7 +35,7 @@ pub(super) struct DiskWaitProgress {
     /// Whether a takeover has had to wait in this state.
     pub(super) has_held_takeover: bool,
     /// Until then, this node has only the rows of its contact node, and has not been an island.
-    pub(super) has_taken_census: bool,
+    pub(super) has_taken_inventory: bool,
     pub(super) wake_at: Option<Instant>,
     deadline: Option<Instant>,
     /// Each disk extends the wait once, so that a node which keeps restarting cannot hold it up.
@@ -58,7 +58,7 @@ pub(super) enum ListFetch {
 /// The input of one step.
 #[derive(Debug)]
 pub(super) struct Observation<'a> {
-    pub(super) census: &'a DiskCensus,
+    pub(super) inventory: &'a DiskInventory,
     /// The furthest stage of another member.
     pub(super) others: WaitStage,
     /// The rows of another island may arrive before its members are in the view, where a takeover would ask them.
@@ -96,13 +96,13 @@ impl DiskWait {
     pub(super) fn advance(&mut self, now: Instant, bound: Duration, seen: &Observation<'_>) -> bool {
         let before = self.with(());
         let Some(mut progress) = self.progress_mut().map(std::mem::take) else { return false };
-        let census = seen.census;
+        let inventory = seen.inventory;
         let deadline = progress.extend_for_arrivals(now + bound, seen);
         let mut stage = before;
         if progress.lists == ListFetch::ChecksOthers {
             progress.lists = ListFetch::AwaitsDisks;
         }
-        if seen.others > before && (seen.is_view_complete || !progress.has_taken_census) {
+        if seen.others > before && (seen.is_view_complete || !progress.has_taken_inventory) {
             if seen.roster_beside_non_voters.is_none() || progress.lists == ListFetch::Done {
                 stage = seen.others;
             } else {
@@ -110,16 +110,16 @@ impl DiskWait {
             }
         }
         // Members of earlier releases store no list. If they alone have brought it, their cluster has not stopped.
-        let has_no_list = census.entries.is_empty() || (!census.is_kept_by_view && progress.arrived.is_empty());
+        let has_no_list = inventory.entries.is_empty() || (!inventory.is_kept_by_view && progress.arrived.is_empty());
         let has_lists = progress.lists == ListFetch::Done || is_broken(Rule::ListsNotFetched);
-        let has_last_save = has_lists && seen.is_view_complete && !census.has_missing();
-        let stage_at_bound = if census.has_quorum() { DiskWait::Over } else { DiskWait::MajorityWaits(()) };
+        let has_last_save = has_lists && seen.is_view_complete && !inventory.has_missing();
+        let stage_at_bound = if inventory.has_quorum() { DiskWait::Over } else { DiskWait::MajorityWaits(()) };
         let mut gives_up = false;
         if has_no_list || has_last_save || is_broken(Rule::TakeoverBeforeDisks) {
             stage = DiskWait::Over;
         } else if deadline <= now && progress.lists != ListFetch::ChecksOthers && stage < stage_at_bound {
             stage = if is_broken(Rule::MajorityBoundUsedUp) { DiskWait::Over } else { stage_at_bound };
-            gives_up = progress.has_held_takeover && census.has_missing();
+            gives_up = progress.has_held_takeover && inventory.has_missing();
         }
         debug_assert!(stage >= before, "a granted term cannot be taken back");
         progress.has_held_takeover &= stage == before;
@@ -138,11 +138,11 @@ impl DiskWaitProgress {
         if self.deadline.is_none() {
             self.doubtful_members = seen.roster_beside_non_voters.clone().unwrap_or_default();
         }
-        for entry in &seen.census.entries {
+        for entry in &seen.inventory.entries {
             // Its row makes a majority, and may come before its node is in the view, where a takeover would ask it.
-            let is_joining = entry.is_current && entry.whereabouts == Whereabouts::InRoster;
+            let is_joining = entry.is_current && entry.presence == DiskPresence::InRoster;
             let arrival = (entry.directory, entry.name_holder.is_some_and(|it| self.doubtful_members.contains(&it)));
-            if (is_joining || entry.whereabouts == Whereabouts::Present) && self.arrived.insert(arrival) {
+            if (is_joining || entry.presence == DiskPresence::Present) && self.arrived.insert(arrival) {
                 self.deadline = Some(until);
             }
         }

@@ -1,37 +1,37 @@
 //! Explores all states of the wait that three disks can reach in three steps.
 
-use super::super::disk_census::CensusEntry;
+use super::super::disk_inventory::InventoryEntry;
 use super::*;
-use crate::engine::protocol::listed_disk::{DiskStanding, ListedDisk};
+use crate::engine::protocol::listed_disk::{DiskVoteStatus, ListedDisk};
 
 const BOUND: Duration = Duration::from_secs(10);
 const STAGES: [WaitStage; 3] = [DiskWait::Waiting(()), DiskWait::MajorityWaits(()), DiskWait::Over];
 
-/// Whereabouts, and whether the row is current.
-type Place = (Whereabouts, bool);
-const HERE: Place = (Whereabouts::Present, false);
-const JOINING: Place = (Whereabouts::InRoster, true);
-const MISSING: Place = (Whereabouts::Away, false);
-const PLACES: [Place; 4] = [HERE, JOINING, MISSING, (Whereabouts::Replaced, false)];
+/// Presence, and whether the row is current.
+type Place = (DiskPresence, bool);
+const HERE: Place = (DiskPresence::Present, false);
+const JOINING: Place = (DiskPresence::InRoster, true);
+const MISSING: Place = (DiskPresence::Away, false);
+const PLACES: [Place; 4] = [HERE, JOINING, MISSING, (DiskPresence::Replaced, false)];
 
-fn census(places: &[Place]) -> DiskCensus {
-    let mut census = DiskCensus { is_kept_by_view: true, ..DiskCensus::default() };
-    for (directory, (whereabouts, is_current)) in (0..).zip(places.iter().copied()) {
+fn inventory(places: &[Place]) -> DiskInventory {
+    let mut inventory = DiskInventory { is_kept_by_view: true, ..DiskInventory::default() };
+    for (directory, (presence, is_current)) in (0..).zip(places.iter().copied()) {
         let node = format!("n{directory}").parse().unwrap();
         let writer = ReplicaId(directory);
-        let standing = DiskStanding::Voter;
-        let disk = ListedDisk { node, writer, standing, is_list_complete: true, is_wait_over: false };
-        census.entries.push(CensusEntry { directory, disk, name_holder: None, whereabouts, is_current });
+        let vote_status = DiskVoteStatus::Voter;
+        let disk = ListedDisk { node, writer, vote_status, is_list_complete: true, is_wait_over: false };
+        inventory.entries.push(InventoryEntry { directory, disk, name_holder: None, presence, is_current });
     }
-    census
+    inventory
 }
 
-fn observations(census: &DiskCensus) -> Vec<Observation<'_>> {
+fn observations(inventory: &DiskInventory) -> Vec<Observation<'_>> {
     let mut all = Vec::new();
     for others in STAGES {
         for is_view_complete in [false, true] {
             for roster_beside_non_voters in [None, Some(BTreeSet::new())] {
-                all.push(Observation { census, others, is_view_complete, roster_beside_non_voters });
+                all.push(Observation { inventory, others, is_view_complete, roster_beside_non_voters });
             }
         }
     }
@@ -45,8 +45,8 @@ type State = (DiskWait, [Option<Instant>; 3]);
 fn checked_step((mut wait, mut arrivals): State, now: Instant, seen: &Observation<'_>) -> State {
     let before = wait.with(());
     let has_lists = wait.progress().unwrap().lists == ListFetch::Done;
-    let is_joiner = !wait.progress().unwrap().has_taken_census;
-    let places: Vec<_> = seen.census.entries.iter().map(|entry| (entry.whereabouts, entry.is_current)).collect();
+    let is_joiner = !wait.progress().unwrap().has_taken_inventory;
+    let places: Vec<_> = seen.inventory.entries.iter().map(|entry| (entry.presence, entry.is_current)).collect();
     for (arrival, place) in arrivals.iter_mut().zip(&places) {
         if [HERE, JOINING].contains(place) {
             arrival.get_or_insert(now);
@@ -69,7 +69,7 @@ fn checked_step((mut wait, mut arrivals): State, now: Instant, seen: &Observatio
     if let Some(progress) = wait.progress_mut() {
         assert_eq!(progress.lists == ListFetch::ChecksOthers, awaits_answers);
         assert_eq!(progress.wake_at.take().is_some_and(|at| now < at && at <= deadline), now < deadline);
-        progress.has_taken_census |= !awaits_answers;
+        progress.has_taken_inventory |= !awaits_answers;
     }
     (wait, arrivals)
 }
@@ -77,8 +77,8 @@ fn checked_step((mut wait, mut arrivals): State, now: Instant, seen: &Observatio
 #[test]
 fn each_step_has_a_reason_and_each_reason_a_step() {
     let pairs = PLACES.into_iter().flat_map(|second| PLACES.map(|third| [HERE, second, third]));
-    let censuses: Vec<_> = pairs.map(|places| census(&places)).collect();
-    let inputs: Vec<_> = censuses.iter().flat_map(observations).collect();
+    let inventories: Vec<_> = pairs.map(|places| inventory(&places)).collect();
+    let inputs: Vec<_> = inventories.iter().flat_map(observations).collect();
     let mut states = BTreeSet::from([State::default()]);
     for seconds in [0, 10, 15] {
         let now = Instant::ZERO + Duration::from_secs(seconds);
@@ -96,14 +96,16 @@ fn each_step_has_a_reason_and_each_reason_a_step() {
 
 #[test]
 fn two_sides_never_both_have_a_quorum_of_disks() {
-    let standings = [DiskStanding::Voter, DiskStanding::Left, DiskStanding::Returned, DiskStanding::NonVoter];
+    let vote_statuses =
+        [DiskVoteStatus::Voter, DiskVoteStatus::Left, DiskVoteStatus::Returned, DiskVoteStatus::NonVoter];
     for choice in 0..4_usize.pow(3) {
         let has_quorum = |side: usize| {
-            let mut census = census(&[0, 1, 2, 3].map(|disk| if (side >> disk) & 1 == 1 { HERE } else { MISSING }));
-            for (disk, entry) in census.entries.iter_mut().enumerate() {
-                entry.disk.standing = standings[(choice >> (2 * disk)) & 3];
+            let mut inventory =
+                inventory(&[0, 1, 2, 3].map(|disk| if (side >> disk) & 1 == 1 { HERE } else { MISSING }));
+            for (disk, entry) in inventory.entries.iter_mut().enumerate() {
+                entry.disk.vote_status = vote_statuses[(choice >> (2 * disk)) & 3];
             }
-            census.has_quorum()
+            inventory.has_quorum()
         };
         assert!(has_quorum(0b1111));
         assert!((0..8).all(|side| !(has_quorum(side) && has_quorum(!side))), "{choice:b}");

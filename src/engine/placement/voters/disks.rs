@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::disk_census::{DiskCensus, Whereabouts};
+use super::disk_inventory::{DiskInventory, DiskPresence};
 use super::disk_wait::{DiskWait, ListFetch, Observation, WaitStage};
 use crate::engine::context::Context;
 use crate::engine::members::Members;
@@ -23,7 +23,7 @@ pub(in crate::engine) struct Disks {
     pub(super) announced_directory: Option<u64>,
     /// The number of own writes up to the first row of this process in the list.
     pub(super) writes_until_listed: u64,
-    pub(super) census: DiskCensus,
+    pub(super) inventory: DiskInventory,
     pub(super) wait: DiskWait,
     /// On a non-voter: the stage of the voters that have returned from a stop of all. Its own wait does not begin anew.
     stage_of_voters: Option<WaitStage>,
@@ -68,7 +68,7 @@ impl Disks {
 
     /// Whether those wait that need a majority. A cluster that has never had a disk has nothing to wait for.
     pub(in crate::engine) fn is_majority_waiting(&self) -> bool {
-        self.wait != DiskWait::Over && (self.own_directory.is_some() || !self.census.entries.is_empty())
+        self.wait != DiskWait::Over && (self.own_directory.is_some() || !self.inventory.entries.is_empty())
     }
 
     /// Whether only a fetch is needed to end the wait.
@@ -87,7 +87,7 @@ impl Disks {
     }
 
     pub(in crate::engine) fn has_missing(&self) -> bool {
-        self.census.has_missing()
+        self.inventory.has_missing()
     }
 
     /// Such a disk is a problem for as long as a Down member would be awaited.
@@ -100,7 +100,7 @@ impl Disks {
     fn stage_of_others(&self, members: &Members) -> WaitStage {
         let mut stage = WaitStage::Waiting(());
         // A node may also have been evicted while it waited. Its row is then that of a process before the stop.
-        for row in self.census.current_rows().filter(|row| members.roster.get(row.writer).is_some()) {
+        for row in self.inventory.current_rows().filter(|row| members.roster.get(row.writer).is_some()) {
             stage = stage.max(if row.is_wait_over { WaitStage::Over } else { WaitStage::MajorityWaits(()) });
         }
         stage
@@ -109,7 +109,7 @@ impl Disks {
 
 impl Voters {
     /// Call this when the members or the list have changed, before the majority is counted.
-    pub(super) fn take_disk_census(
+    pub(super) fn take_disk_inventory(
         &mut self,
         cx: &mut Context,
         members: &Members,
@@ -122,7 +122,7 @@ impl Voters {
         }
         let view = view.member_set();
         let has_stopped = self.has_outlived_last_voter(cx, system, view);
-        self.disks.census = DiskCensus::take(system, &members.roster, view, &self.non_voters, has_stopped);
+        self.disks.inventory = DiskInventory::take(system, &members.roster, view, &self.non_voters, has_stopped);
         self.note_replaced_disks(cx, system);
         let do_voters_wait = has_stopped && !self.is_voter(cx.own_id) && view.iter().any(|it| self.is_voter(*it));
         self.disks.stage_of_voters = do_voters_wait.then(|| self.disks.stage_of_others(members));
@@ -135,7 +135,7 @@ impl Voters {
             self.advance_disk_wait(cx, members, system, view);
         }
         if let Some(progress) = self.disks.wait.progress_mut() {
-            progress.has_taken_census |= progress.lists != ListFetch::ChecksOthers;
+            progress.has_taken_inventory |= progress.lists != ListFetch::ChecksOthers;
         }
     }
 
@@ -153,9 +153,9 @@ impl Voters {
     }
 
     fn note_replaced_disks(&mut self, cx: &mut Context, system: &SystemTables) {
-        let Disks { census, replaced, .. } = &mut self.disks;
+        let Disks { inventory, replaced, .. } = &mut self.disks;
         replaced.retain(|directory, _| !system.directories().values().any(|held| held == directory));
-        for entry in census.entries.iter().filter(|it| it.whereabouts == Whereabouts::Replaced && !it.is_current) {
+        for entry in inventory.entries.iter().filter(|it| it.presence == DiskPresence::Replaced && !it.is_current) {
             let node = &entry.disk.node;
             let Some(holder) = entry.name_holder else { continue };
             let has_other_disk = system.protocol_features_of(holder).contains(Features::DISK_LIST)
@@ -181,13 +181,13 @@ impl Voters {
         let needs_answers = disks.own_directory.is_some() && cx.config.features.contains(Features::HAS_MET_NON_VOTER);
         let is_here_or_gone = |writer| view.contains(&writer) || members.proof_of_departure(cx, writer).is_some();
         let seen = Observation {
-            census: &disks.census,
+            inventory: &disks.inventory,
             others: disks.stage_of_others(members),
-            is_view_complete: disks.census.current_rows().all(|row| is_here_or_gone(row.writer)),
+            is_view_complete: disks.inventory.current_rows().all(|row| is_here_or_gone(row.writer)),
             roster_beside_non_voters: needs_answers.then(|| members.roster.members().collect()),
         };
         if disks.wait.advance(cx.now.instant, bound, &seen) {
-            cx.emit_event(Event::DisksGivenUp { nodes: disks.census.missing_nodes(), waited: bound });
+            cx.emit_event(Event::DisksGivenUp { nodes: disks.inventory.missing_nodes(), waited: bound });
         }
     }
 
@@ -209,13 +209,13 @@ impl Voters {
 
     /// For the errors of calls.
     pub(in crate::engine) fn awaited_disks(&self) -> AwaitedDisks {
-        let holds_majority = !self.disks.census.has_quorum();
+        let holds_majority = !self.disks.inventory.has_quorum();
         let holds_saved = match self.disks.stage_of_voters.unwrap_or(self.disks.wait.with(())) {
             DiskWait::Waiting(()) => self.disks.has_missing(),
             DiskWait::MajorityWaits(()) => self.disks.has_missing() && !holds_majority,
             DiskWait::Over => false,
         };
-        let nodes = if holds_saved || holds_majority { self.disks.census.missing_nodes() } else { Vec::new() };
+        let nodes = if holds_saved || holds_majority { self.disks.inventory.missing_nodes() } else { Vec::new() };
         AwaitedDisks { nodes, holds_saved, holds_majority }
     }
 }

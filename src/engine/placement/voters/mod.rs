@@ -14,7 +14,7 @@
 //!    count alike. It is as old as the `View`; `has_majority` counts again, from the present roster.
 
 mod absent_nodes;
-mod disk_census;
+mod disk_inventory;
 mod disk_list;
 mod disk_wait;
 mod disks;
@@ -110,7 +110,7 @@ impl Voters {
         former: &View,
         view: &View,
     ) {
-        self.take_disk_census(cx, members, system, view, former.member_set() != view.member_set());
+        self.take_disk_inventory(cx, members, system, view, former.member_set() != view.member_set());
         self.update_absent_nodes(members, system, view);
         let in_view = view.members().filter(|member| self.is_voter(*member)).count();
         self.electorate = self.count_electorate(members, self.absent.counted.len(), in_view);
@@ -135,7 +135,7 @@ impl Voters {
     /// `absent`: the number of nodes that count beside the roster.
     fn count_electorate(&self, members: &Members, absent: usize, in_view: usize) -> Electorate {
         let voters = self.roster_voters(members).count() + absent;
-        let has_disks = self.disks.census.has_quorum();
+        let has_disks = self.disks.inventory.has_quorum();
         if has_disks { Electorate::Voters(voters) } else { Electorate::WithoutDiskQuorum { voters, in_view } }
     }
 
@@ -167,7 +167,7 @@ impl Voters {
         for member in members.down_or_unknown_roster_peers().iter().filter(|member| self.is_voter(**member)) {
             missing.extend(members.roster.get(*member).map(|admission| &admission.node));
         }
-        if !self.electorate.is_blocked_by(missing.len()) || !self.disks.census.has_quorum() {
+        if !self.electorate.is_blocked_by(missing.len()) || !self.disks.inventory.has_quorum() {
             return Vec::new();
         }
         missing.into_iter().cloned().collect()

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use crate::crdt::Roster;
 use crate::engine::Features;
 use crate::engine::placement::system_tables::SystemTables;
-use crate::engine::protocol::listed_disk::{DiskStanding, ListedDisk};
+use crate::engine::protocol::listed_disk::{DiskVoteStatus, ListedDisk};
 use crate::id::{NodeId, ReplicaId};
 use crate::roles::Electorate;
 use crate::sabotage::{Rule, is_broken};
@@ -16,7 +16,7 @@ use crate::wire::MAX_MEMBERS;
 
 /// Where a listed disk is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Whereabouts {
+pub(super) enum DiskPresence {
     /// A member of the view has it.
     Present,
     /// A member of the view has its name, and another disk or none.
@@ -28,54 +28,54 @@ pub(super) enum Whereabouts {
 }
 
 #[derive(Debug)]
-pub(super) struct CensusEntry {
+pub(super) struct InventoryEntry {
     pub(super) directory: u64,
     pub(super) disk: ListedDisk,
     /// The replica that has the name of its node.
     pub(super) name_holder: Option<ReplicaId>,
-    pub(super) whereabouts: Whereabouts,
+    pub(super) presence: DiskPresence,
     /// Whether its row was written since the last stop of all.
     pub(super) is_current: bool,
 }
 
-impl CensusEntry {
+impl InventoryEntry {
     /// Whether it may have saves that no running node has seen.
     pub(super) fn is_missing(&self) -> bool {
-        !self.is_current && matches!(self.whereabouts, Whereabouts::InRoster | Whereabouts::Away)
+        !self.is_current && matches!(self.presence, DiskPresence::InRoster | DiskPresence::Away)
     }
 
     /// Whether it is one of the disks of which a majority needs more than half.
     fn counts(&self) -> bool {
-        match self.disk.standing {
-            DiskStanding::Voter | DiskStanding::Returned => true,
-            DiskStanding::Left => !self.is_current || self.whereabouts != Whereabouts::Away,
-            DiskStanding::NonVoter => false,
+        match self.disk.vote_status {
+            DiskVoteStatus::Voter | DiskVoteStatus::Returned => true,
+            DiskVoteStatus::Left => !self.is_current || self.presence != DiskPresence::Away,
+            DiskVoteStatus::NonVoter => false,
         }
     }
 
     fn votes(&self) -> bool {
-        let may_vote = match self.disk.standing {
-            DiskStanding::Voter => true,
-            DiskStanding::Left if self.is_current => true,
-            DiskStanding::Left | DiskStanding::Returned => is_broken(Rule::LeftDiskVotes),
-            DiskStanding::NonVoter => false,
+        let may_vote = match self.disk.vote_status {
+            DiskVoteStatus::Voter => true,
+            DiskVoteStatus::Left if self.is_current => true,
+            DiskVoteStatus::Left | DiskVoteStatus::Returned => is_broken(Rule::LeftDiskVotes),
+            DiskVoteStatus::NonVoter => false,
         };
-        let is_here = self.whereabouts == Whereabouts::Present
-            || (self.whereabouts == Whereabouts::Replaced && is_broken(Rule::EmptyDiskVotes));
+        let is_here = self.presence == DiskPresence::Present
+            || (self.presence == DiskPresence::Replaced && is_broken(Rule::EmptyDiskVotes));
         debug_assert!(!(may_vote && is_here) || self.counts(), "a vote from outside the electorate");
         may_vote && is_here
     }
 }
 
-/// The list of disks, with the whereabouts of each.
+/// The list of disks, with the presence of each.
 #[derive(Debug, Default)]
-pub(super) struct DiskCensus {
-    pub(super) entries: Vec<CensusEntry>,
+pub(super) struct DiskInventory {
+    pub(super) entries: Vec<InventoryEntry>,
     /// Whether all members of the view have [`Features::DISK_LIST`]. Otherwise placement ignores the list.
     pub(super) is_kept_by_view: bool,
 }
 
-impl DiskCensus {
+impl DiskInventory {
     /// `has_stopped`: the roster has outlived the last voter, so the rows of ended processes are from before a stop.
     pub(super) fn take(
         system: &SystemTables,
@@ -92,9 +92,9 @@ impl DiskCensus {
             let keeps_list =
                 system.protocol_features_of(*member).contains(Features::DISK_LIST) && !non_voters.contains(member);
             if keeps_list && view.contains(member) {
-                holders.insert(*directory, Whereabouts::Present);
+                holders.insert(*directory, DiskPresence::Present);
             } else if keeps_list && roster.is_admitted(*member) {
-                holders.entry(*directory).or_insert(Whereabouts::InRoster);
+                holders.entry(*directory).or_insert(DiskPresence::InRoster);
             }
         }
         let mut entries = Vec::new();
@@ -102,18 +102,18 @@ impl DiskCensus {
             let name_holder = roster.replica_holding_node_name(&disk.node);
             let by_name = match name_holder {
                 // This node may lack the writer's other rows. It would answer each removal with a new row.
-                _ if view.contains(&disk.writer) => Whereabouts::Present,
-                Some(holder) if view.contains(&holder) => Whereabouts::Replaced,
-                Some(holder) if roster.is_admitted(holder) => Whereabouts::InRoster,
-                _ => Whereabouts::Away,
+                _ if view.contains(&disk.writer) => DiskPresence::Present,
+                Some(holder) if view.contains(&holder) => DiskPresence::Replaced,
+                Some(holder) if roster.is_admitted(holder) => DiskPresence::InRoster,
+                _ => DiskPresence::Away,
             };
             // The roster forgets an evicted replica after a while.
             let is_known = roster.get(disk.writer).is_some() || system.absent_nodes().contains(&disk.node);
-            entries.push(CensusEntry {
+            entries.push(InventoryEntry {
                 directory: *directory,
                 disk: disk.clone(),
                 name_holder,
-                whereabouts: holders.get(directory).copied().unwrap_or(by_name),
+                presence: holders.get(directory).copied().unwrap_or(by_name),
                 is_current: if has_stopped { view.contains(&disk.writer) } else { is_known },
             });
         }
@@ -129,7 +129,7 @@ impl DiskCensus {
     }
 
     pub(super) fn has_missing(&self) -> bool {
-        self.entries.iter().any(CensusEntry::is_missing)
+        self.entries.iter().any(InventoryEntry::is_missing)
     }
 
     /// The names of the missing disks, in order.
@@ -143,14 +143,14 @@ impl DiskCensus {
     pub(super) fn has_quorum(&self) -> bool {
         let counted = || self.entries.iter().filter(|entry| entry.counts());
         !self.is_kept_by_view
-            || !counted().any(CensusEntry::is_missing)
+            || !counted().any(InventoryEntry::is_missing)
             || Electorate::Voters(counted().count()).is_majority(counted().filter(|entry| entry.votes()).count())
             || is_broken(Rule::MajorityIgnoresDisks)
     }
 
     /// The nodes that a majority of the members must outnumber, although they are no members.
     pub(super) fn nodes_counted_beside_roster(&self) -> impl Iterator<Item = &NodeId> {
-        let away = self.entries.iter().filter(|entry| entry.whereabouts == Whereabouts::Away);
+        let away = self.entries.iter().filter(|entry| entry.presence == DiskPresence::Away);
         away.filter(|entry| entry.counts() && !is_broken(Rule::MissingDisksNotCounted)).map(|entry| &entry.disk.node)
     }
 }
@@ -165,13 +165,14 @@ mod tests {
     fn a_disk_is_present_while_the_writer_of_its_row_is() {
         let EngineParts { cx, members, mut system, .. } = engine_parts();
         let node = members.node_id_of_replica(PEER).unwrap();
-        let standing = DiskStanding::Voter;
-        for (writer, expected) in [(PEER, Whereabouts::Present), (ReplicaId(77), Whereabouts::Replaced)] {
-            let disk = ListedDisk { node: node.clone(), writer, standing, is_list_complete: true, is_wait_over: true };
+        let vote_status = DiskVoteStatus::Voter;
+        for (writer, expected) in [(PEER, DiskPresence::Present), (ReplicaId(77), DiskPresence::Replaced)] {
+            let disk =
+                ListedDisk { node: node.clone(), writer, vote_status, is_list_complete: true, is_wait_over: true };
             assert!(system.write_row(&cx, SystemTable::Disks, &[0; 8], Some(&crate::wire::encode(&disk))));
             system.refresh(&cx);
-            let census = DiskCensus::take(&system, &members.roster, &[OWN, PEER].into(), &BTreeSet::new(), false);
-            assert_eq!(census.entries[0].whereabouts, expected);
+            let inventory = DiskInventory::take(&system, &members.roster, &[OWN, PEER].into(), &BTreeSet::new(), false);
+            assert_eq!(inventory.entries[0].presence, expected);
         }
     }
 }
