@@ -275,13 +275,13 @@ impl ChangeCoalescer {
         }
     }
 
-    /// This node joined a large cluster itself. Reconstructs the burst from `ages`: how long before it each other
-    /// member joined.
-    pub(in crate::engine) fn init_join_burst(&mut self, now: Instant, mut ages: Vec<Duration>) {
-        ages.sort_unstable();
+    /// This node joined a large cluster itself. Reconstructs the burst from `inherited_timers`: how long before it each
+    /// other member joined.
+    pub(in crate::engine) fn init_join_burst(&mut self, now: Instant, mut inherited_timers: Vec<Duration>) {
+        inherited_timers.sort_unstable();
         let JoinBurstLimits { min_quiet_period, max_duration } = self.burst_limits();
         let (mut count, mut first) = (1, Duration::ZERO);
-        for age in ages.into_iter().take_while(|age| *age < max_duration) {
+        for age in inherited_timers.into_iter().take_while(|age| *age < max_duration) {
             if age - first > MAX_JOIN_BURST_QUIET_PERIOD.max(min_quiet_period) {
                 break;
             }

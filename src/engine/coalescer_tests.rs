@@ -76,8 +76,12 @@ fn reports_wait_for_the_end_of_a_join_burst_up_to_a_limit() {
 
 #[test]
 fn a_joiner_knows_whether_others_joined_just_before_it() {
-    let ages = |ages: &[u32]| ages.iter().map(|age| MS * *age).collect::<Vec<_>>();
-    for (before, rests) in [(ages(&[5_000, 400]), false), (ages(&[400, 200]), true), (ages(&[600, 301]), false)] {
+    let inherited_timers = |inherited_timers: &[u32]| inherited_timers.iter().map(|age| MS * *age).collect::<Vec<_>>();
+    for (before, rests) in [
+        (inherited_timers(&[5_000, 400]), false),
+        (inherited_timers(&[400, 200]), true),
+        (inherited_timers(&[600, 301]), false),
+    ] {
         let mut coalescer = ChangeCoalescer::new();
         coalescer.begin_engine_turn(at(9_000), SETTLE, MemberAndRoleCounts::default(), false);
         coalescer.init_join_burst(at(9_000), before.clone());

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::state::clock_jump_table::TIME_GAPS;
 use super::state::core::{HashedTableKey, StoreState};
-use super::state::gap_rows::TIME_GAPS;
 use super::{Store, TableName};
 use crate::sabotage::{Rule, is_broken};
 use crate::time::span::saturating_millis;

@@ -148,7 +148,7 @@ pub struct Store {
     closed: AtomicBool,
     /// While set, only the system writes.
     holds_application: AtomicBool,
-    timeline: state::gap_rows::SharedTimeline,
+    timeline: state::clock_jump_table::SharedTimeline,
     tables: RwLock<SortedMap<TableName, Arc<StoredTable>>>,
     core: Mutex<StoreState>,
     gc_guards: Arc<AtomicUsize>,

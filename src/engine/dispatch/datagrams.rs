@@ -242,8 +242,10 @@ impl Engine {
             DatagramMessage::TokenAnswer { nonce, token } => {
                 transport.admission_tokens.on_answer(cx, sender, nonce, token);
             }
-            DatagramMessage::AgesQuery => replication.on_ages_query(net!(self), voters, sender),
-            DatagramMessage::Ages(ages) => replication.on_ages(cx, members, voters, &ages),
+            DatagramMessage::InheritedTimersQuery => replication.on_inherited_timers_query(net!(self), voters, sender),
+            DatagramMessage::InheritedTimers(inherited_timers) => {
+                replication.on_inherited_timers(cx, members, voters, &inherited_timers)
+            }
             DatagramMessage::ConnectionRefused(about) => members.watchers.on_connect_refusal_report(now, sender, about),
             DatagramMessage::CheckMember(about) => members.watchers.on_liveness_check_request(now, sender, about),
             DatagramMessage::WitnessQuery(query) => self.witnesses.on_query(net!(self), replication, sender, query),

@@ -163,7 +163,7 @@ impl Engine {
             self.cx.store.collect(self.cx.now);
             self.replication.prune_departed_replicas(&self.cx, &mut self.members, &self.streams);
             let Self { replication, system, .. } = self;
-            replication.request_ages(net!(self), system);
+            replication.request_inherited_timers(net!(self), system);
             replication.request_audit(net!(self), system);
         }
     }

@@ -116,10 +116,11 @@ pub(in crate::engine) enum DatagramMessage {
     /// A query for a copy, with replies to calls of the witness. Only for members with
     /// [`Features::GUARDED_REPLIES`](super::features::Features).
     GuardedReplies(Box<WitnessQuery>, Vec<GuardedReply>),
-    /// A joining node asks for [`Ages`]. Only for members with [`Features::AGES`](super::features::Features).
-    AgesQuery,
+    /// A joining node asks for [`InheritedTimers`]. Only for members with
+    /// [`Features::AGES`](super::features::Features).
+    InheritedTimersQuery,
     /// Its answer.
-    Ages(Box<Ages>),
+    InheritedTimers(Box<InheritedTimers>),
 }
 
 /// So many replicas fit a datagram with their ages.
@@ -127,7 +128,7 @@ pub(in crate::engine) const MAX_AGES_PER_DATAGRAM: usize = 48;
 
 /// How far the long timers of a member have run.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
-pub(in crate::engine) struct Ages {
+pub(in crate::engine) struct InheritedTimers {
     /// For how long members of the roster have been silent.
     #[serde(deserialize_with = "codec::bounded::<_, _, MAX_AGES_PER_DATAGRAM>")]
     pub(in crate::engine) silent: Vec<(ReplicaId, Duration)>,

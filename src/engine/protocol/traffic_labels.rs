@@ -29,7 +29,7 @@ fn decode_traffic_label(datagram: &[u8]) -> Result<String, Malformed> {
             | DatagramMessage::JoinersAdmitted(..)
             | DatagramMessage::JoinersValidated(..) => "admission",
             DatagramMessage::TokenQuery { .. } | DatagramMessage::TokenAnswer { .. } => "token for admissions",
-            DatagramMessage::AgesQuery | DatagramMessage::Ages(_) => "ages for a newcomer",
+            DatagramMessage::InheritedTimersQuery | DatagramMessage::InheritedTimers(_) => "ages for a newcomer",
             DatagramMessage::MemberNews(_) => "news of members",
             DatagramMessage::ConnectionRefused(_) | DatagramMessage::CheckMember(_) => "watchers",
             DatagramMessage::RelayQuery(_) | DatagramMessage::RelayOffer(_) => "relays",

@@ -1,11 +1,11 @@
 //! Replication of rows between nodes: digests, deltas, push streams and repair sessions.
 
 mod acked_writes;
-mod ages;
 mod audits;
 pub(super) mod deltas;
 pub(super) mod gossip;
 mod hubs;
+mod inherited_timers;
 pub(super) mod peers;
 pub(super) mod pending_rows;
 pub(super) mod push;
@@ -32,7 +32,7 @@ pub(in crate::engine) struct Replication {
     pub(in crate::engine) peers: peers::PeerSyncStates,
     pub(in crate::engine) scheduler: RepairScheduler,
     pub(in crate::engine) audits: audits::Audits,
-    ages_query: ages::AgesQuery,
+    inherited_timers_query: inherited_timers::InheritedTimersQuery,
     pub(in crate::engine) gossip: gossip::DigestGossipState,
     pub(in crate::engine) pending: pending_rows::RowsAwaitingAdmission,
     /// When this node, a joining node, checks that it has the first rows of the other members.
@@ -58,7 +58,7 @@ impl Replication {
             peers: peers::PeerSyncStates::default(),
             scheduler: RepairScheduler::new(config.timing.min_digest_spacing()),
             audits: audits::Audits::default(),
-            ages_query: ages::AgesQuery::default(),
+            inherited_timers_query: inherited_timers::InheritedTimersQuery::default(),
             gossip: gossip::DigestGossipState::new(),
             pending: pending_rows::RowsAwaitingAdmission::default(),
             first_rows_check_at: None,

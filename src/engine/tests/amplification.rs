@@ -156,8 +156,8 @@ fn sample_messages() -> Vec<DatagramMessage> {
             }),
             Vec::new(),
         ),
-        DatagramMessage::AgesQuery,
-        DatagramMessage::Ages(Box::default()),
+        DatagramMessage::InheritedTimersQuery,
+        DatagramMessage::InheritedTimers(Box::default()),
     ]
 }
 

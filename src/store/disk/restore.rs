@@ -21,10 +21,10 @@ use crate::store::repair::merge::MergeOutcome;
 use crate::store::rows::changes::Origin;
 use crate::store::rows::row::{Row, TableName};
 use crate::store::rows::shard::{Shard, shard_of};
+use crate::store::state::clock_jump_table::TIME_GAPS;
 use crate::store::state::core::{HashedTableKey, StoreState};
 use crate::store::state::disk_log::Checkpoint;
 use crate::store::state::durable::{DISK_LIST_TABLE, FORGOTTEN_AUTHORS, RestoredAuthors, optional_table};
-use crate::store::state::gap_rows::TIME_GAPS;
 use crate::time::Now;
 
 /// How many rows are merged or compared at a time; in between, the engine answers probes.
@@ -47,7 +47,7 @@ pub struct Restore {
     /// Whether all members know gaps in time.
     pub can_record_gaps: bool,
     /// The rows that say when the others expire.
-    gap_rows: Vec<Row>,
+    clock_jump_table: Vec<Row>,
     /// The rows that say how the others are judged.
     first_rows: Vec<Row>,
     rows: LoadedRows,
@@ -68,7 +68,7 @@ impl Restore {
         for row in rows {
             self.tables.extend(row.shows_stored_table().map(RowKey::from));
             if row.table.as_str() == TIME_GAPS {
-                self.gap_rows.push(row);
+                self.clock_jump_table.push(row);
             } else if row.is_about_durability() {
                 self.first_rows.push(row);
             } else {
@@ -159,7 +159,7 @@ impl Store {
         disk.checkpoint.iter().for_each(|checkpoint| self.take_new_id(now, checkpoint.replica, 0));
         let mut core = self.lock();
         let log = core.disk_log.take();
-        for row in disk.gap_rows.iter().chain(&disk.first_rows) {
+        for row in disk.clock_jump_table.iter().chain(&disk.first_rows) {
             let table = self.table(&row.table);
             core.set_record(HashedTableKey::new(&table, &row.key), Some(row.to_record()), Origin::Local);
         }
@@ -237,7 +237,7 @@ impl Store {
         let Some(stopped) = disk.checkpoint.as_ref().map(|checkpoint| checkpoint.stamp) else { return };
         let founded = self.oldest_system_stamp();
         let lead_ms = core.gaps.timeline.lead_ms(core.stamp_time_ms(now));
-        self.merge_disk_rows(core, now, std::mem::take(&mut disk.gap_rows), disk);
+        self.merge_disk_rows(core, now, std::mem::take(&mut disk.clock_jump_table), disk);
         core.clock.advance_to(stopped.min(Self::MAX_GC_FLOOR));
         if !disk.can_record_gaps {
             return;

@@ -21,7 +21,7 @@ use crate::store::rows::row::{Row, TableName};
 use crate::store::rows::row_iter::{ROW_PREFETCH_BATCH, prefetch_rows};
 use crate::store::rows::shard::Shard;
 use crate::store::state::buckets::{Bucket, BucketHashes, ROW_DIGEST_BUCKETS};
-use crate::store::state::gap_rows::TIME_GAPS;
+use crate::store::state::clock_jump_table::TIME_GAPS;
 
 /// About what a row takes on the wire beside its key and its value.
 const ROW_OVERHEAD_BYTES: u64 = 16;

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::buckets::{Digest, RowHashSums};
+use super::clock_jump_table::ClockJumpTable;
 use super::confirmations::Confirmations;
 use super::creations::Creations;
 use super::disk_log::DiskLog;
 use super::durable::Durability;
 use super::ended::FoldSchedule;
-use super::gap_rows::GapRows;
 use super::journal_edit::JournalEdit;
 use super::outbox::OutboxQueue;
 use super::pending_changes::PendingChangeNotifications;
@@ -74,7 +74,7 @@ pub(in crate::store) type TimeIndexEntry = (Stamp, TableName, RowKey);
 pub(in crate::store) struct StoreState {
     pub(in crate::store) replica: ReplicaId,
     pub(in crate::store) clock: HybridClock,
-    pub(in crate::store) gaps: GapRows,
+    pub(in crate::store) gaps: ClockJumpTable,
     /// See [`Store::time_lag`](crate::store::Store::time_lag).
     pub(in crate::store) time_lag: Duration,
     pub(in crate::store) seq: u64,
@@ -145,7 +145,7 @@ impl StoreState {
         Self {
             replica: config.replica,
             clock: HybridClock::default(),
-            gaps: GapRows::default(),
+            gaps: ClockJumpTable::default(),
             time_lag: Duration::ZERO,
             seq: 0,
             context: CausalContext::new(),

@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::gap_rows::TIME_GAPS;
+use super::clock_jump_table::TIME_GAPS;
 use crate::crdt::{CausalContext, Dot};
 use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};

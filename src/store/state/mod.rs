@@ -1,13 +1,13 @@
 //! What changes under the store's one lock: `StoreState` in `core`, and each of its parts.
 
 pub(super) mod buckets;
+pub(super) mod clock_jump_table;
 pub(super) mod confirmations;
 pub(super) mod core;
 pub(super) mod creations;
 pub(super) mod disk_log;
 pub(super) mod durable;
 pub(super) mod ended;
-pub(super) mod gap_rows;
 pub(super) mod journal_edit;
 pub(super) mod outbox;
 pub(super) mod pending_changes;

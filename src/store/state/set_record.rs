@@ -3,9 +3,9 @@
 
 use std::sync::atomic::Ordering;
 
+use super::clock_jump_table::TIME_GAPS;
 use super::core::{HashedTableKey, StoreState, TimeIndexEntry};
 use super::durable::{CREATION_RECORDS, DISK_LIST_TABLE};
-use super::gap_rows::TIME_GAPS;
 use crate::crdt::{EntryMeta, Record, RowKey};
 use crate::id::ReplicaId;
 use crate::store::rows::changes::{Origin, RowChange};

@@ -11,7 +11,7 @@ use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::net_context::NetContext;
 use crate::engine::placement::{SystemTables, Voters};
-use crate::engine::protocol::message::{Ages, DatagramMessage, MAX_AGES_PER_DATAGRAM};
+use crate::engine::protocol::message::{DatagramMessage, InheritedTimers, MAX_AGES_PER_DATAGRAM};
 use crate::engine::replication::Replication;
 use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};
@@ -22,15 +22,15 @@ use crate::time::Stopwatch;
 const QUERIES_PER_MEMBER: usize = 4;
 
 #[derive(Debug, Default)]
-pub(super) struct AgesQuery {
+pub(super) struct InheritedTimersQuery {
     sent: usize,
     is_answered: bool,
 }
 
 impl Replication {
     /// Asks the oldest member, until one has answered. Call this once a second.
-    pub(in crate::engine) fn request_ages(&mut self, net: &mut NetContext<'_>, system: &SystemTables) {
-        if self.ages_query.is_answered || !net.cx.config.features.contains(Features::AGES) {
+    pub(in crate::engine) fn request_inherited_timers(&mut self, net: &mut NetContext<'_>, system: &SystemTables) {
+        if self.inherited_timers_query.is_answered || !net.cx.config.features.contains(Features::AGES) {
             return;
         }
         let mut peers: Vec<_> = net.members.live_roster_peers().iter().copied().collect();
@@ -39,51 +39,67 @@ impl Replication {
             return;
         }
         peers.sort_by_key(|peer| net.members.roster.get(*peer).map(|entry| entry.name_right.admitted));
-        net.send_to_member(peers[self.ages_query.sent / QUERIES_PER_MEMBER % peers.len()], &DatagramMessage::AgesQuery);
-        self.ages_query.sent += 1;
+        net.send_to_member(
+            peers[self.inherited_timers_query.sent / QUERIES_PER_MEMBER % peers.len()],
+            &DatagramMessage::InheritedTimersQuery,
+        );
+        self.inherited_timers_query.sent += 1;
     }
 
-    pub(in crate::engine) fn on_ages_query(&self, net: &mut NetContext<'_>, voters: &Voters, sender: ReplicaId) {
+    pub(in crate::engine) fn on_inherited_timers_query(
+        &self,
+        net: &mut NetContext<'_>,
+        voters: &Voters,
+        sender: ReplicaId,
+    ) {
         let now = net.cx.now.instant;
         let silent = net.members.silent_since.keys().map(|member| (*member, net.members.silence_of(*member, now)));
         let silent = oldest(silent.collect(), MAX_AGES_PER_DATAGRAM);
-        let ages = Ages {
+        let inherited_timers = InheritedTimers {
             evicted: oldest(self.roster_pruner.eviction_ages(now), MAX_AGES_PER_DATAGRAM - silent.len()),
             silent,
             majority: voters.majority_age(now),
             removal_notes: net.cx.store.removal_notes_span(net.cx.now),
         };
-        net.send_to_member(sender, &DatagramMessage::Ages(Box::new(ages)));
+        net.send_to_member(sender, &DatagramMessage::InheritedTimers(Box::new(inherited_timers)));
     }
 
-    pub(in crate::engine) fn on_ages(&mut self, cx: &Context, members: &mut Members, voters: &mut Voters, ages: &Ages) {
-        if self.ages_query.sent == 0 || std::mem::replace(&mut self.ages_query.is_answered, true) {
+    pub(in crate::engine) fn on_inherited_timers(
+        &mut self,
+        cx: &Context,
+        members: &mut Members,
+        voters: &mut Voters,
+        inherited_timers: &InheritedTimers,
+    ) {
+        if self.inherited_timers_query.sent == 0
+            || std::mem::replace(&mut self.inherited_timers_query.is_answered, true)
+        {
             return;
         }
-        if let Some(span) = ages.removal_notes {
+        if let Some(span) = inherited_timers.removal_notes {
             cx.store.note_removals_for(cx.now, span.min(GRACE));
         }
         if is_broken(Rule::AgesBeginAnew) {
             return;
         }
         let now = cx.now.instant;
-        for (member, age) in &ages.silent {
+        for (member, age) in &inherited_timers.silent {
             if members.swim.last_heard_from(*member).is_none() {
                 members.inherit_silence(*member, Stopwatch::resume(now, *age));
             }
         }
-        for (replica, age) in &ages.evicted {
+        for (replica, age) in &inherited_timers.evicted {
             self.roster_pruner.inherit_eviction_age(*replica, Stopwatch::resume(now, *age));
         }
-        if let Some(age) = ages.majority {
+        if let Some(age) = inherited_timers.majority {
             voters.inherit_majority_age(now, age);
         }
     }
 }
 
 /// The others are passed on by a later generation, with less than their true age.
-fn oldest(mut ages: Vec<(ReplicaId, Duration)>, count: usize) -> Vec<(ReplicaId, Duration)> {
-    ages.sort_by_key(|(_, age)| Reverse(*age));
-    ages.truncate(count);
-    ages
+fn oldest(mut inherited_timers: Vec<(ReplicaId, Duration)>, count: usize) -> Vec<(ReplicaId, Duration)> {
+    inherited_timers.sort_by_key(|(_, age)| Reverse(*age));
+    inherited_timers.truncate(count);
+    inherited_timers
 }

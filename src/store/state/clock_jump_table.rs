@@ -19,7 +19,7 @@ const MAX_DECODED_GAPS: usize = 4 * MAX_KEPT_GAPS;
 pub(in crate::store) type SharedTimeline = Arc<Mutex<Arc<Timeline>>>;
 
 #[derive(Debug, Default)]
-pub(in crate::store) struct GapRows {
+pub(in crate::store) struct ClockJumpTable {
     by_key: SortedMap<Box<[u8]>, TimeGap>,
     pub(in crate::store) timeline: Arc<Timeline>,
     pub(in crate::store) shared: SharedTimeline,
@@ -27,7 +27,7 @@ pub(in crate::store) struct GapRows {
     pub(in crate::store) indexed: Arc<Timeline>,
 }
 
-impl GapRows {
+impl ClockJumpTable {
     pub(in crate::store) fn on_row(&mut self, key: &[u8], value: Option<&[u8]>) {
         if self.by_key.remove(key).is_none() && self.by_key.len() >= MAX_DECODED_GAPS {
             return;
