@@ -134,7 +134,7 @@ impl Engine {
             self.placement.prune_tokens_of_removed_roles(&mut self.cx, &mut self.system, &self.view);
             let (replication, members) = (&self.replication, &self.members);
             let is_roster_shared = || replication.do_all_know_all_admissions(members);
-            self.voters.maintain_absent_nodes(
+            self.voters.maintain_evicted_voters(
                 &mut self.cx,
                 members,
                 &mut self.system,

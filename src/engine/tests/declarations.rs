@@ -46,7 +46,7 @@ pub(in crate::engine) fn engine_with_gary_in_view() -> Engine {
 #[track_caller]
 fn assert_gary_in_view(larry: &mut Engine, expected: bool) {
     let Engine { cx, members, system, view, voters, placement, .. } = larry;
-    voters.maintain_absent_nodes(cx, members, system, view, placement.assignment_input(), || true);
+    voters.maintain_evicted_voters(cx, members, system, view, placement.assignment_input(), || true);
     assert!(system.matches_store(&cx.store));
     placement.reconcile(cx, members, parts!(larry));
     assert_eq!(larry.view.contains(PEER), expected);

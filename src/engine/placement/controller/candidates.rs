@@ -79,7 +79,7 @@ impl PlacementController {
             && (!next.is_first(cx) || parts.view.is_first(cx));
         let changed = parts.view.members_that_differ_in(&next);
         if next.member_set() != parts.view.member_set() {
-            self.absent_hosts.on_view_changed();
+            self.failover_catch_up.on_view_changed();
         }
         let has_same_rules = self.input.update_rules(next.common_features()) && has_same_rules;
         self.input.queue_hosts =

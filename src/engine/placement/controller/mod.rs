@@ -15,14 +15,14 @@
 //!
 //! 1. **The assignment depends only on `input`**, which follows from replicated rows and the `View`.
 //! 2. **A role starts, stops or moves only under a permit**: [`permits`] lists them. A start also waits for the writes
-//!    of the previous host, in [`predecessors`] if that is alive, and in [`absent_hosts`] if it is not.
+//!    of the previous host, in [`predecessors`] if that is alive, and in [`failover_catch_up`] if it is not.
 //! 3. **Only `AffectedRoles` are checked.** A change of the view adds those of [`view_change`], and `plan_and_report`
 //!    asserts that no other status has changed.
 //! 4. **A new fencing token is above all that this node has read**: see `observe_read_tokens`.
 
-mod absent_hosts;
 mod blockers;
 mod candidates;
+mod failover_catch_up;
 mod fencing_tokens;
 mod pending_checks;
 mod permits;
@@ -59,7 +59,7 @@ pub(in crate::engine) struct PlacementController {
     proposals: proposals::RoleActionProposals,
     majority_loss: permits::MajorityLoss,
     predecessors: predecessors::AwaitedPreviousRoleHosts,
-    absent_hosts: absent_hosts::AwaitedAbsentHosts,
+    failover_catch_up: failover_catch_up::FailoverCatchUp,
     /// When `prune_tokens_of_removed_roles` last ran.
     tokens_pruned_at: Instant,
     /// Since when `remove_obsolete_fencing_tokens` has waited for the present view to converge.
@@ -78,7 +78,7 @@ impl PlacementController {
             proposals: Default::default(),
             majority_loss: Default::default(),
             predecessors: Default::default(),
-            absent_hosts: Default::default(),
+            failover_catch_up: Default::default(),
             tokens_pruned_at: Instant::ZERO,
             tokens_wait_since: None,
         }
@@ -99,7 +99,7 @@ impl PlacementController {
     pub(in crate::engine) fn poll_timeout(&self, voters: &Voters) -> Option<Instant> {
         let permits = [self.agreement.poll_timeout(), self.proposals.due, self.majority_loss.poll_timeout()];
         let disks = voters.disks().poll_timeout();
-        let starts = [self.predecessors.due, self.absent_hosts.deadline, disks, self.supervisor.poll_timeout()];
+        let starts = [self.predecessors.due, self.failover_catch_up.deadline, disks, self.supervisor.poll_timeout()];
         permits.into_iter().chain(starts).flatten().min()
     }
 

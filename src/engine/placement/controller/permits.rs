@@ -5,7 +5,7 @@
 //! | the permit of all roles | the members agree on the fingerprint of all roles: the usual case |
 //! | the permit that it waits for | all members approve its step, see [`proposals`](super::proposals) |
 //! | `Move`, to stop | its spec was removed, or Down members have cost it the majority for `settle` |
-//! | none, to start | this node lacks writes of the previous host, see `predecessors` and `absent_hosts` |
+//! | none, to start | this node lacks writes of the previous host, see `predecessors` and `failover_catch_up` |
 //! | none, to start | it needs a majority, and this node is unconfirmed: an older cluster may run it |
 //! | none, to stop | it needs a majority, and live members that still pull the rows make one |
 
@@ -144,7 +144,7 @@ impl PlacementController {
     }
 
     fn awaits_previous_host(&self, role: &str) -> bool {
-        self.predecessors.is_blocking_start(role) || self.absent_hosts.is_blocking_start(role)
+        self.predecessors.is_blocking_start(role) || self.failover_catch_up.is_blocking_start(role)
     }
 
     /// Whether a role must not start here yet, whatever the other members know.
@@ -182,7 +182,7 @@ impl PlacementController {
                 && !system.member_info(**member).is_some_and(|info| info.is_leaving)
         };
         let lost =
-            members.down_or_unknown_roster_peers().iter().filter(is_down).count() + voters.counted_absent_nodes();
+            members.down_or_unknown_roster_peers().iter().filter(is_down).count() + voters.counted_evicted_voters();
         self.majority_loss = match self.majority_loss {
             _ if !voters.electorate().is_blocked_by(lost) || !cx.uses_per_role_agreement() => MajorityLoss::None,
             MajorityLoss::None => MajorityLoss::Settling(cx.now.instant + cx.config.timing.settle),

@@ -6,7 +6,8 @@
 //! If a member leaves and the release never arrives, the number of its writes is unknown here. The start then waits for
 //! stable time, which exists only while all members know the same of departed authors.
 //!
-//! No start waits longer than the timeout. For a member that is Down, see [`absent_hosts`](super::absent_hosts).
+//! No start waits longer than the timeout. For a member that is Down, see
+//! [`failover_catch_up`](super::failover_catch_up).
 
 use std::time::Duration;
 

@@ -62,7 +62,7 @@ impl PlacementController {
     ) -> bool {
         self.observe_read_tokens(parts.system);
         self.poll_previous_hosts(cx, members, parts.system);
-        self.expire_wait_for_absent_hosts(cx, parts.system);
+        self.expire_failover_catch_up(cx, parts.system);
         if !cx.is_ready() {
             return false;
         }

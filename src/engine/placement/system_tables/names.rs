@@ -11,7 +11,7 @@ pub(in crate::engine) const ROLE_PROPOSAL_ROW_KEY: &[u8] = b"proposal";
 pub(in crate::engine) const ROLE_VOTES_ROW_KEY: &[u8] = b"votes";
 
 /// The name of the table of evicted nodes that still count for a majority. The key is the name.
-const ABSENT_NODES_TABLE: &str = "_absent";
+const EVICTED_VOTERS_TABLE: &str = "_absent";
 
 /// The value of such a row if the node has [`Features::NON_VOTERS`]. Otherwise it is empty.
 pub(in crate::engine) const KNOWS_NON_VOTERS: &[u8] = &[1];
@@ -57,7 +57,7 @@ impl SystemTableNames {
             agreement: name(PLACEMENT_AGREEMENT_TABLE),
             roles: name(ROLES_TABLE),
             tokens: name(FENCING_TOKENS_TABLE),
-            absent: name(ABSENT_NODES_TABLE),
+            absent: name(EVICTED_VOTERS_TABLE),
             withdrawn: name(WITHDRAWN_VOTES_TABLE),
             disks: name(DISK_LIST_TABLE),
             signals: name(signals::SIGNALS_TABLE),

@@ -83,12 +83,12 @@ impl SystemTables {
     }
 
     /// The nodes that a side without a majority has evicted.
-    pub(in crate::engine) fn absent_nodes(&self) -> &BTreeSet<NodeId> {
+    pub(in crate::engine) fn evicted_voters(&self) -> &BTreeSet<NodeId> {
         &self.decoded.absent
     }
 
     /// Those of them that may lack [`Features::NON_VOTERS`].
-    pub(in crate::engine) fn absent_nodes_that_count_all(&self) -> &BTreeSet<NodeId> {
+    pub(in crate::engine) fn evicted_voters_that_count_all(&self) -> &BTreeSet<NodeId> {
         &self.decoded.absent_that_count_all
     }
 

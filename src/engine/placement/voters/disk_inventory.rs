@@ -108,7 +108,7 @@ impl DiskInventory {
                 _ => DiskPresence::Away,
             };
             // The roster forgets an evicted replica after a while.
-            let is_known = roster.get(disk.writer).is_some() || system.absent_nodes().contains(&disk.node);
+            let is_known = roster.get(disk.writer).is_some() || system.evicted_voters().contains(&disk.node);
             entries.push(InventoryEntry {
                 directory: *directory,
                 disk: disk.clone(),

@@ -39,7 +39,7 @@ impl Voters {
                 DiskPresence::Away => {
                     let has_left = entry.disk.vote_status == DiskVoteStatus::Left
                         || members.leavers.contains_key(&entry.disk.writer);
-                    let still_counts = system.absent_nodes().contains(&entry.disk.node);
+                    let still_counts = system.evicted_voters().contains(&entry.disk.node);
                     has_quorum && entry.is_current && !still_counts && (has_left || has_majority)
                 }
             };

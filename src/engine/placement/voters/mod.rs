@@ -8,16 +8,16 @@
 //!
 //! 1. **Each roster member votes, also while it is Down**, unless it is in `non_voters`: by its own setting if the
 //!    [`VotingRule`] allows that, or because its vote was withdrawn in [`moved_directories`].
-//! 2. **Eviction gives a minority no majority**: [`absent_nodes`] keeps its evicted voters counted.
+//! 2. **Eviction gives a minority no majority**: [`evicted_voters`] keeps its evicted voters counted.
 //! 3. **After a full-cluster restart, a majority needs most listed disks**: see [`disks`] and [`disk_list`].
 //! 4. **`electorate` follows only from replicated rows, the roster and the `View`**, so members that agree on these
 //!    count alike. It is as old as the `View`; `has_majority` counts again, from the present roster.
 
-mod absent_nodes;
 mod disk_inventory;
 mod disk_list;
 mod disk_wait;
 mod disks;
+mod evicted_voters;
 mod moved_directories;
 mod problems;
 
@@ -45,7 +45,7 @@ pub(in crate::engine) struct Voters {
     /// The members of `View::live_outside` that belong to another island, and since when that is known.
     islanders: SortedMap<ReplicaId, Instant>,
     has_majority_only_with_joiners: bool,
-    absent: absent_nodes::EvictedNodesInQuorum,
+    absent: evicted_voters::EvictedNodesInQuorum,
     disks: disks::Disks,
 }
 
@@ -73,7 +73,7 @@ impl Voters {
     }
 
     /// How many nodes count beside the roster.
-    pub(super) fn counted_absent_nodes(&self) -> usize {
+    pub(super) fn counted_evicted_voters(&self) -> usize {
         self.absent.counted.len()
     }
 
@@ -111,7 +111,7 @@ impl Voters {
         view: &View,
     ) {
         self.take_disk_inventory(cx, members, system, view, former.member_set() != view.member_set());
-        self.update_absent_nodes(members, system, view);
+        self.update_evicted_voters(members, system, view);
         let in_view = view.members().filter(|member| self.is_voter(*member)).count();
         self.electorate = self.count_electorate(members, self.absent.counted.len(), in_view);
         self.islanders.retain(|member, _| view.live_outside().contains(member));
@@ -176,7 +176,7 @@ impl Voters {
 
 /// The nodes of earlier releases, also those that a minority has evicted.
 fn nodes_that_count_all(system: &SystemTables) -> BTreeSet<&NodeId> {
-    let mut nodes = BTreeSet::from_iter(system.absent_nodes_that_count_all());
+    let mut nodes = BTreeSet::from_iter(system.evicted_voters_that_count_all());
     for (member, info) in system.members() {
         if !system.protocol_features_of(*member).contains(Features::NON_VOTERS) {
             nodes.insert(&info.node);

@@ -83,7 +83,7 @@ fn recently_alive<'a>(cx: &Context, members: &'a Members) -> BTreeSet<&'a NodeId
 }
 
 impl Voters {
-    pub(super) fn update_absent_nodes(&mut self, members: &Members, system: &SystemTables, view: &View) {
+    pub(super) fn update_evicted_voters(&mut self, members: &Members, system: &SystemTables, view: &View) {
         let mut counted = self.nodes_counted_beside_roster(members, system, self.disks.inventory.is_kept_by_view);
         counted.retain(|_| view.has_role_agreement());
         self.absent.counted = counted.into_iter().take(MAX_MEMBERS).cloned().collect();
@@ -95,7 +95,7 @@ impl Voters {
         system: &'a SystemTables,
         with_disks: bool,
     ) -> BTreeSet<&'a NodeId> {
-        let evicted = system.absent_nodes().iter().filter(|node| !is_name_admitted(members, node));
+        let evicted = system.evicted_voters().iter().filter(|node| !is_name_admitted(members, node));
         evicted.chain(self.disks.inventory.nodes_counted_beside_roster().filter(|_| with_disks)).collect()
     }
 
@@ -150,7 +150,7 @@ impl Voters {
         let may_have_stopped = system.has_met_non_voter() && !self.has_lasting_majority(cx, members, system, view);
         if !applies
             || (self.has_majority(cx, members, system, view) && !may_have_stopped)
-            || system.absent_nodes().len() >= MAX_MEMBERS
+            || system.evicted_voters().len() >= MAX_MEMBERS
         {
             return false;
         }
@@ -171,7 +171,7 @@ impl Voters {
         node: &NodeId,
     ) -> bool {
         system.refresh(cx);
-        let is_absent = system.absent_nodes().contains(node);
+        let is_absent = system.evicted_voters().contains(node);
         if is_absent {
             write_absent_node_row(cx, system, node, None);
         }
@@ -215,7 +215,7 @@ impl Voters {
 
     /// Reports absent nodes that keep a role from running, and removes obsolete rows. Called once a second.
     /// `is_roster_shared`: whether all live members know all admissions that this node knows.
-    pub(in crate::engine) fn maintain_absent_nodes(
+    pub(in crate::engine) fn maintain_evicted_voters(
         &mut self,
         cx: &mut Context,
         members: &Members,
@@ -226,7 +226,7 @@ impl Voters {
     ) {
         let has_majority = self.has_majority(cx, members, system, view);
         self.absent.track_majority(cx, has_majority, !self.disks.has_missing());
-        if (system.absent_nodes().is_empty() && !self.disks.has_missing()) || cx.is_leaving() {
+        if (system.evicted_voters().is_empty() && !self.disks.has_missing()) || cx.is_leaving() {
             self.absent.reported.clear();
             return;
         }
@@ -248,7 +248,7 @@ impl Voters {
             };
             let recent = recently_alive(cx, members);
             let obsolete: Vec<NodeId> = system
-                .absent_nodes()
+                .evicted_voters()
                 .iter()
                 .filter(|node| is_back(node) || (is_over && !recent.contains(node)))
                 .cloned()

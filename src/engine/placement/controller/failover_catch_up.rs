@@ -16,7 +16,7 @@ use crate::util::sorted_map::SortedMap;
 
 /// The starts that wait for the writes of absent hosts.
 #[derive(Debug, Default)]
-pub(super) struct AwaitedAbsentHosts {
+pub(super) struct FailoverCatchUp {
     /// Whether the writes were fetched since the view last changed, or the wait for them was given up.
     is_fetched: bool,
     /// The previous host of each role that waits.
@@ -25,7 +25,7 @@ pub(super) struct AwaitedAbsentHosts {
     pub(super) deadline: Option<Instant>,
 }
 
-impl AwaitedAbsentHosts {
+impl FailoverCatchUp {
     pub(super) fn on_view_changed(&mut self) {
         self.is_fetched = false;
     }
@@ -38,7 +38,7 @@ impl AwaitedAbsentHosts {
 impl PlacementController {
     /// Holds back the start of a role on this node, if it may lack writes of an absent host.
     pub(super) fn await_absent_host(&mut self, cx: &Context, system: &SystemTables, view: &View, role: &str) {
-        if self.absent_hosts.is_fetched
+        if self.failover_catch_up.is_fetched
             || !self.input.assignment().wants(role, cx.own_id)
             || self.supervisor.has_instance(role)
             || !cx.config.features.contains(Features::WITNESS)
@@ -47,30 +47,30 @@ impl PlacementController {
         }
         let Some(token) = system.seen_fencing_tokens().highest(role) else { return };
         if !view.contains(token.replica) {
-            self.absent_hosts.roles.insert(role.to_owned(), token.replica);
-            self.absent_hosts.deadline.get_or_insert(cx.now.instant + role_handover_timeout(cx));
+            self.failover_catch_up.roles.insert(role.to_owned(), token.replica);
+            self.failover_catch_up.deadline.get_or_insert(cx.now.instant + role_handover_timeout(cx));
         }
     }
 
     pub(in crate::engine) fn awaits_absent_writes(&self) -> bool {
-        !self.absent_hosts.roles.is_empty()
+        !self.failover_catch_up.roles.is_empty()
     }
 
     /// This node holds all that the members of the present view hold of the others.
     pub(in crate::engine) fn on_absent_writes_fetched(&mut self, system: &mut SystemTables) {
-        self.absent_hosts.is_fetched = true;
-        self.absent_hosts.deadline = None;
-        let roles = std::mem::take(&mut self.absent_hosts.roles);
+        self.failover_catch_up.is_fetched = true;
+        self.failover_catch_up.deadline = None;
+        let roles = std::mem::take(&mut self.failover_catch_up.roles);
         self.recheck_roles(system, &AffectedRoles::Roles(roles.into_keys().collect()));
     }
 
     /// Lets the roles start if they have waited for too long.
-    pub(super) fn expire_wait_for_absent_hosts(&mut self, cx: &mut Context, system: &mut SystemTables) {
-        if self.absent_hosts.deadline.is_none_or(|deadline| cx.now.instant < deadline) {
+    pub(super) fn expire_failover_catch_up(&mut self, cx: &mut Context, system: &mut SystemTables) {
+        if self.failover_catch_up.deadline.is_none_or(|deadline| cx.now.instant < deadline) {
             return;
         }
         let waited = role_handover_timeout(cx);
-        for (role, replica) in &self.absent_hosts.roles {
+        for (role, replica) in &self.failover_catch_up.roles {
             if self.input.assignment().wants(role, cx.own_id) {
                 cx.emit_event(Event::HandoverIncomplete { role: role.clone(), replica: *replica, waited });
             }
