@@ -380,7 +380,7 @@ rules! {
     ///
     /// Breaks rule 4 of `src/patterns/job/DESIGN.md`.
     RunningJobNotDue = "running-job-not-due";
-    /// The keeper of a job that runs gives it to another worker.
+    /// The shard owner of a job that runs gives it to another worker.
     ///
     /// Breaks rule 5 of `src/patterns/job/DESIGN.md`.
     SecondWorkerAccepted = "second-worker-accepted";

@@ -10,7 +10,7 @@ use super::restore_report::RestoreCounts;
 use crate::store::{Record, Row, Store, StoreTransaction, StoredTable};
 use crate::time::{Now, Stamp};
 use crate::values::decode_value;
-use crate::values::entity_state::agenda::PAUSED_QUEUES_TABLE;
+use crate::values::entity_state::pending_effects::PAUSED_QUEUES_TABLE;
 use crate::values::shares::backup_shares::{entry_key, has_elements, has_lineage};
 use crate::values::shares::restored_shares::{RestoreWriteError, comparable_value, restore_shares};
 

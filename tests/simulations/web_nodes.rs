@@ -310,8 +310,8 @@ fn safe_queue() -> QueueSpec {
 #[test]
 fn a_non_voter_works_on_a_queue_with_the_same_settings_and_keeps_no_shard() {
     with_one_history(async |site| {
-        let keeper = || site.caller("a").data_dir("/data").job_queue_without_handler(safe_queue());
-        join(site, keeper()).await;
+        let shard_owner = || site.caller("a").data_dir("/data").job_queue_without_handler(safe_queue());
+        join(site, shard_owner()).await;
         let web = join(site, non_voter(site, "web").job_queue_without_handler(safe_queue())).await;
         site.cluster.advance(LONG).await;
         for id in 0..20 {
@@ -320,19 +320,19 @@ fn a_non_voter_works_on_a_queue_with_the_same_settings_and_keeps_no_shard() {
         site.unplug(&["a", "web"]);
         let worker = with_queue(non_voter(site, "web"), safe_queue()).start().await.unwrap();
         assert!(worker.wait_ready(LONG).await.unwrap_err().to_string().contains("founding.non_voting"));
-        join(site, keeper()).await;
+        join(site, shard_owner()).await;
         assert!(holds_within(LONG, || (0..20).all(|id| successes(id) == 1 && runs(id).len() == 1)).await);
     });
 }
 
 #[test]
-fn a_job_goes_on_if_its_keeper_crashes_while_a_web_node_joins() {
+fn a_job_goes_on_if_its_shard_owner_crashes_while_a_web_node_joins() {
     with_one_history(async |site| {
         let spec = || queue_spec().shards(1).partition(PartitionPolicy::Majority);
-        let keeper = join(site, site.caller("a").job_queue_without_handler(spec())).await;
+        let shard_owner = join(site, site.caller("a").job_queue_without_handler(spec())).await;
         join(site, site.caller("b").job_queue_without_handler(spec())).await;
         let worker = join(site, with_queue(site.caller("c"), spec())).await;
-        queue(&keeper).enqueue(&Work::new(1).taking(20 * SECOND)).await.unwrap();
+        queue(&shard_owner).enqueue(&Work::new(1).taking(20 * SECOND)).await.unwrap();
         site.cluster.advance(SECOND).await;
         // It counts until it is ready.
         site.cluster.set_engine_options("web", NodeOptions::named("web").features(Features::RELEASE_0_1_4));

@@ -11,7 +11,6 @@
 //! Input: keys and values of the application. Output: rows in the store, typed rows and typed changes. Nothing here
 //! knows the network: the engine takes the written rows from the store afterwards and sends them to the other nodes.
 
-pub(crate) mod agenda_index;
 mod closed_tables;
 mod config;
 mod conflicts;
@@ -24,6 +23,7 @@ mod lww;
 mod merge;
 mod open_tables;
 mod panic_guard;
+pub(crate) mod pending_effects_index;
 mod queue;
 mod readable;
 mod reads;

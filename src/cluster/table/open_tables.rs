@@ -3,11 +3,11 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
-use super::agenda_index::AgendaIndex;
 use super::closed_tables::{ClosedTables, TableDeclaration, TableTypes};
 use super::config::{Scope, TableConfig};
 use super::error::{MAX_TABLES, TableError};
 use super::key_watchers::KeyWatchers;
+use super::pending_effects_index::PendingEffectsIndex;
 use super::row_checks::{KeyCheck, RowChecker, check_rows};
 use super::skipped_rows::SkippedRowCounters;
 use crate::driver::NodeSpawner;
@@ -181,7 +181,7 @@ impl OpenTables {
         let groups = layout.filter(|form| form.has_lineage).map(|form| {
             let groups = Arc::new(ReplicaShareIndex::new(form));
             if form == SAVED_LAYOUT {
-                groups.set_secondary_index(AgendaIndex::default());
+                groups.set_secondary_index(PendingEffectsIndex::default());
             }
             store.watch_with_existing_rows(&stored, Arc::clone(&groups) as _);
             store.register_compactor(Arc::clone(&stored), Arc::clone(&groups) as _);

@@ -4,7 +4,7 @@ use std::marker::PhantomData;
 use std::sync::{Arc, Weak};
 use std::task::Waker;
 
-use super::agenda_index::{AgendaIndex, WorkKind};
+use super::pending_effects_index::{PendingEffectsIndex, WorkKind};
 use super::{Table, WriteError};
 use crate::sabotage::{Rule, is_broken};
 use crate::store::StoreTransaction;
@@ -35,7 +35,7 @@ struct KeyWatch<'a>(&'a SavedTable, Arc<[u8]>);
 
 impl Drop for KeyWatch<'_> {
     fn drop(&mut self) {
-        self.0.with_agenda(|agenda| agenda.unwatch_key(&self.1));
+        self.0.with_pending_effects(|pending_effects| pending_effects.unwatch_key(&self.1));
     }
 }
 
@@ -66,29 +66,31 @@ impl SavedTable {
     }
 
     /// Uses the keys that have work. No row of this table can change meanwhile.
-    pub(crate) fn with_agenda<R>(&self, use_agenda: impl FnOnce(&mut AgendaIndex) -> R) -> R {
+    pub(crate) fn with_pending_effects<R>(&self, use_pending_effects: impl FnOnce(&mut PendingEffectsIndex) -> R) -> R {
         match &self.0.shared.groups {
-            Some(groups) => groups.with_secondary_index(|agenda, _| use_agenda(agenda)),
-            None => use_agenda(&mut AgendaIndex::default()),
+            Some(groups) => groups.with_secondary_index(|pending_effects, _| use_pending_effects(pending_effects)),
+            None => use_pending_effects(&mut PendingEffectsIndex::default()),
         }
     }
 
     /// Wakes at each change of a key, until the result is dropped. A key has one watcher at most.
     pub(crate) fn watch_key(&self, key: Arc<[u8]>, waker: Waker) -> impl Send {
-        self.with_agenda(|agenda| agenda.watch_key(Arc::clone(&key), waker));
+        self.with_pending_effects(|pending_effects| pending_effects.watch_key(Arc::clone(&key), waker));
         KeyWatch(self, key)
     }
 
-    /// Lets the agenda follow the number of shards, and the corrections of the time.
-    pub(crate) fn configure_agenda(&self, shards: u32) {
+    /// Lets the pending effects follow the number of shards, and the corrections of the time.
+    pub(crate) fn configure_pending_effects(&self, shards: u32) {
         if let Some(groups) = &self.0.shared.groups {
             let timeline = self.0.context.store.timeline();
-            groups.with_secondary_index(|agenda: &mut AgendaIndex, rows| agenda.configure(shards, timeline, rows));
+            groups.with_secondary_index(|pending_effects: &mut PendingEffectsIndex, rows| {
+                pending_effects.configure(shards, timeline, rows)
+            });
         }
     }
 
     pub(crate) fn count_keys_with(&self, kind: WorkKind) -> usize {
-        self.with_agenda(|agenda| agenda.len(kind))
+        self.with_pending_effects(|pending_effects| pending_effects.len(kind))
     }
 
     /// Whether no key has a state, or was just deleted.

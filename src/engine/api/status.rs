@@ -367,9 +367,9 @@ impl Status {
         all.binary_search_by_key(&member, |(replica, _)| *replica).map_or(Features::NONE, |place| all[place].1)
     }
 
-    /// Whether a worker may tell this keeper that it has survived a job.
-    pub(crate) fn clears_job_deaths(&self, keeper: ReplicaId) -> bool {
-        self.features_of(keeper).contains(Features::JOB_SURVIVAL)
+    /// Whether a worker may tell this shard owner that it has survived a job.
+    pub(crate) fn clears_job_deaths(&self, shard_owner: ReplicaId) -> bool {
+        self.features_of(shard_owner).contains(Features::JOB_SURVIVAL)
     }
 
     /// The name of a member, or else its replica id.

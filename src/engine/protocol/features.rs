@@ -72,7 +72,7 @@ impl Features {
     /// The member reads calls and answers of handlers that have both the readable and the compact forms.
     pub const BOTH_FORMS: Self = Self(131_072);
 
-    /// As a keeper, the member clears the deaths of a job whose worker reports that it has survived it.
+    /// As a shard owner, the member clears the deaths of a job whose worker reports that it has survived it.
     pub const JOB_SURVIVAL: Self = Self(262_144);
 
     /// The member leaves non-voting members out of each majority.

@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::hosted::HostedEntityTypes;
 use super::saved::SavedTypes;
 use crate::cluster::handle::Cluster;
-use crate::cluster::table::agenda_index::WorkKind;
+use crate::cluster::table::pending_effects_index::WorkKind;
 use crate::roles::ShardName;
 use crate::util::sorted_map::SortedMap;
 

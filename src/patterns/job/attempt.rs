@@ -1,4 +1,4 @@
-//! One attempt of a worker: it takes a job from its keeper, runs the handler, and reports the end.
+//! One attempt of a worker: it takes a job from its shard owner, runs the handler, and reports the end.
 
 use std::convert::Infallible;
 use std::pin::pin;
@@ -22,7 +22,7 @@ use super::payload::Payload;
 use super::record::JobRecord;
 use crate::cluster::messaging::{EndpointKind, MessageError, MessageSpan};
 use crate::cluster::role::format_error_chain;
-use crate::cluster::table::agenda_index::WorkKind;
+use crate::cluster::table::pending_effects_index::WorkKind;
 use crate::driver::panic_guard::catch_future_panic;
 use crate::engine::Event;
 use crate::patterns::entity::HostedEntityTypes;
@@ -34,17 +34,17 @@ use crate::values::{RowError, decode_key};
 
 /// Maximum length of the stored error of a job. The middle of a longer one is left out.
 const MAX_JOB_ERROR_BYTES: usize = 1_024;
-/// A keeper that has not answered within this time holds no permit, and is asked for no further job.
+/// A shard owner that has not answered within this time holds no permit, and is asked for no further job.
 const SLOW_ANSWER: Duration = Duration::from_secs(1);
-/// For so long, the job of such a keeper then waits for a permit. After that it is given back.
+/// For so long, the job of such a shard owner then waits for a permit. After that it is given back.
 const MAX_PERMIT_WAIT: Duration = Duration::from_secs(2);
-/// The row of a job may be this much behind the answers of its keeper, and often is.
+/// The row of a job may be this much behind the answers of its shard owner, and often is.
 const ROW_DELAY: Duration = Duration::from_millis(250);
 /// The pause before a worker asks again for a job that it has not understood.
 const NOT_UNDERSTOOD_REST: Duration = Duration::from_secs(5);
 /// The pause before a call that has failed is made again.
 const CALL_RETRY_PAUSE: Duration = Duration::from_millis(100);
-/// For so long, a node that leaves tries to report the end of an attempt. That outlasts the failover of a keeper.
+/// For so long, a node that leaves tries to report the end of an attempt. That outlasts the failover of a shard owner.
 const MAX_REPORT_TIME_IN_LEAVE: Duration = Duration::from_secs(15);
 
 /// Returns the key of the job, and for how long the worker should not ask for it.
@@ -60,11 +60,9 @@ pub(super) async fn run_attempt(
         // The future of the handler may panic when it is dropped.
         reply = catch_future_panic(attempt.run(&job, start, permit)).await.ok().flatten();
     }
-    let is_row_unchanged = worker
-        .queue
-        .saved
-        .states
-        .with_agenda(|agenda| agenda.contains((WorkKind::Alarm, job.shard), &(job.due, Arc::clone(&job.key))));
+    let is_row_unchanged = worker.queue.saved.states.with_pending_effects(|pending_effects| {
+        pending_effects.contains((WorkKind::Alarm, job.shard), &(job.due, Arc::clone(&job.key)))
+    });
     let rest = match reply {
         Some(JobReply::LeftToOthers) => NOT_UNDERSTOOD_REST,
         _ if is_row_unchanged => ROW_DELAY,
@@ -85,32 +83,32 @@ struct Attempt<'a> {
     worker: &'a Worker,
     key: &'a Arc<[u8]>,
     id: String,
-    keeper: SavedRef<JobRecord>,
+    shard_owner: SavedRef<JobRecord>,
     run: u64,
 }
 
 impl<'a> Attempt<'a> {
     fn new(worker: &'a Worker, key: &'a Arc<[u8]>, run: u64) -> Option<Self> {
         let id: String = decode_key(key).ok()?;
-        let keeper = worker.cluster.saved_entity(&worker.queue.saved.name, &id).ok()?;
-        Some(Self { worker, key, id, keeper, run })
+        let shard_owner = worker.cluster.saved_entity(&worker.queue.saved.name, &id).ok()?;
+        Some(Self { worker, key, id, shard_owner, run })
     }
 
-    /// Returns the last reply of the keeper.
+    /// Returns the last reply of the shard owner.
     async fn run(&self, job: &DueJob, start: Option<DirectStart>, permit: OwnedSemaphorePermit) -> Option<JobReply> {
         let Worker { cluster, queue, permits, .. } = self.worker;
         let shard = job.shard;
         let entity = &queue.saved.name;
-        // A keeper of release 0.1.2 would begin the job again, so the shard must not move for balance.
+        // A shard owner of release 0.1.2 would begin the job again, so the shard must not move for balance.
         let mut _busy = None;
-        if job.is_own && (QueueMembers { status: &cluster.status(), entity }).has_released_keeper() {
+        if job.is_own && (QueueMembers { status: &cluster.status(), entity }).has_released_shard_owner() {
             _busy = Some(HostedEntityTypes::of(&cluster.node).begin_own_work(entity, shard)?);
         }
         let mut permit = Some(permit);
         let reply = match self.take(shard, start, &mut permit).await {
             Ok(reply) => reply,
             Err(error) if error.is_safe_to_retry() => return None,
-            // The keeper may have given it to this worker all the same.
+            // The shard owner may have given it to this worker all the same.
             Err(_) => {
                 drop(permit);
                 return self.report(AttemptEnd::Interrupted).await;
@@ -142,14 +140,14 @@ impl<'a> Attempt<'a> {
         Some(reply)
     }
 
-    /// Only the worker can say this: the keeper may have died too, and hears of a leave only after the stop grace.
+    /// Only the worker can say this: the shard owner may have died too, and hears of a leave only after the stop grace.
     async fn report_survival(&self, shard: u32) -> Infallible {
         let Worker { cluster, queue, .. } = self.worker;
         let _ = timeout(SURVIVAL_TIME, cluster.node.is_leaving.subscribe().wait_for(|is_leaving| *is_leaving)).await;
         loop {
             let status = cluster.status();
-            let keeper = QueueMembers { status: &status, entity: &queue.saved.name }.keeper_of(shard);
-            let is_understood = keeper.is_some_and(|keeper| status.clears_job_deaths(keeper));
+            let shard_owner = QueueMembers { status: &status, entity: &queue.saved.name }.shard_owner_of(shard);
+            let is_understood = shard_owner.is_some_and(|shard_owner| status.clears_job_deaths(shard_owner));
             if is_understood && Box::pin(self.call(&JobCall::Survived(self.run))).await.is_ok() {
                 return std::future::pending().await;
             }
@@ -157,7 +155,7 @@ impl<'a> Attempt<'a> {
         }
     }
 
-    /// If the keeper is slow, the permit is left to other jobs.
+    /// If the shard owner is slow, the permit is left to other jobs.
     async fn take(
         &self,
         shard: u32,
@@ -270,7 +268,7 @@ impl<'a> Attempt<'a> {
         }
     }
 
-    /// The row only gives the reason to ask. It may be old, or be the late save of a former keeper.
+    /// The row only gives the reason to ask. It may be old, or be the late save of a former shard owner.
     async fn wait_until_replaced(&self) {
         let states = &self.worker.queue.saved.states;
         let changed = Arc::new(Wakeup::default());
@@ -323,7 +321,7 @@ impl<'a> Attempt<'a> {
 
     async fn call(&self, call: &JobCall) -> Result<JobReply, MessageError> {
         let Worker { cluster, queue, .. } = self.worker;
-        let reply = self.keeper.call_idempotent(call).await;
+        let reply = self.shard_owner.call_idempotent(call).await;
         if let Err(MessageError::Refused { why }) = &reply
             && queue.refusal_reports.is_due()
         {

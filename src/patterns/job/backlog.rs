@@ -11,7 +11,7 @@ use super::hosted::Worker;
 use super::ids::new_number;
 use super::members::{QueueMembers, ShardAccess};
 use super::record::FIRST_WAITING_TIME;
-use crate::cluster::table::agenda_index::{AgendaIndex, WorkKind};
+use crate::cluster::table::pending_effects_index::{PendingEffectsIndex, WorkKind};
 use crate::engine::Status;
 use crate::time::WallTime;
 use crate::util::sync::IgnorePoison as _;
@@ -28,7 +28,7 @@ pub(super) struct Backlog<'a> {
     status: Option<Arc<Status>>,
     shards: Vec<ShardAccess>,
     worker_count: usize,
-    /// Whether this node is a worker, and no keeper of release 0.1.2 may take its shards.
+    /// Whether this node is a worker, and no shard owner of release 0.1.2 may take its shards.
     takes_direct_starts: bool,
 }
 
@@ -52,7 +52,8 @@ impl<'a> Backlog<'a> {
             } else {
                 let now = cluster.now();
                 let draw = new_number(&cluster.node);
-                let chosen = queue.saved.states.with_agenda(|agenda| self.choose(agenda, now, draw));
+                let chosen =
+                    queue.saved.states.with_pending_effects(|pending_effects| self.choose(pending_effects, now, draw));
                 is_idle.store(chosen.is_err() && self.takes_direct_starts, Ordering::Relaxed);
                 match chosen {
                     Ok(job) => return Some((job, permit)),
@@ -73,18 +74,18 @@ impl<'a> Backlog<'a> {
     /// Whether a job of a serial queue still runs on another node.
     fn awaits_former_worker(&self) -> bool {
         let Worker { queue, taken, .. } = self.worker;
-        let has_foreign_job = |agenda: &mut AgendaIndex| {
+        let has_foreign_job = |pending_effects: &mut PendingEffectsIndex| {
             let taken = taken.lock().ignore_poison();
-            agenda.keys_before(WorkKind::Alarm, FIRST_WAITING_TIME).any(|key| !taken.contains(key))
+            pending_effects.keys_before(WorkKind::Alarm, FIRST_WAITING_TIME).any(|key| !taken.contains(key))
         };
-        queue.spec.is_serial() && !self.shards.is_empty() && queue.saved.states.with_agenda(has_foreign_job)
+        queue.spec.is_serial() && !self.shards.is_empty() && queue.saved.states.with_pending_effects(has_foreign_job)
     }
 
     fn follow_status(&mut self) -> Arc<Status> {
         let Worker { cluster, queue, .. } = self.worker;
         let status = cluster.status();
         if self.status.as_ref().is_none_or(|known| !Arc::ptr_eq(known, &status)) {
-            queue.saved.configure_agenda(cluster);
+            queue.saved.configure_pending_effects(cluster);
             let members = QueueMembers { status: &status, entity: &queue.saved.name };
             self.shards = members.open_shards();
             self.worker_count = members.workers().len();
@@ -92,18 +93,20 @@ impl<'a> Backlog<'a> {
                 self.shards.retain(|_| members.sole_worker() == Some(status.replica));
                 self.worker_count = 1;
             }
-            self.takes_direct_starts = !self.shards.is_empty() && !members.has_released_keeper();
+            self.takes_direct_starts = !self.shards.is_empty() && !members.has_released_shard_owner();
             self.status = Some(Arc::clone(&status));
         }
         status
     }
 
     /// The error says for how long no job will be due, unless the worker is woken.
-    fn choose(&self, agenda: &mut AgendaIndex, now: WallTime, draw: u64) -> Result<DueJob, Duration> {
+    fn choose(&self, pending_effects: &mut PendingEffectsIndex, now: WallTime, draw: u64) -> Result<DueJob, Duration> {
         let slow_shards = self.worker.slow_shards.lock().ignore_poison();
         let mut taken = self.worker.taken.lock().ignore_poison();
         let waiting = |shard: u32| {
-            agenda.keys_from((WorkKind::Alarm, shard), FIRST_WAITING_TIME).filter(|(_, key)| !taken.contains(key))
+            pending_effects
+                .keys_from((WorkKind::Alarm, shard), FIRST_WAITING_TIME)
+                .filter(|(_, key)| !taken.contains(key))
         };
         let mut wait = MAX_IDLE_SLEEP;
         let mut oldest: Option<(u64, &ShardAccess)> = None;
@@ -120,7 +123,7 @@ impl<'a> Backlog<'a> {
             }
         }
         let Some((_, shard)) = oldest else {
-            agenda.wake_at_next_alarm(self.worker.wakeup.waker());
+            pending_effects.wake_at_next_alarm(self.worker.wakeup.waker());
             return Err(wait);
         };
         // Other workers may choose the same shard just now.

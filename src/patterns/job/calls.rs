@@ -1,4 +1,4 @@
-//! What callers and workers ask of the keeper of a job, and what it answers.
+//! What callers and workers ask of the shard owner of a job, and what it answers.
 
 use std::time::Duration;
 

@@ -3,7 +3,7 @@
 use super::error::WRONG_TYPE_ERROR;
 use super::hosted::HostedQueue;
 use super::record::{FIRST_WAITING_TIME, JobRecord};
-use crate::cluster::table::agenda_index::WorkKind;
+use crate::cluster::table::pending_effects_index::WorkKind;
 use crate::time::WallTime;
 
 impl HostedQueue {
@@ -11,7 +11,9 @@ impl HostedQueue {
     pub(crate) fn has_work(&self, now: WallTime) -> bool {
         let states = &self.saved.states;
         // Running jobs come first.
-        let first = states.with_agenda(|agenda| agenda.first_keys(WorkKind::Alarm, WallTime::default(), 1).pop());
+        let first = states.with_pending_effects(|pending_effects| {
+            pending_effects.first_keys(WorkKind::Alarm, WallTime::default(), 1).pop()
+        });
         first.is_some_and(|(due, _)| due < FIRST_WAITING_TIME || (due <= now && !self.is_paused()))
     }
 
@@ -19,7 +21,9 @@ impl HostedQueue {
     pub(crate) fn describe_broken_jobs(&self) -> Option<String> {
         let states = &self.saved.states;
         let errors_of = |kind| {
-            let keys = states.with_agenda(|agenda| agenda.first_keys(kind, WallTime::default(), usize::MAX));
+            let keys = states.with_pending_effects(|pending_effects| {
+                pending_effects.first_keys(kind, WallTime::default(), usize::MAX)
+            });
             keys.into_iter().filter_map(|(_, key)| JobRecord::read(states, &key)?.error)
         };
         match errors_of(WorkKind::Failed).next() {

@@ -1,4 +1,4 @@
-//! A job that can begin at once on the node of its keeper. The save that enqueues or rescues it also counts the
+//! A job that can begin at once on the node of its shard owner. The save that enqueues or rescues it also counts the
 //! attempt.
 
 use std::sync::Arc;
@@ -24,7 +24,7 @@ impl Reservation {
     /// Returns `false` if the worker has just begun to leave.
     pub(super) fn try_start(self, start: DirectStart) -> bool {
         let Self { worker, key, permit } = self;
-        let shard = worker.queue.saved.states.with_agenda(|agenda| agenda.shard_of(&key));
+        let shard = worker.queue.saved.states.with_pending_effects(|pending_effects| pending_effects.shard_of(&key));
         let job = DueJob { shard, is_own: true, due: WallTime::default(), key, direct_start: Some(start) };
         worker.direct_starts.send((job, permit)).is_ok()
     }

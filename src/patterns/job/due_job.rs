@@ -19,7 +19,7 @@ pub(super) struct DueJob {
 
 pub(super) type PermittedJob = (DueJob, OwnedSemaphorePermit);
 
-/// What the keeper gives to the worker on its own node, in place of an answer to `Take`.
+/// What the shard owner gives to the worker on its own node, in place of an answer to `Take`.
 pub(super) struct DirectStart {
     pub(super) run: u64,
     pub(super) reply: JobReply,

@@ -147,7 +147,7 @@ pub(super) struct Worker {
     pub(super) queue: Arc<HostedQueue>,
     pub(super) handler: Arc<JobHandler>,
     pub(super) permits: Arc<Semaphore>,
-    /// The shard of each job whose keeper has not answered for long.
+    /// The shard of each job whose shard owner has not answered for long.
     pub(super) slow_shards: Mutex<Vec<u32>>,
     /// There may be a job to take.
     pub(super) wakeup: Arc<Wakeup>,

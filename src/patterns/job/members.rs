@@ -32,7 +32,7 @@ impl<'a> QueueMembers<'a> {
     }
 
     /// Whether a node of release 0.1.2 may get a shard. It runs all jobs of its shards, also those that run elsewhere.
-    pub(super) fn has_released_keeper(self) -> bool {
+    pub(super) fn has_released_shard_owner(self) -> bool {
         self.hosts_of(entity_role_kind(self.entity)).any(|host| !host.serves_workers)
     }
 
@@ -54,14 +54,14 @@ impl<'a> QueueMembers<'a> {
         self.shard(shard).is_none_or(is_held_back)
     }
 
-    pub(super) fn keeper_of(self, shard: u32) -> Option<ReplicaId> {
+    pub(super) fn shard_owner_of(self, shard: u32) -> Option<ReplicaId> {
         Some(self.shard(shard)?.running().max_by_key(|host| host.token)?.replica)
     }
 
     /// The one worker of a serial queue.
     pub(super) fn sole_worker(self) -> Option<ReplicaId> {
         let workers = self.workers();
-        self.keeper_of(0).filter(|keeper| workers.contains(keeper)).or(workers.into_iter().min())
+        self.shard_owner_of(0).filter(|shard_owner| workers.contains(shard_owner)).or(workers.into_iter().min())
     }
 
     /// Empty if this node is no worker.
@@ -69,22 +69,22 @@ impl<'a> QueueMembers<'a> {
         let workers = self.workers();
         let own = self.status.replica;
         let Some(own_place) = workers.iter().position(|worker| *worker == own) else { return Vec::new() };
-        let has_released_keeper = self.has_released_keeper();
-        let keepers = self.hosts_of(entity_role_kind(self.entity)).filter(|host| host.serves_workers);
-        let keepers: Vec<_> = keepers.map(|host| host.replica).collect();
+        let has_released_shard_owner = self.has_released_shard_owner();
+        let shard_owners = self.hosts_of(entity_role_kind(self.entity)).filter(|host| host.serves_workers);
+        let shard_owners: Vec<_> = shard_owners.map(|host| host.replica).collect();
         let turn_ms = TURN_MS.min(ALL_TURNS_MS.div_ceil(workers.len() as u64));
         let mut open = Vec::new();
         for index in 0..self.status.shard_count(self.entity).unwrap_or(0) {
             let hosts = self.shard(index).into_iter().flat_map(RoleStatus::running);
-            let Some(keeper) = hosts.max_by_key(|host| host.token) else { continue };
-            if keeper.replica == own {
+            let Some(shard_owner) = hosts.max_by_key(|host| host.token) else { continue };
+            if shard_owner.replica == own {
                 open.push(ShardAccess { index, is_own: true, turn_ms: 0 });
                 continue;
             }
-            let is_worker = workers.contains(&keeper.replica);
-            if !keepers.contains(&keeper.replica)
-                || self.status.is_stalled(keeper)
-                || (has_released_keeper && is_worker)
+            let is_worker = workers.contains(&shard_owner.replica);
+            if !shard_owners.contains(&shard_owner.replica)
+                || self.status.is_stalled(shard_owner)
+                || (has_released_shard_owner && is_worker)
             {
                 continue;
             }

@@ -5,7 +5,7 @@
 //!   SavedContext ─ outbox ─┘        └─ its row says what is due ──▶┘
 //! ```
 //!
-//! The shard is the *keeper*: it runs no code of the application, and moves while its jobs run.
+//! The shard owner runs no code of the application, and moves while its jobs run.
 //! `src/patterns/job/DESIGN.md` has the rules.
 
 mod admission;

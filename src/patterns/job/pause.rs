@@ -3,7 +3,7 @@
 use crate::cluster::handle::Cluster;
 use crate::cluster::table::{Table, TableConfig, TableError, WriteError};
 use crate::values::Lww;
-use crate::values::entity_state::agenda::PAUSED_QUEUES_TABLE;
+use crate::values::entity_state::pending_effects::PAUSED_QUEUES_TABLE;
 
 pub(super) struct PausedQueues(Table<String, Lww<bool>>);
 

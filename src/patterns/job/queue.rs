@@ -25,7 +25,7 @@ use crate::patterns::entity::saved::{SavedContext, SavedEntity};
 use crate::values::ValueUsage;
 use crate::values::codec::message::MessageEncoding::Names;
 use crate::values::encode_key_for_layout;
-use crate::values::entity_state::agenda::OutboxEntry;
+use crate::values::entity_state::pending_effects::OutboxEntry;
 use crate::values::entity_state::saved::SAVED_LAYOUT;
 
 /// How many failed jobs are retried or discarded at once.
@@ -152,7 +152,8 @@ impl<J: Serialize + DeserializeOwned> Jobs<J> {
 
     /// As [`retry_failed`](Self::retry_failed), but removes the jobs.
     pub async fn discard_failed(&self) -> Result<usize, JobError> {
-        let call: fn() -> JobCall = if self.has_released_keeper() { || JobCall::Cancel } else { || JobCall::Discard };
+        let call: fn() -> JobCall =
+            if self.has_released_shard_owner() { || JobCall::Cancel } else { || JobCall::Discard };
         call_failed_jobs(&self.cluster, &self.entity, call).await
     }
 
@@ -162,11 +163,11 @@ impl<J: Serialize + DeserializeOwned> Jobs<J> {
     ///
     /// [`JobError`].
     pub async fn state(&self, id: &str) -> Result<JobState, JobError> {
-        if self.has_released_keeper() {
+        if self.has_released_shard_owner() {
             return Ok(JobTable::open(&self.cluster, &self.entity)?.state(id));
         }
-        let keeper = self.cluster.saved_entity::<JobRecord>(&self.entity, id)?;
-        Ok(match keeper.call_idempotent(&JobCall::ReadState).await? {
+        let shard_owner = self.cluster.saved_entity::<JobRecord>(&self.entity, id)?;
+        Ok(match shard_owner.call_idempotent(&JobCall::ReadState).await? {
             JobReply::State(state) => state,
             _ => JobState::Unknown,
         })
@@ -180,7 +181,7 @@ impl<J: Serialize + DeserializeOwned> Jobs<J> {
     ///
     /// [`JobError`].
     pub fn pause(&self) -> Result<(), JobError> {
-        if self.has_released_keeper() {
+        if self.has_released_shard_owner() {
             return Err(JobError::CannotPause { queue: self.queue.clone() });
         }
         Ok(PausedQueues::open(&self.cluster, false)?.set(&self.queue, true)?)
@@ -229,8 +230,8 @@ impl<J: Serialize + DeserializeOwned> Jobs<J> {
         JobTable::open(&self.cluster, &self.entity).is_ok_and(|table| table.state(id) != JobState::Unknown)
     }
 
-    fn has_released_keeper(&self) -> bool {
-        QueueMembers { status: &self.cluster.status(), entity: &self.entity }.has_released_keeper()
+    fn has_released_shard_owner(&self) -> bool {
+        QueueMembers { status: &self.cluster.status(), entity: &self.entity }.has_released_shard_owner()
     }
 
     async fn call(&self, id: &str, call: JobCall) -> Result<JobReply, MessageError> {
@@ -282,8 +283,8 @@ async fn call_failed_jobs(cluster: &Cluster, entity: &str, call: fn() -> JobCall
         {
             // It may have been retried meanwhile.
             if matches!(table.state(&id), JobState::Failed { .. }) {
-                let keeper = cluster.saved_entity::<JobRecord>(entity, &id)?;
-                calls.spawn(cluster.node.spawner.attach(async move { keeper.call(call()).await }));
+                let shard_owner = cluster.saved_entity::<JobRecord>(entity, &id)?;
+                calls.spawn(cluster.node.spawner.attach(async move { shard_owner.call(call()).await }));
             }
         }
         let Some(Ok(reply)) = calls.join_next().await else { return Ok(changed) };

@@ -25,12 +25,12 @@ use super::state::JobState;
 use crate::cluster::handle::Cluster;
 use crate::cluster::role::RoleError;
 use crate::cluster::table::SavedTable;
-use crate::cluster::table::agenda_index::WorkKind;
+use crate::cluster::table::pending_effects_index::WorkKind;
 use crate::id::ReplicaId;
 use crate::patterns::entity::saved::{MAX_GRANT_AGE, SavedContext, SavedEntity};
 use crate::sabotage::{Rule, is_broken};
 use crate::time::WallTime;
-use crate::values::entity_state::agenda::{Due, RetryState};
+use crate::values::entity_state::pending_effects::{Due, RetryState};
 use crate::values::{Encoding, Named};
 
 /// The alarm of a job that runs is before this time, and that of any other job is not.
@@ -124,12 +124,12 @@ impl JobRecord {
         Named::value(&states.version(key)?.state?).ok()
     }
 
-    /// `None` also if a keeper of release 0.1.2 has begun the attempt.
+    /// `None` also if a shard owner of release 0.1.2 has begun the attempt.
     pub(super) fn running(&self) -> Option<JobAssignment> {
         self.assignment.filter(|assignment| self.run == Some(assignment.run))
     }
 
-    pub(super) fn state(&self, alarm: Option<WallTime>, keeper: ReplicaId, cluster: &Cluster) -> JobState {
+    pub(super) fn state(&self, alarm: Option<WallTime>, shard_owner: ReplicaId, cluster: &Cluster) -> JobState {
         let attempts = self.attempts;
         let due = match alarm {
             _ if self.job.is_none() => return JobState::Unknown,
@@ -137,7 +137,7 @@ impl JobRecord {
             Some(due) if due >= FIRST_WAITING_TIME => return JobState::Waiting { due, attempts },
             Some(_) => cluster.now(),
         };
-        let worker = self.running().map_or(keeper, |running| running.worker);
+        let worker = self.running().map_or(shard_owner, |running| running.worker);
         match cluster.status().members.iter().find(|member| member.replica == worker) {
             Some(member) => JobState::Running { node: member.node.clone(), attempt: attempts },
             None => JobState::Waiting { due, attempts },
@@ -150,8 +150,9 @@ impl JobRecord {
             return JobReply::Unchanged;
         }
         let capacity = queue.spec.capacity;
-        if queue.saved.states.with_agenda(|agenda| agenda.len(WorkKind::Alarm) + agenda.len(WorkKind::Failed))
-            >= capacity
+        if queue.saved.states.with_pending_effects(|pending_effects| {
+            pending_effects.len(WorkKind::Alarm) + pending_effects.len(WorkKind::Failed)
+        }) >= capacity
         {
             return JobReply::Full { capacity: capacity as u64 };
         }
@@ -328,7 +329,7 @@ impl JobRecord {
                 put_first(queue, context);
             }
             AttemptEnd::Failed(error, pause) => {
-                if !queue.spec.is_serial() && !members.has_released_keeper() {
+                if !queue.spec.is_serial() && !members.has_released_shard_owner() {
                     self.avoid_worker(assignment.worker, &members.workers());
                 }
                 return self.fail(error, pause, context);
@@ -356,7 +357,7 @@ impl JobRecord {
     }
 
     fn has_untried_worker(&self, members: QueueMembers<'_>) -> bool {
-        !members.has_released_keeper() && members.workers().iter().any(|worker| !self.declined_by.contains(worker))
+        !members.has_released_shard_owner() && members.workers().iter().any(|worker| !self.declined_by.contains(worker))
     }
 
     fn rescue(&mut self, queue: &HostedQueue, members: QueueMembers<'_>, context: &mut RecordContext) -> JobReply {
@@ -416,9 +417,11 @@ fn is_running(context: &RecordContext) -> bool {
 /// Makes the job as old as the oldest one that waits.
 fn put_first(queue: &HostedQueue, context: &mut RecordContext) {
     let states = &queue.saved.states;
-    let oldest = states.with_agenda(|agenda| agenda.first_keys(WorkKind::Alarm, FIRST_WAITING_TIME, 1)).pop();
+    let oldest = states
+        .with_pending_effects(|pending_effects| pending_effects.first_keys(WorkKind::Alarm, FIRST_WAITING_TIME, 1))
+        .pop();
     let oldest = oldest.filter(|(due, _)| *due < context.cluster().now());
-    let alarm = oldest.and_then(|(_, key)| states.version(&key)?.agenda.alarm);
+    let alarm = oldest.and_then(|(_, key)| states.version(&key)?.pending_effects.alarm);
     match alarm.filter(|alarm| ![Due::AT_ONCE, Due::Never].contains(&alarm.due)) {
         Some(alarm) => context.replace_alarm(Some(RetryState::new(alarm.due))),
         None => context.set_alarm(Duration::ZERO),
@@ -431,7 +434,9 @@ fn put_first(queue: &HostedQueue, context: &mut RecordContext) {
 
 /// As far as this node knows. Suspects wait for random times, so two rarely begin within one round trip.
 fn is_any_suspect_running(queue: &HostedQueue) -> bool {
-    queue.saved.states.with_agenda(|agenda| agenda.keys_before(WorkKind::Suspect, FIRST_WAITING_TIME).next().is_some())
+    queue.saved.states.with_pending_effects(|pending_effects| {
+        pending_effects.keys_before(WorkKind::Suspect, FIRST_WAITING_TIME).next().is_some()
+    })
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use super::calls::JobCall;
 use super::hosted::{HostedQueue, HostedQueues};
 use super::members::QueueMembers;
 use super::record::{FIRST_WAITING_TIME, JobRecord};
-use crate::cluster::table::agenda_index::{NextDue, WorkKind};
+use crate::cluster::table::pending_effects_index::{NextDue, WorkKind};
 use crate::engine::{Liveness, Status};
 use crate::id::ReplicaId;
 use crate::patterns::entity::saved::{SavedShard, Wakeup};
@@ -47,10 +47,9 @@ async fn watch_workers(shard: &Arc<SavedShard>, queue: &Arc<HostedQueue>) {
     loop {
         shard.wait_until_open().await;
         let place = (WorkKind::Alarm, shard.index());
-        let next = queue
-            .saved
-            .states
-            .with_agenda(|agenda| agenda.next_due(place, WallTime::default(), &BTreeSet::new(), &wakeup.waker()));
+        let next = queue.saved.states.with_pending_effects(|pending_effects| {
+            pending_effects.next_due(place, WallTime::default(), &BTreeSet::new(), &wakeup.waker())
+        });
         if !matches!(next, NextDue::Now(_)) {
             has_waited = false;
             wakeup.wait().await;
@@ -72,8 +71,8 @@ async fn watch_workers(shard: &Arc<SavedShard>, queue: &Arc<HostedQueue>) {
 fn orphans(shard: &SavedShard, queue: &HostedQueue, status: &Status, has_waited: bool) -> Vec<Arc<[u8]>> {
     let states = &queue.saved.states;
     let members = QueueMembers { status, entity: shard.entity() };
-    let mut keys: Vec<_> = states.with_agenda(|agenda| {
-        let all = agenda.keys_from((WorkKind::Alarm, shard.index()), WallTime::default());
+    let mut keys: Vec<_> = states.with_pending_effects(|pending_effects| {
+        let all = pending_effects.keys_from((WorkKind::Alarm, shard.index()), WallTime::default());
         all.take_while(|(due, _)| *due < FIRST_WAITING_TIME).map(|(_, key)| Arc::clone(key)).collect()
     });
     keys.retain(|key| match JobRecord::read(states, key).and_then(|record| record.running()) {

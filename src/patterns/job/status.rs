@@ -8,7 +8,7 @@ use super::payload::Payload;
 use super::record::{FIRST_WAITING_TIME, JobRecord};
 use super::state::JobState;
 use crate::cluster::handle::Cluster;
-use crate::cluster::table::agenda_index::WorkKind;
+use crate::cluster::table::pending_effects_index::WorkKind;
 use crate::cluster::table::{SavedTable, TableError};
 use crate::patterns::entity::saved::states_table;
 use crate::roles::QUEUE_PREFIX;
@@ -61,7 +61,7 @@ impl<'a> JobTable<'a> {
     pub(super) fn open(cluster: &'a Cluster, entity: &str) -> Result<Self, TableError> {
         let states = SavedTable::from(cluster.table::<String, Saved<JobRecord>>(states_table(entity))?.readable());
         if let Some(shards) = cluster.status().shard_count(entity) {
-            states.configure_agenda(shards);
+            states.configure_pending_effects(shards);
         }
         let is_paused =
             PausedQueues::open(cluster, false)?.contains(entity.strip_prefix(QUEUE_PREFIX).unwrap_or(entity));
@@ -70,16 +70,16 @@ impl<'a> JobTable<'a> {
 
     pub(super) fn status(&self) -> QueueStatus {
         let now = self.cluster.now();
-        self.states.with_agenda(|agenda| {
-            let running = agenda.keys_before(WorkKind::Alarm, FIRST_WAITING_TIME).count();
-            let oldest = agenda.first_keys(WorkKind::Alarm, FIRST_WAITING_TIME, 1).pop();
+        self.states.with_pending_effects(|pending_effects| {
+            let running = pending_effects.keys_before(WorkKind::Alarm, FIRST_WAITING_TIME).count();
+            let oldest = pending_effects.first_keys(WorkKind::Alarm, FIRST_WAITING_TIME, 1).pop();
             QueueStatus {
-                waiting: agenda.len(WorkKind::Alarm) - running,
+                waiting: pending_effects.len(WorkKind::Alarm) - running,
                 running,
-                failed: agenda.len(WorkKind::Failed),
+                failed: pending_effects.len(WorkKind::Failed),
                 longest_wait: oldest.map_or(Duration::ZERO, |(due, _)| now.since(due)),
                 is_paused: self.is_paused,
-                suspects: agenda.len(WorkKind::Suspect),
+                suspects: pending_effects.len(WorkKind::Suspect),
             }
         })
     }
@@ -88,20 +88,23 @@ impl<'a> JobTable<'a> {
         let read = || {
             let key = encode_key(id).ok()?;
             let version = self.states.version(&key)?;
-            let alarm = version.agenda.alarm?.due.time(&self.cluster.node.context.store.timeline());
+            let alarm = version.pending_effects.alarm?.due.time(&self.cluster.node.context.store.timeline());
             Some(JobRecord::read(&self.states, &key)?.state(alarm, version.id?.0, self.cluster))
         };
         read().unwrap_or(JobState::Unknown)
     }
 
     pub(super) fn failed_ids(&self) -> Vec<String> {
-        let keys =
-            self.states.with_agenda(|agenda| agenda.first_keys(WorkKind::Failed, WallTime::default(), usize::MAX));
+        let keys = self.states.with_pending_effects(|pending_effects| {
+            pending_effects.first_keys(WorkKind::Failed, WallTime::default(), usize::MAX)
+        });
         keys.into_iter().filter_map(|(_, key)| decode_key(&key).ok()).collect()
     }
 
     pub(super) fn failed_jobs<J>(&self, most: usize, decode: fn(&Payload) -> Result<J, RowError>) -> Vec<FailedJob<J>> {
-        let keys = self.states.with_agenda(|agenda| agenda.first_keys(WorkKind::Failed, WallTime::default(), most));
+        let keys = self.states.with_pending_effects(|pending_effects| {
+            pending_effects.first_keys(WorkKind::Failed, WallTime::default(), most)
+        });
         let read = |(failed_at, key): (WallTime, Arc<[u8]>)| {
             let JobRecord { job, attempts, error, .. } = JobRecord::read(&self.states, &key)?;
             Some(FailedJob { id: decode_key(&key).ok()?, job: decode(&job?), attempts, error: error?, failed_at })

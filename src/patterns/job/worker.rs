@@ -14,7 +14,7 @@ use super::hosted::{JobHandler, Worker, host_queue};
 use super::record::{FIRST_WAITING_TIME, JobRecord};
 use super::spec::QueueSpec;
 use crate::cluster::handle::Cluster;
-use crate::cluster::table::agenda_index::WorkKind;
+use crate::cluster::table::pending_effects_index::WorkKind;
 use crate::util::sync::IgnorePoison as _;
 
 /// How often a worker looks for jobs that run here only by their rows.
@@ -89,9 +89,9 @@ fn take_stray_jobs(worker: &Worker) -> Vec<(Arc<[u8]>, u64)> {
     let states = &worker.queue.saved.states;
     let own = worker.cluster.replica();
     let mut strays = Vec::new();
-    for key in states
-        .with_agenda(|agenda| agenda.keys_before(WorkKind::Alarm, FIRST_WAITING_TIME).cloned().collect::<Vec<_>>())
-    {
+    for key in states.with_pending_effects(|pending_effects| {
+        pending_effects.keys_before(WorkKind::Alarm, FIRST_WAITING_TIME).cloned().collect::<Vec<_>>()
+    }) {
         let running = JobRecord::read(states, &key).and_then(|record| record.running());
         if let Some(assignment) = running.filter(|assignment| assignment.worker == own)
             && worker.taken.lock().ignore_poison().insert(Arc::clone(&key))

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::cluster::Cluster;
 use crate::cluster::messaging::{Failure, FailureLog};
-use crate::cluster::table::agenda_index::WorkKind;
+use crate::cluster::table::pending_effects_index::WorkKind;
 use crate::engine::{RoleStatus, Status};
 use crate::id::NodeId;
 use crate::patterns::entity::saved::SavedTypes;
@@ -127,8 +127,9 @@ pub(super) fn unfinished_jobs(node: &Cluster) -> Vec<String> {
         lags.push(format!("the queue {:?} has jobs that are due or running", queue.name()));
     }
     for saved in SavedTypes::of(&node.node).all() {
-        let next =
-            saved.states.with_agenda(|agenda| agenda.first_keys(WorkKind::Delivery, WallTime::default(), 1).pop());
+        let next = saved.states.with_pending_effects(|pending_effects| {
+            pending_effects.first_keys(WorkKind::Delivery, WallTime::default(), 1).pop()
+        });
         if next.is_some_and(|(due, _)| due <= node.now()) {
             lags.push(format!("an entity {:?} has jobs in its outbox", saved.name));
         }

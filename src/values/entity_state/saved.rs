@@ -10,7 +10,7 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::agenda::{Agenda, Due, OutboxEntry, RetryState};
+use super::pending_effects::{Due, OutboxEntry, PendingEffects, RetryState};
 use crate::id::{MemberSetId, ReplicaId};
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Stamp;
@@ -63,7 +63,7 @@ impl Ballot {
 pub(crate) struct SavedVersion {
     /// With field names. `None` if the entity is deleted.
     pub(crate) state: Option<Bytes>,
-    pub(crate) agenda: Agenda,
+    pub(crate) pending_effects: PendingEffects,
     /// The calls to other entities that were saved with the state, and are not known to have arrived.
     pub(crate) outbox: Vec<OutboxEntry>,
     /// `None` if an operator has set or restored the state.
@@ -90,14 +90,18 @@ impl SavedVersion {
         let replaced = ranked_versions(replaced).unwrap_or_default();
         let mut version = Self { state, writer: None, ..Self::after(&replaced) };
         if version.state.is_none() {
-            version.agenda.alarm = None;
+            version.pending_effects.alarm = None;
         }
         version
     }
 
     /// The same with the state, the alarm and the outbox of a backup.
     pub(in crate::values) fn restored(replaced: &ReplicaShareRows, backup: Self) -> Self {
-        Self { agenda: backup.agenda, outbox: backup.outbox, ..Self::by_operator(replaced, backup.state) }
+        Self {
+            pending_effects: backup.pending_effects,
+            outbox: backup.outbox,
+            ..Self::by_operator(replaced, backup.state)
+        }
     }
 
     /// Adds the entries that it lacks to the outbox. That is `due` then, unless it is due already.
@@ -107,7 +111,7 @@ impl SavedVersion {
                 continue;
             }
             self.outbox.push(entry);
-            let delivery = self.agenda.delivery.get_or_insert(RetryState::new(due));
+            let delivery = self.pending_effects.delivery.get_or_insert(RetryState::new(due));
             if delivery.failures > 0 {
                 delivery.due = due;
             }
@@ -216,19 +220,19 @@ fn rank_shares(shares: &[DecodedReplicaShare<'_>]) -> Result<Vec<SavedVersion>, 
     Ok(versions)
 }
 
-/// What the agenda needs of a version. It is read without a copy of the state.
+/// What the pending effects needs of a version. It is read without a copy of the state.
 pub(crate) struct VersionHead {
     pub(crate) written: Stamp,
     pub(crate) is_deleted: bool,
-    pub(crate) agenda: Agenda,
+    pub(crate) pending_effects: PendingEffects,
 }
 
 impl VersionHead {
     pub(crate) fn decode(row_key: &[u8], row_value: &[u8]) -> Result<Self, RowError> {
         let share = ReplicaShareLineage::strip_from(decode_replica_share(row_key, row_value)?)?;
-        let ((state, agenda), _) = postcard::take_from_bytes::<(Option<&[u8]>, Agenda)>(share.payload)
+        let ((state, pending_effects), _) = postcard::take_from_bytes::<(Option<&[u8]>, PendingEffects)>(share.payload)
             .map_err(|why| RowError::Decode { what: "value", why: why.to_string() })?;
-        Ok(Self { written: share.version, is_deleted: state.is_none(), agenda })
+        Ok(Self { written: share.version, is_deleted: state.is_none(), pending_effects })
     }
 }
 
@@ -274,7 +278,7 @@ mod tests {
         let ballot = Ballot { token: StoredToken { stamp: Stamp(3), replica: ReplicaId(1) }, members };
         let version = SavedVersion {
             state: Some(Bytes::from_static(b"state")),
-            agenda: Agenda {
+            pending_effects: PendingEffects {
                 alarm: Some(RetryState::new(Due::At(crate::time::WallTime::from_millis(5)))),
                 delivery: Some(RetryState {
                     due: Due::After { set: Stamp(6), until: Stamp(7) },
@@ -296,9 +300,10 @@ mod tests {
         };
         let hash = |member: u64| xxhash_rust::xxh3::xxh3_64(&member.to_be_bytes());
         let ballot = (3_u64, 1_u64, hash(1).wrapping_add(hash(2)));
-        let agenda = (Some((0_u8, 5_u64, 0_u32, "")), Some((1_u8, 6_u64, 7_u64, 1_u32, "full")));
+        let pending_effects = (Some((0_u8, 5_u64, 0_u32, "")), Some((1_u8, 6_u64, 7_u64, 1_u32, "full")));
         let outbox = vec![(8_u64, "type", "key", "call")];
-        let fields = (Some("state"), agenda, outbox, Some(ballot), vec![ballot], vec![(2_u64, 4_u64)], "calls");
+        let fields =
+            (Some("state"), pending_effects, outbox, Some(ballot), vec![ballot], vec![(2_u64, 4_u64)], "calls");
         assert_eq!(version.encode(), encode_value(&fields));
     }
 }

@@ -62,11 +62,11 @@ pub(crate) fn comparable_value(rows: &[Row]) -> Option<ComparableValue> {
         return Some(ComparableValue::Sum(sum));
     }
     if holds::<Saved<()>>(&rows[0].table) {
-        let SavedVersion { state, agenda, outbox, .. } = winning_version(&live);
+        let SavedVersion { state, pending_effects, outbox, .. } = winning_version(&live);
         if state.is_none() && outbox.is_empty() {
             return None;
         }
-        return Some(ComparableValue::Payloads([encode_value(&(state, agenda, outbox)).ok()?].into()));
+        return Some(ComparableValue::Payloads([encode_value(&(state, pending_effects, outbox)).ok()?].into()));
     }
     let shares = decode_replica_shares::<MultiValue<()>>(&live).unwrap_or_default();
     Some(ComparableValue::Payloads(shares.iter().map(|share| share.payload.to_vec()).collect()))

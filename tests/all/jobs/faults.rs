@@ -17,10 +17,10 @@ fn each_rule_holds_in_its_history() {
         rules::host_dies_while_a_job_runs(seed).unwrap();
         rules::job_is_cancelled_while_its_host_is_frozen(seed).unwrap();
         rules::job_is_cancelled_while_its_host_is_evicted(seed).unwrap();
-        rules::job_is_finished_while_its_keeper_and_a_witness_are_frozen(seed).unwrap();
-        rules::keeper_is_frozen_before_its_grant_arrives(seed).unwrap();
+        rules::job_is_finished_while_its_shard_owner_and_a_witness_are_frozen(seed).unwrap();
+        rules::shard_owner_is_frozen_before_its_grant_arrives(seed).unwrap();
         for preset in [unisono::config::Preset::Lan, unisono::config::Preset::Local] {
-            rules::job_is_enqueued_and_cancelled_while_its_keeper_is_frozen(seed, preset).unwrap();
+            rules::job_is_enqueued_and_cancelled_while_its_shard_owner_is_frozen(seed, preset).unwrap();
         }
         rules::two_workers_ask_for_one_job(seed).unwrap();
         rules::host_dies_before_it_hears_of_its_delivery(seed).unwrap();
@@ -330,7 +330,7 @@ fn a_job_that_arrives_while_its_worker_leaves_loses_no_attempt() {
 /// Seed 3706 of the trials. Only while its node is a member does the finished job keep a row that outranks that save.
 #[cfg(feature = "slow-tests")]
 #[test]
-fn an_attempt_that_only_a_crashed_keeper_has_saved_repeats_its_job_only_after_an_eviction() {
+fn an_attempt_that_only_a_crashed_shard_owner_has_saved_repeats_its_job_only_after_an_eviction() {
     for (is_evicted, expected_attempts) in [(false, &[1][..]), (true, &[1, 2])] {
         TestCluster::run(1, |cluster| async move {
             let third = open_office(&cluster, queue_spec(), reminder_spec()).await;

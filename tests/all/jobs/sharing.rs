@@ -166,7 +166,7 @@ fn a_node_without_the_handler_keeps_jobs_until_a_worker_comes() {
 }
 
 #[test]
-fn without_a_keeper_the_error_says_how_to_get_one() {
+fn without_a_shard_owner_the_error_says_how_to_get_one() {
     TestCluster::run(1, |cluster| async move {
         let web = cluster.start("web", |builder| builder).await.unwrap();
         cluster.advance(20 * SECOND).await;
@@ -250,7 +250,7 @@ impl unisono::role::RoleProtocol for AnyProtocol {
 
 /// It still keeps its shards, and answers no call.
 #[test]
-fn a_keeper_that_hangs_holds_up_only_its_own_jobs() {
+fn a_shard_owner_that_hangs_holds_up_only_its_own_jobs() {
     TestCluster::run(1, |cluster| async move {
         forget_runs();
         let spec = || QueueSpec::new("work").shards(2).concurrency(1);

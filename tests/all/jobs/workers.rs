@@ -28,7 +28,7 @@ pub(super) async fn open_workshop(cluster: &TestCluster, spec: QueueSpec, worker
 
 #[cfg(feature = "slow-tests")]
 #[test]
-fn jobs_go_on_while_their_keeper_crashes_or_pauses_and_returns() {
+fn jobs_go_on_while_their_shard_owner_crashes_or_pauses_and_returns() {
     for crashes in [true, false] {
         TestCluster::run_seeds(sample(0..4), |cluster| async move {
             let spare = open_workshop(&cluster, queue_spec().concurrency(50), &["worker"]).await;
@@ -106,14 +106,14 @@ fn a_cancellation_and_a_minority_abort_an_attempt_on_another_node() {
 
 #[cfg(feature = "slow-tests")]
 #[test]
-fn jobs_run_although_each_answer_of_their_keepers_is_slow() {
+fn jobs_run_although_each_answer_of_their_shard_owners_is_slow() {
     TestCluster::run(1, |cluster| async move {
         let spare = open_workshop(&cluster, queue_spec().shards(8).concurrency(1), &["worker"]).await;
         for id in 0..40 {
             let options = JobOptions::new().delay(SECOND);
             queue(&spare).enqueue_with(&Work::new(id).taking(SECOND / 10), options).await.unwrap();
         }
-        // The keeper answers probes, and its application only now and then.
+        // The shard owner answers probes, and its application only now and then.
         for _ in 0..20 {
             cluster.hang("web");
             cluster.advance(SECOND + SECOND / 2).await;
@@ -199,9 +199,9 @@ fn a_deadline_shortens_the_stop_grace_and_the_attempt_does_not_count() {
     });
 }
 
-/// Such a keeper begins each running job of its shards again.
+/// Such a shard owner begins each running job of its shards again.
 #[test]
-fn beside_a_released_keeper_a_job_runs_where_it_is_kept_and_its_shard_stays() {
+fn beside_a_released_shard_owner_a_job_runs_where_it_is_kept_and_its_shard_stays() {
     TestCluster::run(1, |cluster| async move {
         forget_runs();
         cluster.set_engine_options("old", NodeOptions::named("old").features(Features::RELEASE_0_1_2));

@@ -23,9 +23,9 @@ const RETURN_TIME: Duration = Duration::from_secs(5);
 const WAKE_TIME: Duration = Duration::from_millis(100);
 /// For so long, a queue recognizes a job that an outbox delivers again.
 const CALL_RETENTION: Duration = Duration::from_secs(25);
-/// A call to a keeper that was lost has timed out after this time.
+/// A call to a shard owner that was lost has timed out after this time.
 const MAX_IDLE_TIME: Duration = Duration::from_secs(7);
-/// A calm does not wait for messages. Under loss, the end of an attempt takes up to this long to reach its keeper.
+/// A calm does not wait for messages. Under loss, the end of an attempt takes up to this long to reach its shard owner.
 const MAX_REPORT_TIME: Duration = Duration::from_secs(1);
 /// How far the times of two members may differ.
 const CLOCK_SLACK: Duration = Duration::from_millis(600);
@@ -149,7 +149,7 @@ impl World {
         }
     }
 
-    /// In a calm, each worker reaches each keeper. Beside a released node, a worker takes only some jobs.
+    /// In a calm, each worker reaches each shard owner. Beside a released node, a worker takes only some jobs.
     pub(super) async fn check_no_worker_idles(&mut self) {
         let is_sick = |host: &Host| host.has_disk_fault || host.process.as_ref().is_some_and(|it| it.pause.is_some());
         let Some(node) = self.processes().map(|process| process.node.clone()).next() else { return };
@@ -250,7 +250,7 @@ impl World {
         self.faults.note_check("a job or an alarm runs once", !runs.is_empty() && has_no_risk);
         for (place, later) in runs.iter().enumerate() {
             if let Some(cancelled) = errand.cancelled.filter(|cancelled| later.began > *cancelled) {
-                // The answer of the keeper was on its way to the worker.
+                // The answer of the shard owner was on its way to the worker.
                 let had_begun = errand.is_aborted && runs[..place].iter().all(|run| run.began <= cancelled);
                 let excuse = had_begun.then_some(excuses::ABORT_IS_LATE).or(self.excuse_for_late_run(errand, later));
                 let excuse = excuse.or(self.excuse_for_old_version(errand, cancelled, later));
@@ -291,7 +291,7 @@ impl World {
         let is_delivered_late = errand.kind == Kind::Posted && self.faults.hurts.iter().any(holds_delivery);
         // The former host has saved the job too, and no takeover could rule that version out.
         let churn = self.faults.risk(Harm::FalseConflict, errand.asked, errand.answered);
-        // Any worker may run the version that a paused keeper brings.
+        // Any worker may run the version that a paused shard owner brings.
         let sleeps_through_end = |hurt: &Hurt| {
             hurt.kind == HurtKind::Pause
                 && hurt.began <= ended
@@ -318,7 +318,7 @@ impl World {
         let is_unreported = errand.kind != Kind::Alarm && later.attempt > earlier.attempt;
         let mut safe = self.faults.calm_after(ended);
         if is_unreported {
-            // The job may have had no keeper until that calm.
+            // The job may have had no shard owner until that calm.
             safe = self.faults.calm_after(ended + MAX_REPORT_TIME).max(safe + MAX_REPORT_TIME);
         } else if errand.kind == Kind::Alarm {
             // Its end is written only when the save before it is confirmed.
@@ -326,16 +326,17 @@ impl World {
         }
         let safe = safe.min(later.began);
         let is_during_run = |hurt: &Hurt| hurt.began <= safe && hurt.ended.is_none_or(|ended| ended >= earlier.began);
-        let may_lack_keeper = self.faults.hurts.iter().any(|hurt| hurt.kind != HurtKind::Leave && is_during_run(hurt));
+        let may_lack_shard_owner =
+            self.faults.hurts.iter().any(|hurt| hurt.kind != HurtKind::Leave && is_during_run(hurt));
         for hurt in self.hurts_of(earlier).filter(|hurt| is_during_run(hurt)) {
             if hurt.kind != HurtKind::Leave {
                 return Some(excuses::HOST_FAILS);
-            } else if earlier.end.is_none() || (is_unreported && may_lack_keeper) {
+            } else if earlier.end.is_none() || (is_unreported && may_lack_shard_owner) {
                 return Some(excuses::HOST_LEAVES);
             }
         }
         let meets_island = self.faults.reunions.iter().any(|at| earlier.began <= *at + RETURN_TIME && ended >= *at);
-        // The answer of the keeper was still on its way when the worker woke.
+        // The answer of the shard owner was still on its way when the worker woke.
         let was_paused = self.hurts_of(later).any(|hurt| hurt.kind == HurtKind::Pause && is_during_run(hurt));
         let is_overtaken = was_paused && later.attempt < earlier.attempt;
         let had_started = |hurt: &Hurt| {

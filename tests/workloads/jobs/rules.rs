@@ -84,8 +84,8 @@ pub fn job_is_cancelled_while_its_host_is_evicted(seed: u64) -> Result<(), Strin
     })
 }
 
-/// The keeper has asked its witnesses before it counts the attempt, and finds their answers when it wakes.
-pub fn keeper_is_frozen_before_its_grant_arrives(seed: u64) -> Result<(), String> {
+/// The shard owner has asked its witnesses before it counts the attempt, and finds their answers when it wakes.
+pub fn shard_owner_is_frozen_before_its_grant_arrives(seed: u64) -> Result<(), String> {
     in_office(seed, async |cluster, third| {
         queue(&third).enqueue_with(&Work::new(1), keyed(1).delay(25 * SECOND)).await.unwrap();
         cluster.advance(24 * SECOND).await;
@@ -102,8 +102,8 @@ pub fn keeper_is_frozen_before_its_grant_arrives(seed: u64) -> Result<(), String
     })
 }
 
-/// The successor has not asked all members that the keeper knew, so it rules out no version of the keeper.
-pub fn job_is_finished_while_its_keeper_and_a_witness_are_frozen(seed: u64) -> Result<(), String> {
+/// The successor has not asked all members that the shard owner knew, so it rules out no version of the shard owner.
+pub fn job_is_finished_while_its_shard_owner_and_a_witness_are_frozen(seed: u64) -> Result<(), String> {
     in_office(seed, async |cluster, third| {
         queue(&third).enqueue_with(&Work::new(1), keyed(1).delay(5 * SECOND)).await.unwrap();
         cluster.advance(SECOND).await;
@@ -118,14 +118,14 @@ pub fn job_is_finished_while_its_keeper_and_a_witness_are_frozen(seed: u64) -> R
     })
 }
 
-/// Seed 81002381 of the trials with web nodes. The keeper wakes with the first attempt of an enqueue in its socket.
-/// With the preset `local`, the whole freeze lasts less than a second.
-pub fn job_is_enqueued_and_cancelled_while_its_keeper_is_frozen(seed: u64, preset: Preset) -> Result<(), String> {
+/// Seed 81002381 of the trials with web nodes. The shard owner wakes with the first attempt of an enqueue in its
+/// socket. With the preset `local`, the whole freeze lasts less than a second.
+pub fn job_is_enqueued_and_cancelled_while_its_shard_owner_is_frozen(seed: u64, preset: Preset) -> Result<(), String> {
     in_office(seed, async |cluster, third| {
         for name in ["host", "next", "third"] {
             cluster.node(name).set_timing(preset, &TimingConfig::default()).await.unwrap();
         }
-        // This opens the connection to the keeper, and renews its grant.
+        // This opens the connection to the shard owner, and renews its grant.
         queue(&third).cancel("1").await.unwrap();
         cluster.freeze("host");
         cluster.start("added", move |builder| builder.preset(preset)).await.unwrap();
@@ -155,7 +155,7 @@ pub fn host_dies_while_a_job_runs(seed: u64) -> Result<(), String> {
     })
 }
 
-/// The keeper pauses until the turn of the other worker has come.
+/// The shard owner pauses until the turn of the other worker has come.
 pub fn two_workers_ask_for_one_job(seed: u64) -> Result<(), String> {
     in_office(seed, async |cluster, third| {
         queue(&third).enqueue_with(&Work::new(1).taking(SECOND), keyed(1).delay(SECOND / 10)).await.unwrap();

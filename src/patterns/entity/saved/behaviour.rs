@@ -13,7 +13,7 @@ use crate::cluster::handle::Cluster;
 use crate::cluster::role::{RoleError, RoleResult};
 use crate::roles::FencingToken;
 use crate::time::WallTime;
-use crate::values::entity_state::agenda::{Due, OutboxEntry, RetryState};
+use crate::values::entity_state::pending_effects::{Due, OutboxEntry, RetryState};
 
 /// The state of an [entity](crate::entity) that the library saves, and how a call changes it.
 ///

@@ -39,7 +39,7 @@ struct CallsOfCaller {
 
 /// What the log says about a call.
 #[derive(PartialEq, Eq, Debug)]
-pub(super) enum Recall {
+pub(super) enum DedupLookup {
     New,
     Answered(Bytes),
     Forgotten,
@@ -91,22 +91,22 @@ impl CallLog {
         wire::encode_append(Vec::with_capacity(length), self).into()
     }
 
-    pub(super) fn recall(&self, call: &CallId, now: Stamp) -> Recall {
+    pub(super) fn look_up(&self, call: &CallId, now: Stamp) -> DedupLookup {
         if is_broken(Rule::RepeatedCallRunsAgain) {
-            return Recall::New;
+            return DedupLookup::New;
         }
         if let Some(calls) = self.callers.get(&call.caller) {
-            let Some(distance) = call.number.checked_sub(calls.floor) else { return Recall::Forgotten };
+            let Some(distance) = call.number.checked_sub(calls.floor) else { return DedupLookup::Forgotten };
             if let Some((_, reply)) = calls.replies.iter().find(|(known, _)| *known == distance) {
-                return reply.clone().map_or(Recall::Forgotten, Recall::Answered);
+                return reply.clone().map_or(DedupLookup::Forgotten, DedupLookup::Answered);
             }
         }
         // A bound from the future came with a backup or a wrong clock, and would refuse all calls.
         let is_forgotten = call.issued <= self.forgotten_until && !is_past(now, 1, self.forgotten_until);
-        if is_forgotten || is_past(call.deadline, 1, now) { Recall::Forgotten } else { Recall::New }
+        if is_forgotten || is_past(call.deadline, 1, now) { DedupLookup::Forgotten } else { DedupLookup::New }
     }
 
-    /// Notes a call that was [new](Recall::New).
+    /// Notes a call that was [new](DedupLookup::New).
     pub(super) fn record(&mut self, call: &CallId, reply: Option<&Bytes>) {
         let calls = self.callers.entry(call.caller).or_default();
         calls.forget_below(call.oldest_open.min(call.number));
@@ -173,11 +173,20 @@ mod tests {
         log.record(&call(1, 7, 5, 100), Some(&reply));
         log.record(&call(1, 9, 6, 100), None);
         let mut log = saved(log, ROOM, 100);
-        let recalled = [5, 6, 7, 8, 9].map(|number| log.recall(&call(1, number, 5, 100), at(101)));
-        assert_eq!(recalled, [Recall::Forgotten, Recall::New, Recall::Answered(reply), Recall::New, Recall::Forgotten]);
-        assert_eq!(log.recall(&call(2, 7, 7, 100), at(101)), Recall::New);
+        let recalled = [5, 6, 7, 8, 9].map(|number| log.look_up(&call(1, number, 5, 100), at(101)));
+        assert_eq!(
+            recalled,
+            [
+                DedupLookup::Forgotten,
+                DedupLookup::New,
+                DedupLookup::Answered(reply),
+                DedupLookup::New,
+                DedupLookup::Forgotten
+            ]
+        );
+        assert_eq!(log.look_up(&call(2, 7, 7, 100), at(101)), DedupLookup::New);
         log.record(&call(1, 10, 10, 101), None);
-        assert_eq!(log.recall(&call(1, 7, 5, 100), at(101)), Recall::Forgotten);
+        assert_eq!(log.look_up(&call(1, 7, 5, 100), at(101)), DedupLookup::Forgotten);
     }
 
     #[test]
@@ -196,10 +205,22 @@ mod tests {
         log.forget_expired(at(200));
         let log = saved(log, ROOM, 200);
         assert!(log.callers.is_empty());
-        assert_eq!(log.recall(&call(1, 7, 7, 100), at(101)), Recall::Forgotten, "on a host whose clock is behind");
-        assert_eq!(CallLog::default().recall(&call(1, 7, 7, 100), at(200)), Recall::Forgotten, "after a deletion");
-        assert_eq!(log.recall(&call(1, 8, 8, 200), at(200)), Recall::New);
-        assert_eq!(log.recall(&call(1, 8, 8, 50), at(50)), Recall::New, "a backup from the future refuses nothing");
+        assert_eq!(
+            log.look_up(&call(1, 7, 7, 100), at(101)),
+            DedupLookup::Forgotten,
+            "on a host whose clock is behind"
+        );
+        assert_eq!(
+            CallLog::default().look_up(&call(1, 7, 7, 100), at(200)),
+            DedupLookup::Forgotten,
+            "after a deletion"
+        );
+        assert_eq!(log.look_up(&call(1, 8, 8, 200), at(200)), DedupLookup::New);
+        assert_eq!(
+            log.look_up(&call(1, 8, 8, 50), at(50)),
+            DedupLookup::New,
+            "a backup from the future refuses nothing"
+        );
     }
 
     #[test]
@@ -208,7 +229,7 @@ mod tests {
         let reply = Bytes::from_static(&[7; 100]);
         log.record(&call(1, 0, 0, 100), Some(&reply));
         log.record(&call(2, 0, 0, 200), Some(&reply));
-        assert_eq!(saved(log, 200, 200).recall(&call(2, 0, 0, 200), at(200)), Recall::Answered(reply));
+        assert_eq!(saved(log, 200, 200).look_up(&call(2, 0, 0, 200), at(200)), DedupLookup::Answered(reply));
     }
 
     #[test]
@@ -220,10 +241,10 @@ mod tests {
                 log.record(call, Some(&Bytes::from_static(&[7; 100])));
             }
             let log = saved(log, 2_000, 100);
-            assert!(calls.iter().all(|call| log.recall(call, at(100)) != Recall::New));
-            assert_eq!(log.recall(&call(0, 1_000, 0, 101), at(101)), Recall::New);
+            assert!(calls.iter().all(|call| log.look_up(call, at(100)) != DedupLookup::New));
+            assert_eq!(log.look_up(&call(0, 1_000, 0, 101), at(101)), DedupLookup::New);
             if callers < 1_000 {
-                assert!(matches!(log.recall(&calls[999], at(100)), Recall::Answered(_)));
+                assert!(matches!(log.look_up(&calls[999], at(100)), DedupLookup::Answered(_)));
             }
         }
     }

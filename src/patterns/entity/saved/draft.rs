@@ -11,7 +11,7 @@ use crate::sabotage::{Rule, is_broken};
 use crate::store::MAX_VALUE;
 use crate::time::Stamp;
 use crate::values::ReplicaShareRows;
-use crate::values::entity_state::agenda::{Due, OutboxEntry, RetryState};
+use crate::values::entity_state::pending_effects::{Due, OutboxEntry, RetryState};
 use crate::values::entity_state::saved::{Ballot, SavedVersion, ranked_versions};
 use crate::wire;
 
@@ -136,7 +136,7 @@ impl DraftContent {
         self.needs_recent_grant |= changes.needs_recent_grant;
         self.save_waiters.extend(changes.save_waiter);
         self.version.state = state;
-        self.version.agenda.alarm = changes.alarm;
+        self.version.pending_effects.alarm = changes.alarm;
         self.version.post(changes.outbox, Due::after(now, Duration::ZERO));
         self.is_changed = true;
         Ok(())
@@ -144,9 +144,9 @@ impl DraftContent {
 
     pub(super) fn postpone_alarm(&mut self, now: Stamp, error: &str) {
         if is_broken(Rule::FailedAlarmDropped) {
-            self.version.agenda.alarm = None;
+            self.version.pending_effects.alarm = None;
         }
-        if let Some(alarm) = &mut self.version.agenda.alarm {
+        if let Some(alarm) = &mut self.version.pending_effects.alarm {
             alarm.postpone(now, error);
         }
         self.is_changed = true;
@@ -155,8 +155,8 @@ impl DraftContent {
     pub(super) fn note_delivery(&mut self, report: &DeliveryReport, now: Stamp) {
         let version = &mut self.version;
         version.outbox.retain(|entry| !report.arrived.contains(&entry.id));
-        match (&mut version.agenda.delivery, &report.error) {
-            _ if version.outbox.is_empty() => version.agenda.delivery = None,
+        match (&mut version.pending_effects.delivery, &report.error) {
+            _ if version.outbox.is_empty() => version.pending_effects.delivery = None,
             (Some(delivery), Some(error)) => {
                 delivery.postpone(now, error);
                 // The queue recognizes an entry of an outbox only for a while.

@@ -10,7 +10,7 @@ use super::due_key::DueKey;
 use super::protocol::{DeliveryReport, Request};
 use crate::cluster::messaging::MessageError;
 use crate::patterns::entity::hosted::SLOW_START;
-use crate::values::entity_state::agenda::OutboxEntry;
+use crate::values::entity_state::pending_effects::OutboxEntry;
 use crate::values::entity_state::saved::{SavedVersion, ranked_versions};
 use crate::wire;
 

@@ -1,5 +1,5 @@
-//! The work of a saved type on each node that has registered it: it keeps the agenda in order, reports conflicts,
-//! and tells the engine when the disk holds the type up.
+//! The work of a saved type on each node that has registered it: it keeps the pending effects in order, reports
+//! conflicts, and tells the engine when the disk holds the type up.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -66,7 +66,7 @@ impl TypeHousekeeping {
     async fn run(mut self) {
         let gone = self.cluster.node.context.node_gone_signal();
         while tokio::time::timeout(ROUND_INTERVAL, gone.wait_for(|gone| *gone)).await.is_err() {
-            self.saved.configure_agenda(&self.cluster);
+            self.saved.configure_pending_effects(&self.cluster);
             self.report_conflicts();
             if self.waits_for_disk {
                 self.report_disk_health().await;

@@ -9,8 +9,8 @@
 //! The task goes on with the next call while the saver waits, so one version serves all calls of a round trip. A shard
 //! takes calls only within a term, which begins with a takeover. `src/patterns/entity/saved/DESIGN.md` has the rules.
 //!
-//! A version also has an agenda: its alarm, and the jobs that it has enqueued. The `scheduler` of a shard gives each
-//! key that is due a worker, which asks the entity to do that work.
+//! A version also has pending effects: its alarm, and the jobs that it has enqueued. The `scheduler` of a shard gives
+//! each key that is due a worker, which asks the entity to do that work.
 
 mod behaviour;
 mod call_log;

@@ -29,7 +29,7 @@ use crate::time::span::saturating_millis;
 use crate::util::sync::IgnorePoison as _;
 use crate::values::ValueUsage;
 use crate::values::codec::message::MessageEncoding::Names;
-use crate::values::entity_state::agenda::OutboxEntry;
+use crate::values::entity_state::pending_effects::OutboxEntry;
 use crate::values::entity_state::saved::SAVED_LAYOUT;
 use crate::values::{BorrowKey, RowError, encode_key_for_layout};
 

@@ -11,7 +11,7 @@ use super::kept::KeptVersions;
 use crate::cluster::handle::Cluster;
 use crate::cluster::messaging::MessageKey;
 use crate::cluster::node::{Extension, Node};
-use crate::cluster::table::agenda_index::WorkKind;
+use crate::cluster::table::pending_effects_index::WorkKind;
 use crate::cluster::table::{SavedTable, TableConfig, TableError};
 use crate::patterns::entity::EntitySpec;
 use crate::time::WallTime;
@@ -98,9 +98,9 @@ impl SavedType {
         })
     }
 
-    pub(crate) fn configure_agenda(&self, cluster: &Cluster) {
+    pub(crate) fn configure_pending_effects(&self, cluster: &Cluster) {
         if let Some(shards) = cluster.status().shard_count(&self.name) {
-            self.states.configure_agenda(shards);
+            self.states.configure_pending_effects(shards);
         }
     }
 
@@ -109,7 +109,7 @@ impl SavedType {
         let versions = ranked_versions(&self.states.read(key.encoded())).unwrap_or_default();
         let version = versions.first().cloned().unwrap_or_default();
         let timeline = cluster.node.context.store.timeline();
-        let mut error = version.agenda.failed_work().map(|work| work.error.clone());
+        let mut error = version.pending_effects.failed_work().map(|work| work.error.clone());
         let state = version.state.filter(|_| with_state).map(|state| (self.state_as_json)(&state)).transpose();
         if let Err(why) = &state {
             error = Some(format!("the entity's state cannot be displayed: {why}"));
@@ -118,7 +118,7 @@ impl SavedType {
         SavedReport {
             state: state.unwrap_or_default(),
             is_hidden: !with_state,
-            alarm_at_ms: version.agenda.alarm.and_then(|alarm| alarm.due.time(&timeline)),
+            alarm_at_ms: version.pending_effects.alarm.and_then(|alarm| alarm.due.time(&timeline)),
             outbox: version.outbox.len(),
             error: error.filter(|error| with_state && !error.is_empty()),
             conflicts: versions.len().saturating_sub(1),
@@ -137,9 +137,10 @@ impl SavedType {
         if self.is_queue {
             return failures;
         }
-        for (_, key) in self.states.with_agenda(|agenda| agenda.first_keys(WorkKind::Failed, WallTime::default(), most))
-        {
-            if let Some(failed) = self.states.version(&key).unwrap_or_default().agenda.failed_work() {
+        for (_, key) in self.states.with_pending_effects(|pending_effects| {
+            pending_effects.first_keys(WorkKind::Failed, WallTime::default(), most)
+        }) {
+            if let Some(failed) = self.states.version(&key).unwrap_or_default().pending_effects.failed_work() {
                 failures.push((MessageKey::from_encoded(key.to_vec().into()), failed.error.clone()));
             }
         }

@@ -1,6 +1,8 @@
-//! The work of a shard that no call asks for: it takes the keys that are due from the agenda, and gives each a worker.
+//! The work of a shard that no call asks for: it takes the keys that are due from the pending effects, and gives each a
+//! worker.
 //!
-//! A key stays in the agenda until a version without its work is written. So a successor finds all that is not done.
+//! A key stays in the pending effects until a version without its work is written. So a successor finds all that is not
+//! done.
 
 use std::collections::BTreeSet;
 use std::pin::Pin;
@@ -15,7 +17,7 @@ use super::due_key::DueKey;
 use super::due_work::{deliver_outbox, remove_row, run_alarm, settle_conflict};
 use super::terms::SavedShard;
 use super::wakeup::Wakeup;
-use crate::cluster::table::agenda_index::{NextDue, WorkKind};
+use crate::cluster::table::pending_effects_index::{NextDue, WorkKind};
 use crate::engine::Liveness;
 
 /// The longest sleep. The time of the cluster may drift from the clock of the process.
@@ -63,7 +65,7 @@ struct WorkScheduler<'a> {
     permits: &'a Arc<Semaphore>,
     /// The keys that have a worker, or rest.
     taken: BTreeSet<Arc<[u8]>>,
-    /// The agenda has a key that is due before the one that was awaited.
+    /// The index of pending effects has a key that is due before the one that was awaited.
     earlier_key: Arc<Wakeup>,
 }
 
@@ -145,7 +147,10 @@ impl<'a> WorkScheduler<'a> {
         let now = self.shard.context().cluster().now();
         let waker = self.earlier_key.waker();
         let place = (self.kind, self.shard.running.index);
-        self.shard.saved.states.with_agenda(|agenda| agenda.next_due(place, now, &self.taken, &waker))
+        self.shard
+            .saved
+            .states
+            .with_pending_effects(|pending_effects| pending_effects.next_due(place, now, &self.taken, &waker))
     }
 
     /// A member that is Down may bring a version that only the row of a deleted entity can rule out. The row also

@@ -48,12 +48,13 @@ impl<E: SavedEntity> LoadedState<E> {
 pub(super) fn resolve<E: SavedEntity>(content: &mut DraftContent, timeline: &Timeline, on_panic: impl FnOnce(String)) {
     let Ok(Some(state)) = catch_panic(|| resolved_state::<E>(content)).map_err(on_panic) else { return };
     let version = &mut content.version;
-    let alarms = content.losers.drain(..).map(|loser| loser.agenda.alarm).chain([version.agenda.alarm.take()]);
+    let alarms =
+        content.losers.drain(..).map(|loser| loser.pending_effects.alarm).chain([version.pending_effects.alarm.take()]);
     let earliest = alarms.flatten().min_by_key(|alarm| {
         let time = alarm.due.time(timeline);
         (time.is_none(), time)
     });
-    version.agenda.alarm = earliest.filter(|_| state.is_some());
+    version.pending_effects.alarm = earliest.filter(|_| state.is_some());
     version.state = state;
     content.is_resolved = true;
 }

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 
 use super::behaviour::{AppState, SavedContext, SavedEntity, TurnChanges};
-use super::call_log::Recall;
+use super::call_log::DedupLookup;
 use super::draft::DraftContent;
 use super::protocol::{Answer, CallId, Caller, Request, SavedProtocol};
 use super::saved_type::SavedTypes;
@@ -34,7 +34,7 @@ pub(crate) async fn run_saved_shard<E: SavedEntity>(
 ) -> RoleResult {
     let saved =
         SavedTypes::of(&context.cluster().node).get(&spec.name).ok_or("the tables of this entity type are not open")?;
-    saved.configure_agenda(context.cluster());
+    saved.configure_pending_effects(context.cluster());
     let running = RunningShard::attach::<E::Key>(Arc::clone(&spec), context);
     let shard = Arc::new(SavedShard::new(&spec, saved, Arc::clone(&running)));
     let of_entities = Arc::clone(&shard);
@@ -125,15 +125,15 @@ impl<E: SavedEntity> EntityTask<'_, E> {
 
     async fn answer_call(&mut self, generation: u64, id: &CallId, call: Turn<'_>) -> Result<Answer, Answer> {
         let now = self.saver.now();
-        match self.saver.with_content(generation, |content| content.calls.recall(id, now))? {
-            Recall::New => self.turns.take(self.saver, generation, call, Some(id)).await,
-            Recall::Answered(reply) => {
+        match self.saver.with_content(generation, |content| content.calls.look_up(id, now))? {
+            DedupLookup::New => self.turns.take(self.saver, generation, call, Some(id)).await,
+            DedupLookup::Answered(reply) => {
                 self.saver.shard.saved.counters.repeats.fetch_add(1, Ordering::Relaxed);
                 // The version that has the reply may never have been confirmed.
                 self.saver.with_content(generation, |content| content.is_changed = true)?;
                 Ok(Answer::Reply(reply))
             }
-            Recall::Forgotten => Err(Answer::Forgotten),
+            DedupLookup::Forgotten => Err(Answer::Forgotten),
         }
     }
 
@@ -154,7 +154,8 @@ impl<E: SavedEntity> EntityTask<'_, E> {
         let node = &shard.context().cluster().node;
         let timeline = node.context.store.timeline();
         self.refresh_draft()?;
-        let due = self.saver.with_content(generation, |content| Some(content.version.agenda.alarm.as_ref()?.due))?;
+        let due =
+            self.saver.with_content(generation, |content| Some(content.version.pending_effects.alarm.as_ref()?.due))?;
         if !due.is_some_and(|due| due.has_come(&timeline, node.stamp_time())) {
             return Ok(());
         }

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::saved_type::SavedType;
 use crate::cluster::role::RoleContext;
-use crate::cluster::table::agenda_index::DELETED_ROW_RETENTION;
+use crate::cluster::table::pending_effects_index::DELETED_ROW_RETENTION;
 use crate::engine::{Event, Liveness, PendingReply, Quorum, Status, Verdict, WitnessGoal};
 use crate::id::{MemberSetId, ReplicaId};
 use crate::patterns::entity::EntitySpec;

@@ -20,7 +20,7 @@ use crate::id::ReplicaId;
 use crate::time::Stamp;
 use crate::values::ValueUsage;
 use crate::values::codec::message::MessageEncoding::Names;
-use crate::values::entity_state::agenda::OutboxEntry;
+use crate::values::entity_state::pending_effects::OutboxEntry;
 use crate::wire;
 
 /// Leaves room for the headers of a message.
@@ -62,7 +62,7 @@ impl<E: SavedEntity> TurnRunner<E> {
         id: Option<&CallId>,
     ) -> Result<Answer, Answer> {
         let (stored, alarm) = saver.with_content(generation, |content| {
-            (content.version.state.clone(), content.version.agenda.alarm.clone())
+            (content.version.state.clone(), content.version.pending_effects.alarm.clone())
         })?;
         self.context.changes = TurnChanges { alarm, ..TurnChanges::default() };
         let outcome = catch_future_panic(self.run_application(generation, stored, turn)).await;

@@ -1,4 +1,4 @@
-//! [`Wakeup`]: lets a task wait for the agenda, which knows only wakers.
+//! [`Wakeup`]: lets a task wait for the pending effects, which knows only wakers.
 
 use std::sync::Arc;
 use std::task::{Wake, Waker};

@@ -1,4 +1,4 @@
-//! [`AgendaIndex`]: the keys of a table of saved states that have work, by shard, kind of work and time.
+//! [`PendingEffectsIndex`]: the keys of a table of saved states that have work, by shard, kind of work and time.
 //!
 //! It follows the rows, on every node that has the table open. So a takeover reads no state, and an operator's write or
 //! a version that arrives late needs no rule of its own.
@@ -12,7 +12,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::roles::shard_of_hash;
 use crate::time::{Timeline, WallTime};
-use crate::values::entity_state::agenda::Due;
+use crate::values::entity_state::pending_effects::Due;
 use crate::values::entity_state::saved::VersionHead;
 use crate::values::{ReplicaShareRows, ReplicaShareSnapshot, SecondaryIndex};
 
@@ -42,7 +42,7 @@ impl WorkKind {
 type DueTimes = [Option<WallTime>; WorkKind::ALL.len()];
 
 #[derive(Default)]
-pub(crate) struct AgendaIndex {
+pub(crate) struct PendingEffectsIndex {
     /// Zero until it is known.
     shards: u32,
     timeline: Arc<Timeline>,
@@ -72,7 +72,7 @@ pub(crate) enum NextDue {
     Never,
 }
 
-impl SecondaryIndex for AgendaIndex {
+impl SecondaryIndex for PendingEffectsIndex {
     fn before_change(&mut self, live: &ReplicaShareRows) {
         self.times_before_change = self.times_of(live);
     }
@@ -95,7 +95,7 @@ impl SecondaryIndex for AgendaIndex {
     }
 }
 
-impl AgendaIndex {
+impl PendingEffectsIndex {
     fn reschedule(&mut self, key: &Arc<[u8]>, kind: WorkKind, before: Option<WallTime>, after: Option<WallTime>) {
         let queue = self.queues.entry((kind, self.shard_of(key))).or_default();
         if before != after {
@@ -121,18 +121,18 @@ impl AgendaIndex {
         if live.len() > 1 {
             set(WorkKind::Conflict, Due::AT_ONCE);
         } else if let Some(Ok(head)) = live.first_key_value().map(|(key, value)| VersionHead::decode(key, value)) {
-            if let Some(alarm) = &head.agenda.alarm {
+            if let Some(alarm) = &head.pending_effects.alarm {
                 set(WorkKind::Alarm, alarm.due);
                 if alarm.is_suspect() {
                     set(WorkKind::Suspect, alarm.due);
                 }
             }
-            if let Some(delivery) = &head.agenda.delivery {
+            if let Some(delivery) = &head.pending_effects.delivery {
                 set(WorkKind::Delivery, delivery.due);
             } else if head.is_deleted {
                 set(WorkKind::Removal, Due::after(head.written, DELETED_ROW_RETENTION));
             }
-            if head.agenda.failed_work().is_some() {
+            if head.pending_effects.failed_work().is_some() {
                 set(WorkKind::Failed, Due::after(head.written, Duration::ZERO));
             }
         }

@@ -1,4 +1,4 @@
-//! [`Agenda`]: what the host of a saved entity has to do without a call. It is a part of each version.
+//! [`PendingEffects`]: what the host of a saved entity has to do without a call. It is a part of each version.
 
 use std::time::Duration;
 
@@ -95,13 +95,13 @@ impl RetryState {
 
 /// Data directories and backups have these fields in this order.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Agenda {
+pub(crate) struct PendingEffects {
     pub(crate) alarm: Option<RetryState>,
     /// Set while the version has entries in its outbox.
     pub(crate) delivery: Option<RetryState>,
 }
 
-impl Agenda {
+impl PendingEffects {
     /// The alarm or the delivery, if its last try has failed.
     pub(crate) fn failed_work(&self) -> Option<&RetryState> {
         self.alarm.iter().chain(&self.delivery).find(|work| work.failures > 0)
