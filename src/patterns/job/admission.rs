@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::concurrency_limit::{ConcurrencyLimit, LatencySample, Patience};
+use super::concurrency_limit::{CallerTimeout, ConcurrencyLimit, LatencySample};
 use crate::cluster::messaging::{MessageError, is_shedding_enabled};
 use crate::cluster::node::Extension;
 use crate::util::sync::IgnorePoison as _;
@@ -117,11 +117,11 @@ impl OpenEnqueues {
     /// refused: one that outwaits that timeout has none, and goes first again.
     fn next_in_line(&self, now: Instant) -> Option<PlaceInLine> {
         let oldest = *self.waiting.first_key_value()?.0;
-        let Some(patience) = self.limit.outer_timeout() else { return Some(oldest) };
-        if now - oldest.0 > patience * 9 / 8 {
+        let Some(caller_timeout) = self.limit.outer_timeout() else { return Some(oldest) };
+        if now - oldest.0 > caller_timeout * 9 / 8 {
             return Some(oldest);
         }
-        let recent = self.waiting.range((now - patience / 4, 0)..).next();
+        let recent = self.waiting.range((now - caller_timeout / 4, 0)..).next();
         recent.or(self.waiting.last_key_value()).map(|(place, _)| *place)
     }
 }
@@ -148,8 +148,8 @@ impl Drop for Ticket<'_> {
         let age = now - self.place.0;
         match self.stage {
             TicketStage::Answered(sample) => open.limit.on_answer(sample),
-            TicketStage::TimedOut(after) => open.limit.on_failure(Patience::Timeout(after), now),
-            TicketStage::Sent { .. } => open.limit.on_failure(Patience::Cancelled(age), now),
+            TicketStage::TimedOut(after) => open.limit.on_failure(CallerTimeout::Timeout(after), now),
+            TicketStage::Sent { .. } => open.limit.on_failure(CallerTimeout::Cancelled(age), now),
             TicketStage::Waiting(_) | TicketStage::Failed => {}
         }
         let is_cancelled = matches!(self.stage, TicketStage::Waiting(_) | TicketStage::Sent { .. });

@@ -1,7 +1,7 @@
 //! [`ConcurrencyLimit`]: how many calls of `enqueue` a node may have in flight to one queue.
 //!
 //! There is no limit until callers give up on calls that a shorter backlog would have answered. Then Little's law gives
-//! the number of calls that are answered in half the callers' patience.
+//! the number of calls that are answered in half the callers' timeout.
 
 use std::time::Duration;
 
@@ -33,7 +33,7 @@ pub(super) struct LatencySample {
 
 /// After how long a caller has given up.
 #[derive(Clone, Copy)]
-pub(super) enum Patience {
+pub(super) enum CallerTimeout {
     /// The call's own timeout, which starts when it is sent.
     Timeout(Duration),
     /// The future was dropped. This includes the wait for its turn.
@@ -42,7 +42,7 @@ pub(super) enum Patience {
 
 struct ActiveLimit {
     calls: usize,
-    patience: Patience,
+    caller_timeout: CallerTimeout,
     last_reached: Instant,
 }
 
@@ -52,9 +52,9 @@ impl ConcurrencyLimit {
     }
 
     pub(super) fn outer_timeout(&self) -> Option<Duration> {
-        match self.active.as_ref()?.patience {
-            Patience::Cancelled(after) => Some(after),
-            Patience::Timeout(_) => None,
+        match self.active.as_ref()?.caller_timeout {
+            CallerTimeout::Cancelled(after) => Some(after),
+            CallerTimeout::Timeout(_) => None,
         }
     }
 
@@ -79,24 +79,24 @@ impl ConcurrencyLimit {
         };
         self.fastest = Some(fastest);
         let Some(limit) = &mut self.active else { return };
-        if sample.latency > limit.patience.duration() {
+        if sample.latency > limit.caller_timeout.duration() {
             // Only some callers were that impatient.
             self.active = None;
         } else {
             // One step for each answer smooths the differences between jobs.
-            limit.calls = sample.calls_for(limit.patience, fastest).clamp(limit.calls - 1, limit.calls + 1);
+            limit.calls = sample.calls_for(limit.caller_timeout, fastest).clamp(limit.calls - 1, limit.calls + 1);
         }
     }
 
     /// A call that was sent has ended without an answer.
-    pub(super) fn on_failure(&mut self, patience: Patience, now: Instant) {
+    pub(super) fn on_failure(&mut self, caller_timeout: CallerTimeout, now: Instant) {
         let (Some(answer), Some(fastest)) = (self.last_answer, self.fastest) else { return };
         // No limit would have helped this caller, or others wait longer.
-        if patience.duration() < fastest * 3 / 2 || patience.duration() < answer.latency {
+        if caller_timeout.duration() < fastest * 3 / 2 || caller_timeout.duration() < answer.latency {
             return;
         }
         // Answers get slow before a backlog makes calls fail. In an outage, hanging calls would use up a limit.
-        let has_backlog = answer.latency >= (patience.duration() / 4).max(fastest * 5 / 4);
+        let has_backlog = answer.latency >= (caller_timeout.duration() / 4).max(fastest * 5 / 4);
         if self.active.is_none() && !has_backlog {
             return;
         }
@@ -107,14 +107,14 @@ impl ConcurrencyLimit {
             // Further failures halve the limit, so that the abandoned calls drain.
             let calls = match &self.active {
                 Some(limit) => (limit.calls / 2).max(MIN_CALLS),
-                None => answer.calls_for(patience, fastest),
+                None => answer.calls_for(caller_timeout, fastest),
             };
-            self.active = Some(ActiveLimit { calls, patience, last_reached: now });
+            self.active = Some(ActiveLimit { calls, caller_timeout, last_reached: now });
         }
     }
 }
 
-impl Patience {
+impl CallerTimeout {
     fn duration(self) -> Duration {
         let (Self::Timeout(after) | Self::Cancelled(after)) = self;
         after
@@ -122,9 +122,9 @@ impl Patience {
 }
 
 impl LatencySample {
-    fn calls_for(self, patience: Patience, fastest: Duration) -> usize {
+    fn calls_for(self, caller_timeout: CallerTimeout, fastest: Duration) -> usize {
         // On a long link, a lower target would cost throughput and save no time.
-        let target = (patience.duration() / 2).max(fastest * 5 / 4);
+        let target = (caller_timeout.duration() / 2).max(fastest * 5 / 4);
         let calls = (self.in_flight as u128 * target.as_micros()).div_ceil(self.latency.as_micros().max(1));
         (u32::try_from(calls).unwrap_or(u32::MAX / 2) as usize).max(MIN_CALLS)
     }
@@ -134,15 +134,15 @@ impl LatencySample {
 mod tests {
     use super::*;
 
-    const TIMEOUT: Patience = Patience::Timeout(Duration::from_secs(5));
+    const TIMEOUT: CallerTimeout = CallerTimeout::Timeout(Duration::from_secs(5));
 
-    fn after(latencies_ms: [u64; 2], failures: u32, patience: Patience, now: Instant) -> ConcurrencyLimit {
+    fn after(latencies_ms: [u64; 2], failures: u32, caller_timeout: CallerTimeout, now: Instant) -> ConcurrencyLimit {
         let mut limit = ConcurrencyLimit::default();
         for latency in latencies_ms.map(Duration::from_millis) {
             limit.on_answer(LatencySample { latency, in_flight: 100 });
         }
         for _ in 0..failures {
-            limit.on_failure(patience, now);
+            limit.on_failure(caller_timeout, now);
         }
         limit
     }
@@ -159,9 +159,9 @@ mod tests {
     #[test]
     fn an_outage_and_impatient_callers_set_none() {
         let now = Instant::now();
-        let impatient = Patience::Cancelled(Duration::from_millis(510));
-        for (latencies, patience) in [([10, 20], TIMEOUT), ([350, 500], impatient), ([10, 900], impatient)] {
-            assert!(after(latencies, 100, patience, now).admits(1_000, now));
+        let impatient = CallerTimeout::Cancelled(Duration::from_millis(510));
+        for (latencies, caller_timeout) in [([10, 20], TIMEOUT), ([350, 500], impatient), ([10, 900], impatient)] {
+            assert!(after(latencies, 100, caller_timeout, now).admits(1_000, now));
         }
     }
 }

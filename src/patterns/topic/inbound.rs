@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::error::Missed;
 use super::flow::credit_for;
-use super::log::{Creditor, TopicMessage};
+use super::log::{PublisherNode, TopicMessage};
 use super::record::{MAX_TOPIC_NAME_BYTES, TopicPacket, TopicRecord};
 use super::state::TopicHubState;
 use crate::driver::WatchReceiver;
@@ -38,7 +38,7 @@ impl TopicHubState {
                 Ok((TopicRecord::Message { takes_credit, .. }, message)) => {
                     self.counters.received += 1;
                     let bytes = records.slice_ref(message);
-                    items.push(Ok(TopicMessage { bytes, publisher: Creditor::Peer(from), takes_credit }));
+                    items.push(Ok(TopicMessage { bytes, publisher: PublisherNode::Peer(from), takes_credit }));
                 }
                 Ok((notice, _)) => items.extend(self.on_notice(from, topic, notice, status).map(Err)),
                 Err(Malformed) => {

@@ -30,7 +30,7 @@ const MAX_EMPTY_LOG_CAPACITY: usize = 64;
 
 /// The node of a publisher.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) enum Creditor {
+pub(super) enum PublisherNode {
     Local,
     Peer(ReplicaId),
 }
@@ -38,7 +38,7 @@ pub(super) enum Creditor {
 #[derive(Clone)]
 pub(super) struct TopicMessage {
     pub(super) bytes: Bytes,
-    pub(super) publisher: Creditor,
+    pub(super) publisher: PublisherNode,
     pub(super) takes_credit: bool,
 }
 
@@ -100,9 +100,9 @@ pub(super) struct TopicLog {
     capacity: u64,
     unread_credit: usize,
     /// Credit that is free, and below [`CREDIT_STEP`].
-    freed: SortedMap<Creditor, usize>,
+    freed: SortedMap<PublisherNode, usize>,
     /// Credit that the caller has to take and return.
-    pub(super) due: Vec<(Creditor, usize)>,
+    pub(super) due: Vec<(PublisherNode, usize)>,
     wakers: Vec<Waker>,
     wake_round: u64,
     pub(super) is_closed: bool,
@@ -159,7 +159,7 @@ impl TopicLog {
     }
 
     /// Takes all free credit, however little it is.
-    pub(super) fn take_all_free_credit(&mut self) -> Vec<(Creditor, usize)> {
+    pub(super) fn take_all_free_credit(&mut self) -> Vec<(PublisherNode, usize)> {
         self.due.drain(..).chain(std::mem::take(&mut self.freed)).collect()
     }
 
@@ -218,13 +218,13 @@ impl TopicLog {
                 || self.unread_credit > MAX_UNREAD_CREDIT)
         {
             self.head.pass(oldest);
-            if let Ok(TopicMessage { ref bytes, publisher: creditor, takes_credit: true }) = oldest.item {
+            if let Ok(TopicMessage { ref bytes, publisher: publisher_node, takes_credit: true }) = oldest.item {
                 let credit = credit_for(bytes.len());
                 self.unread_credit -= credit;
-                let freed = self.freed.entry(creditor).or_default();
+                let freed = self.freed.entry(publisher_node).or_default();
                 *freed += credit;
                 if *freed >= CREDIT_STEP {
-                    self.due.push((creditor, std::mem::take(freed)));
+                    self.due.push((publisher_node, std::mem::take(freed)));
                 }
             }
             self.entries.pop_front();
@@ -232,11 +232,11 @@ impl TopicLog {
     }
 
     /// Makes the free credit of former members due, so that none of it stays here.
-    pub(super) fn retain_creditors(&mut self, is_member: impl Fn(ReplicaId) -> bool) {
+    pub(super) fn retain_publisher_nodes(&mut self, is_member: impl Fn(ReplicaId) -> bool) {
         let due = &mut self.due;
-        self.freed.retain(|creditor, freed| {
-            let stays = !matches!(creditor, Creditor::Peer(peer) if !is_member(*peer));
-            due.extend((!stays).then_some((*creditor, *freed)));
+        self.freed.retain(|publisher_node, freed| {
+            let stays = !matches!(publisher_node, PublisherNode::Peer(peer) if !is_member(*peer));
+            due.extend((!stays).then_some((*publisher_node, *freed)));
             stays
         });
     }

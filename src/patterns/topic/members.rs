@@ -36,7 +36,7 @@ impl TopicHubState {
             self.reset_link(peer, !is_live);
         }
         if before.keys().any(|peer| !members.contains_key(peer)) {
-            self.for_each_log(|log| log.retain_creditors(|peer| members.contains_key(&peer)));
+            self.for_each_log(|log| log.retain_publisher_nodes(|peer| members.contains_key(&peer)));
         }
         if is_loss {
             self.for_each_log(|log| log.push(Err(Missed::Unknown)));

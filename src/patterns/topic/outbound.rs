@@ -6,7 +6,7 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::flow::{CREDIT_WINDOW, TopicFlow, credit_for};
-use super::log::{Creditor, TopicMessage};
+use super::log::{PublisherNode, TopicMessage};
 use super::record::TopicRecord;
 use super::state::TopicHubState;
 use crate::id::ReplicaId;
@@ -72,11 +72,15 @@ impl TopicHubState {
     }
 
     /// The nodes that have no room for a message of a waiting publisher.
-    pub(super) fn nodes_without_room(&self, topic: &str, bytes: usize) -> Vec<Creditor> {
+    pub(super) fn nodes_without_room(&self, topic: &str, bytes: usize) -> Vec<PublisherNode> {
         let Some(entry) = self.topics.get(topic) else { return Vec::new() };
         let local = entry.local.as_ref().filter(|local| local.used_credit + credit_for(bytes) > CREDIT_WINDOW);
         let flows = entry.flows.iter().filter(|(_, flow)| flow.blocks(bytes, self.counters.backlog_bytes));
-        local.map(|_| Creditor::Local).into_iter().chain(flows.map(|(peer, _)| Creditor::Peer(*peer))).collect()
+        local
+            .map(|_| PublisherNode::Local)
+            .into_iter()
+            .chain(flows.map(|(peer, _)| PublisherNode::Peer(*peer)))
+            .collect()
     }
 
     /// Gives each interested node a copy of a message.
@@ -97,7 +101,7 @@ impl TopicHubState {
         if let Some(local) = &mut entry.local {
             local.used_credit += if takes_credit { credit_for(message.len()) } else { 0 };
             sent.taken += 1;
-            let message = TopicMessage { bytes: message.into(), publisher: Creditor::Local, takes_credit };
+            let message = TopicMessage { bytes: message.into(), publisher: PublisherNode::Local, takes_credit };
             self.deliver(topic, |log| log.push(Ok(message)));
         }
         sent

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::error::TopicError;
 use super::hub::TopicHub;
-use super::log::Creditor;
+use super::log::PublisherNode;
 use super::outbound::PublishOutcome;
 use super::record::{MAX_TOPIC_MESSAGE_BYTES, MAX_TOPIC_NAME_BYTES};
 use super::state::TopicHubState;
@@ -136,11 +136,11 @@ impl<T> Topic<T> {
         })
     }
 
-    fn full_error(&self, nodes: &[Creditor], after: Duration) -> TopicError {
+    fn full_error(&self, nodes: &[PublisherNode], after: Duration) -> TopicError {
         let status = self.cluster.status();
-        let name = |node: &Creditor| match node {
-            Creditor::Local => status.node.to_string(),
-            Creditor::Peer(peer) => status.name_of(*peer),
+        let name = |node: &PublisherNode| match node {
+            PublisherNode::Local => status.node.to_string(),
+            PublisherNode::Peer(peer) => status.name_of(*peer),
         };
         TopicError::Full { nodes: nodes.iter().map(name).collect(), after }
     }

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::flow::TopicFlow;
 use super::link::TopicLink;
 use super::local::LocalTopic;
-use super::log::{Creditor, TopicLog};
+use super::log::{PublisherNode, TopicLog};
 use crate::id::ReplicaId;
 use crate::util::sorted_map::SortedMap;
 
@@ -141,9 +141,9 @@ impl TopicHubState {
         true
     }
 
-    pub(super) fn return_credit(&mut self, topic: &str, due: Vec<(Creditor, usize)>) {
-        for (creditor, credit) in due {
-            if let Creditor::Peer(peer) = creditor {
+    pub(super) fn return_credit(&mut self, topic: &str, due: Vec<(PublisherNode, usize)>) {
+        for (publisher_node, credit) in due {
+            if let PublisherNode::Peer(peer) = publisher_node {
                 self.links.owe_credit(peer, topic, credit);
             } else if let Some(TopicEntry { local: Some(local), room, .. }) = self.topics.get_mut(topic) {
                 local.used_credit = local.used_credit.saturating_sub(credit);

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use super::error::{Missed, TopicError};
 use super::hub::TopicHub;
 use super::local::{LocalTopic, SharedTopicLog};
-use super::log::{Creditor, TopicCursor, TopicMessage};
+use super::log::{PublisherNode, TopicCursor, TopicMessage};
 use crate::cluster::handle::Cluster;
 use crate::cluster::messaging::{EndpointKind, MessageSpan};
 use crate::cluster::table::WaitError;
@@ -139,8 +139,8 @@ impl<T: DeserializeOwned> Subscription<T> {
         }
         encoding.decode_unmarked(value).map_err(|error| {
             let publisher = match message.publisher {
-                Creditor::Local => self.cluster.replica(),
-                Creditor::Peer(peer) => peer,
+                PublisherNode::Local => self.cluster.replica(),
+                PublisherNode::Peer(peer) => peer,
             };
             self.cluster.node.router.report_undecoded("messages on", endpoint, publisher, error);
             self.span.fail("NotUnderstood");
