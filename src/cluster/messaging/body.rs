@@ -59,7 +59,7 @@ impl MessageBody {
 /// The best encoding with names in which a member reads the calls and answers of handlers.
 pub(super) fn named_encoding_for(reader: Features) -> MessageEncoding {
     if reader.contains(Features::BOTH_FORMS) {
-        MessageEncoding::BothForms
+        MessageEncoding::DualEncoding
     } else if reader.contains(Features::READABLE_FORMS) {
         MessageEncoding::ReadableNames
     } else {

@@ -12,7 +12,7 @@ use serde::ser::{
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::form::Form;
-use super::shapes::{CollectionShape, ShapeToken, Shapes};
+use super::round_trip_cache::{CollectionShape, RoundTripCache, ShapeToken};
 use super::to_json::{plain_text, to_json};
 use super::value_error::{MAX_DECODE_NESTING_DEPTH, ValueCause, ValueError};
 use super::value_path::{PathLink, PathStep, ValuePath};
@@ -30,7 +30,7 @@ pub(super) struct EncodeGuard {
     pub(super) refuses_null_in_option: bool,
     /// Whether equal values must have equal bytes, as keys and elements do. A hash map in it is logged.
     pub(super) needs_fixed_order: bool,
-    pub(super) shapes: Shapes,
+    pub(super) round_trip_cache: RoundTripCache,
     /// If set, the sum of the hashes of the variants' names.
     pub(super) variants: Option<Cell<u64>>,
     /// How often a part has asked for the form, and how often it has then written a string of bytes.
@@ -53,7 +53,7 @@ impl EncodeGuard {
             form,
             refuses_null_in_option: false,
             needs_fixed_order: false,
-            shapes: Shapes::default(),
+            round_trip_cache: RoundTripCache::default(),
             variants: None,
             form_requests: Cell::new(0),
             byte_forms: Cell::new(0),
@@ -67,9 +67,9 @@ impl EncodeGuard {
 
     #[inline]
     pub(super) fn track_shapes(&mut self) {
-        self.shapes = Shapes::tracked(self.type_name);
+        self.round_trip_cache = RoundTripCache::tracked(self.type_name);
         if self.has_names {
-            self.shapes.add(ShapeToken::WithNames);
+            self.round_trip_cache.add(ShapeToken::WithNames);
         }
     }
 
@@ -83,11 +83,11 @@ impl EncodeGuard {
     /// Makes an attempt that may fail at no cost, and leaves no trace then.
     #[inline]
     pub(super) fn attempt(&self, serialize: impl FnOnce() -> bool) -> bool {
-        let first_shape = self.shapes.current();
+        let first_shape = self.round_trip_cache.current();
         self.failed_path.set(Some(String::new()));
         let has_succeeded = serialize();
         if !has_succeeded {
-            self.shapes.rewind(first_shape);
+            self.round_trip_cache.rewind(first_shape);
             if let Some(sum) = &self.variants {
                 sum.set(0);
             }
@@ -116,14 +116,14 @@ impl EncodeGuard {
 
     #[inline]
     fn note_variant(&self, variant: &'static str) {
-        self.shapes.add_name(variant);
+        self.round_trip_cache.add_name(variant);
         if let Some(sum) = &self.variants {
             sum.update(|sum| sum.wrapping_add(xxh3_64(variant.as_bytes())));
         }
     }
 
     fn note_wide_integer(&self) {
-        self.shapes.add(ShapeToken::WideInteger);
+        self.round_trip_cache.add(ShapeToken::WideInteger);
         self.has_wide_integer.set(true);
     }
 
@@ -223,7 +223,7 @@ macro_rules! plain {
     ($($method:ident: $type:ty),* $(,)?) => { $(
         #[inline]
         fn $method(self, value: $type) -> Result<S::Ok, S::Error> {
-            self.budget.guard.shapes.add_name(stringify!($method));
+            self.budget.guard.round_trip_cache.add_name(stringify!($method));
             self.inner.$method(value)
         }
     )* };
@@ -270,10 +270,10 @@ impl<'a, S: Serializer> Serializer for GuardedSerializer<'a, S> {
     #[inline]
     fn serialize_bytes(self, value: &[u8]) -> Result<S::Ok, S::Error> {
         let guard = self.budget.guard;
-        if guard.shape_at_form_request.take() == Some(guard.shapes.current()) {
+        if guard.shape_at_form_request.take() == Some(guard.round_trip_cache.current()) {
             guard.byte_forms.update(|count| count + 1);
         }
-        guard.shapes.add(ShapeToken::Bytes);
+        guard.round_trip_cache.add(ShapeToken::Bytes);
         self.inner.serialize_bytes(value)
     }
 
@@ -281,7 +281,7 @@ impl<'a, S: Serializer> Serializer for GuardedSerializer<'a, S> {
         if self.budget.in_option != InOption::No {
             self.budget.check_null_in_option(true)?;
         }
-        self.budget.guard.shapes.add(ShapeToken::None);
+        self.budget.guard.round_trip_cache.add(ShapeToken::None);
         self.inner.serialize_none()
     }
 
@@ -290,7 +290,7 @@ impl<'a, S: Serializer> Serializer for GuardedSerializer<'a, S> {
         if budget.guard.has_names && budget.guard.form == Form::Compact {
             budget.in_option = if size_of_val(value) == 0 { InOption::WithoutSize } else { InOption::WithSize };
         }
-        budget.guard.shapes.add(ShapeToken::Some);
+        budget.guard.round_trip_cache.add(ShapeToken::Some);
         self.inner.serialize_some(&GuardedValue { value, budget })
     }
 
@@ -324,7 +324,7 @@ impl<'a, S: Serializer> Serializer for GuardedSerializer<'a, S> {
 
     fn serialize_seq(self, len: Option<usize>) -> Result<Self::SerializeSeq, S::Error> {
         let Self { inner, budget } = self;
-        let shape = budget.guard.shapes.begin_collection();
+        let shape = budget.guard.round_trip_cache.begin_collection();
         Ok(GuardedCollection { inner: inner.serialize_seq(len)?, budget, shape, is_flattened_struct: false })
     }
 
@@ -357,15 +357,15 @@ impl<'a, S: Serializer> Serializer for GuardedSerializer<'a, S> {
             return Err(budget.guard.refuse(ValueCause::NeedsNames));
         } else if is_flattened_struct {
             // Only its keys tell which of its fields serde buffers.
-            budget.guard.shapes.mark_incomplete();
+            budget.guard.round_trip_cache.mark_incomplete();
         }
-        let shape = budget.guard.shapes.begin_collection();
+        let shape = budget.guard.round_trip_cache.begin_collection();
         Ok(GuardedCollection { inner: inner.serialize_map(len)?, budget, shape, is_flattened_struct })
     }
 
     fn serialize_struct(self, name: &'static str, len: usize) -> Result<Self::SerializeStruct, S::Error> {
         let Self { inner, budget } = self;
-        budget.guard.shapes.add_name(name);
+        budget.guard.round_trip_cache.add_name(name);
         Ok(GuardedSerializer { inner: inner.serialize_struct(name, len)?, budget })
     }
 
@@ -414,9 +414,9 @@ impl<'a, S: Serializer> Serializer for GuardedSerializer<'a, S> {
 
     fn is_human_readable(&self) -> bool {
         let guard = self.budget.guard;
-        guard.shapes.add(ShapeToken::TwoForms);
+        guard.round_trip_cache.add(ShapeToken::TwoForms);
         guard.form_requests.update(|count| count + 1);
-        guard.shape_at_form_request.set(Some(guard.shapes.current()));
+        guard.shape_at_form_request.set(Some(guard.round_trip_cache.current()));
         guard.form == Form::Readable
     }
 }
@@ -456,11 +456,11 @@ impl<S: SerializeSeq> SerializeSeq for GuardedCollection<'_, S> {
 
     #[inline]
     fn serialize_element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), S::Error> {
-        let shapes = &self.budget.guard.shapes;
-        shapes.begin_element(self.shape);
+        let round_trip_cache = &self.budget.guard.round_trip_cache;
+        round_trip_cache.begin_element(self.shape);
         let link = self.budget.path.join(PathStep::Element);
         self.inner.serialize_element(&self.budget.wrap(&link, value))?;
-        shapes.end_element(&mut self.shape);
+        round_trip_cache.end_element(&mut self.shape);
         Ok(())
     }
 
@@ -473,7 +473,7 @@ impl<S: SerializeMap> GuardedCollection<'_, S> {
     fn serialize_value_at<T: Serialize + ?Sized>(&mut self, step: PathStep<'_>, value: &T) -> Result<(), S::Error> {
         let link = self.budget.path.join(step);
         self.inner.serialize_value(&self.budget.wrap(&link, value))?;
-        self.budget.guard.shapes.end_element(&mut self.shape);
+        self.budget.guard.round_trip_cache.end_element(&mut self.shape);
         Ok(())
     }
 }
@@ -483,7 +483,7 @@ impl<S: SerializeMap> SerializeMap for GuardedCollection<'_, S> {
     type Error = S::Error;
 
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), S::Error> {
-        self.budget.guard.shapes.begin_element(self.shape);
+        self.budget.guard.round_trip_cache.begin_element(self.shape);
         let link = self.budget.path.join(PathStep::MapEntry);
         self.inner.serialize_key(&self.budget.wrap(&link, key))
     }
@@ -515,7 +515,7 @@ macro_rules! fields {
             type Error = S::Error;
 
             fn serialize_field<T: Serialize + ?Sized>(&mut self, name: &'static str, value: &T) -> Result<(), S::Error> {
-                self.budget.guard.shapes.add_name(name);
+                self.budget.guard.round_trip_cache.add_name(name);
                 let link = self.budget.path.join(PathStep::Name(name));
                 self.inner.serialize_field(name, &self.budget.wrap(&link, value))
             }

@@ -15,7 +15,7 @@ use super::format::{Format, MessagePack, Postcard};
 use super::msgpack::is_byte_permutation;
 use super::round_trip::{ValueUsage, check_key, encode_checked, encode_for_comparison};
 use super::row_codec::{RowError, check_value_len, decode_value};
-use super::unknown_fields::{Misfits, keep_unknown_fields};
+use super::unknown_fields::{UnknownFieldPolicy, keep_unknown_fields};
 
 /// How a table of [`Lww`](crate::values::Lww) rows encodes its values: [`Compact`] or [`Named`].
 ///
@@ -128,16 +128,16 @@ impl Encoding for Named {
     }
 
     fn update<V: Serialize + DeserializeOwned>(old: &[u8], value: &V) -> Result<Vec<u8>, RowError> {
-        with_unknown_fields::<V>(old, &encode_and_check::<V, Self>(value, true)?, Misfits::Refuse)
+        with_unknown_fields::<V>(old, &encode_and_check::<V, Self>(value, true)?, UnknownFieldPolicy::Refuse)
     }
 }
 
 /// As [`Encoding::update`] of [`Named`], for a state that is encoded. It drops the unknown fields that have no place.
 pub(crate) fn update_state<V: Serialize + DeserializeOwned>(old: &[u8], new: &[u8]) -> Result<Vec<u8>, RowError> {
-    with_unknown_fields::<V>(old, new, Misfits::Drop)
+    with_unknown_fields::<V>(old, new, UnknownFieldPolicy::Drop)
 }
 
-fn with_unknown_fields<V>(old: &[u8], new: &[u8], misfits: Misfits) -> Result<Vec<u8>, RowError>
+fn with_unknown_fields<V>(old: &[u8], new: &[u8], policy: UnknownFieldPolicy) -> Result<Vec<u8>, RowError>
 where
     V: Serialize + DeserializeOwned,
 {
@@ -154,7 +154,7 @@ where
         // `value` itself need not come back equal.
         is_byte_permutation(&read, value) || as_known(value).is_ok_and(|value| is_byte_permutation(&read, &value))
     };
-    let bytes = keep_unknown_fields(new, old, &known, &reads_as, misfits)?;
+    let bytes = keep_unknown_fields(new, old, &known, &reads_as, policy)?;
     check_value_len(&bytes)?;
     Ok(bytes)
 }

@@ -14,8 +14,8 @@ use std::fmt;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::both_forms::BothForms;
 use super::bounded_decode::{DecodeState, ValueDecodeError};
+use super::dual_encoding::DualEncoding;
 use super::encoded_bytes::EncodedBytes;
 use super::form::Form;
 use super::format::{Format, MessagePack, Postcard};
@@ -44,8 +44,8 @@ pub(crate) enum MessageEncoding {
     /// With names, and all parts but strings of bytes in their readable form. Only for the calls and answers of
     /// handlers: their senders cannot decode them, and so cannot mix the forms as `round_trip.rs` does.
     ReadableNames = 2,
-    /// The same, with the compact forms beside it: see `both_forms.rs`.
-    BothForms = 3,
+    /// The same, with the compact forms beside it: see `dual_encoding.rs`.
+    DualEncoding = 3,
 }
 
 /// The parts of an encoded message.
@@ -90,7 +90,7 @@ impl MessageEncoding {
         let mut bytes = EncodedBytes::new();
         let result = match self {
             Self::Positions => encode_checked::<T, Postcard>(value, usage, &mut bytes),
-            Self::Names | Self::ReadableNames | Self::BothForms => {
+            Self::Names | Self::ReadableNames | Self::DualEncoding => {
                 encode_checked::<T, MessagePack>(value, usage, &mut bytes)
             }
         };
@@ -104,7 +104,7 @@ impl MessageEncoding {
         let result = match self {
             Self::Positions => Postcard::read(bytes, &state),
             Self::Names | Self::ReadableNames => MessagePack::read(bytes, &state),
-            Self::BothForms => BothForms::decode(bytes),
+            Self::DualEncoding => DualEncoding::decode(bytes),
         };
         result.map_err(|failure| DecodeError::of::<T>(self.decode_cause(failure, bytes.len())))
     }
@@ -153,12 +153,12 @@ impl MessageEncoding {
     /// Replaces the compact form in `bytes` by what is sent, and returns its encoding.
     fn choose_forms(self, bytes: &mut EncodedBytes, readable: &[u8]) -> Self {
         let readable = mix_forms(bytes, readable, &|_, compact| is_binary(compact));
-        let forms = BothForms::new(bytes, &readable);
-        if self == Self::BothForms && !forms.differs_only_in_addresses() {
+        let forms = DualEncoding::new(bytes, &readable);
+        if self == Self::DualEncoding && !forms.differs_only_in_addresses() {
             let both = forms.encode();
             if both.len() <= MAX_BOTH_FORMS_BYTES {
                 bytes.set_heap(both);
-                return Self::BothForms;
+                return Self::DualEncoding;
             }
             if !forms.has_address() {
                 return Self::Names;
@@ -240,7 +240,7 @@ impl<'a> MessageParts<'a> {
             MessageEncoding::Positions,
             MessageEncoding::Names,
             MessageEncoding::ReadableNames,
-            MessageEncoding::BothForms,
+            MessageEncoding::DualEncoding,
         ];
         let encoding = *encodings.get(usize::from(encoding))?;
         let (trace_context, value) = rest.split_at_checked(u16::from_le_bytes([low, high]).into())?;

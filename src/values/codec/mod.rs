@@ -1,8 +1,8 @@
 //! Turns keys, values and messages into bytes and JSON, and back, and checks that a value round-trips.
 
-mod both_forms;
 pub(super) mod bounded_decode;
 mod bounded_encode;
+mod dual_encoding;
 pub(super) mod encoded_bytes;
 pub(super) mod encoding;
 mod field_names;
@@ -14,8 +14,8 @@ mod json_losses;
 pub(crate) mod message;
 mod msgpack;
 pub(super) mod round_trip;
+mod round_trip_cache;
 pub(super) mod row_codec;
-mod shapes;
 pub(super) mod to_json;
 pub(super) mod unknown_fields;
 mod value_error;

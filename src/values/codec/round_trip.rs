@@ -79,7 +79,7 @@ where
     }
     guard.track_shapes();
     F::write(value, &guard, bytes)?;
-    let is_known = guard.shapes.are_all_known() && !usage.is_compared();
+    let is_known = guard.round_trip_cache.are_all_known() && !usage.is_compared();
     if is_known && (usage == ValueUsage::Message || F::decode::<T>(bytes).is_ok()) {
         return Ok(());
     }
@@ -190,7 +190,7 @@ where
     let readable = readable.as_deref();
     let is_equal = if guard.has_null_in_option.get() { is_equal_but_for_nulls } else { is_byte_permutation };
     let Err(mut mismatch) = compare::<T, F>(compact, compact, readable, is_equal) else {
-        guard.shapes.remember();
+        guard.round_trip_cache.remember();
         return Ok(None);
     };
     let is_decodable = matches!(mismatch, Mismatch::Differs(..));

@@ -15,7 +15,7 @@ type ReadsAs<'a> = &'a dyn Fn(&[u8], &[u8]) -> bool;
 
 /// What becomes of unknown fields that have no place in the new value.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(in crate::values) enum Misfits {
+pub(in crate::values) enum UnknownFieldPolicy {
     Refuse,
     Drop,
 }
@@ -29,7 +29,7 @@ pub(in crate::values) fn keep_unknown_fields(
     old: &[u8],
     known: &[u8],
     reads_as: ReadsAs<'_>,
-    misfits: Misfits,
+    policy: UnknownFieldPolicy,
 ) -> Result<Vec<u8>, RowError> {
     let mut whole = decode_untyped_msgpack(new)?;
     let mut held = decode_untyped_msgpack(old)?;
@@ -45,10 +45,10 @@ pub(in crate::values) fn keep_unknown_fields(
         });
     }
     drop_known_nulls(&mut held, &mut known_value, &is_unchanged);
-    copy_unknown_fields(&mut whole, &held, &known_value, misfits)?;
+    copy_unknown_fields(&mut whole, &held, &known_value, policy)?;
     let mut bytes = encode_untyped_msgpack(&whole);
     if !reads_as(&bytes, new) {
-        if misfits == Misfits::Refuse {
+        if policy == UnknownFieldPolicy::Refuse {
             return Err(RowError::Unknown);
         }
         whole = with_fields_that_fit(whole, new, reads_as)?;
@@ -146,7 +146,12 @@ impl MapIndex {
 /// # Errors
 /// [`RowError::Unknown`]: an unknown part lies in a list that the update changed. It is not clear to which element of
 /// the new list it belongs.
-fn copy_unknown_fields(new: &mut Value, old: &Value, known: &Value, misfits: Misfits) -> Result<(), RowError> {
+fn copy_unknown_fields(
+    new: &mut Value,
+    old: &Value,
+    known: &Value,
+    policy: UnknownFieldPolicy,
+) -> Result<(), RowError> {
     if old == known {
         return Ok(());
     }
@@ -162,7 +167,7 @@ fn copy_unknown_fields(new: &mut Value, old: &Value, known: &Value, misfits: Mis
             for (key, value) in old {
                 match (known_keys.find(key), new_keys.find(key)) {
                     (Some(known_at), Some(at)) => {
-                        copy_unknown_fields(&mut new[at].1, value, &known[known_at].1, misfits)?;
+                        copy_unknown_fields(&mut new[at].1, value, &known[known_at].1, policy)?;
                     }
                     (None, None) => new.push((key.clone(), value.clone())),
                     // The update removed this field, or wrote it itself.
@@ -172,7 +177,7 @@ fn copy_unknown_fields(new: &mut Value, old: &Value, known: &Value, misfits: Mis
             Ok(())
         }
         (Value::Array(_), Value::Array(_), Value::Array(_))
-            if misfits == Misfits::Refuse && has_unknown_fields(old, known) =>
+            if policy == UnknownFieldPolicy::Refuse && has_unknown_fields(old, known) =>
         {
             Err(RowError::Unknown)
         }

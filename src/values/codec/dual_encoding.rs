@@ -18,14 +18,14 @@ use super::value_error::ValueCause;
 
 /// The wire has these fields in this order, in postcard.
 #[derive(Serialize, Deserialize)]
-pub(super) struct BothForms<'a> {
+pub(super) struct DualEncoding<'a> {
     readable: &'a [u8],
     /// In order: a part of `readable`, and its compact form.
     #[serde(borrow)]
     differences: Vec<(Range<usize>, &'a [u8])>,
 }
 
-impl<'a> BothForms<'a> {
+impl<'a> DualEncoding<'a> {
     pub(super) fn new(compact: &'a [u8], readable: &'a [u8]) -> Self {
         let mut differences = Vec::new();
         find_differences(&mut differences, compact, readable, 0);
@@ -128,13 +128,13 @@ mod tests {
     #[test]
     fn parts_that_overlap_or_lie_outside_are_refused() {
         for [first, second] in [[0..2, 1..2], [0..1, 1..3], [1..2, 0..1]] {
-            let forms = BothForms { readable: b"\xa1x", differences: vec![(first, b"\x01"), (second, b"")] };
-            assert!(BothForms::decode::<u8>(&forms.encode()).err().unwrap().into_text().contains("damaged"));
+            let forms = DualEncoding { readable: b"\xa1x", differences: vec![(first, b"\x01"), (second, b"")] };
+            assert!(DualEncoding::decode::<u8>(&forms.encode()).err().unwrap().into_text().contains("damaged"));
         }
     }
 
     #[test]
     fn the_bytes_between_nodes_stay() {
-        assert_eq!(BothForms::new(b"\x91\x07", b"\x91\xa17").encode(), b"\x03\x91\xa17\x01\x01\x03\x01\x07");
+        assert_eq!(DualEncoding::new(b"\x91\x07", b"\x91\xa17").encode(), b"\x03\x91\xa17\x01\x01\x03\x01\x07");
     }
 }

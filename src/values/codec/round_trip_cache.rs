@@ -1,4 +1,4 @@
-//! [`Shapes`]: tells whether a value is built like one that has come back equal, so that it needs no check.
+//! [`RoundTripCache`]: tells whether a value is built like one that has come back equal, so that it needs no check.
 //!
 //! The *shape* of a value is a hash of its type, and of the fields, variants and options that it has. Each element of a
 //! list or map has a shape of its own, so the length does not matter. Of a number or a text, only the type counts.
@@ -28,7 +28,7 @@ pub(super) enum ShapeToken {
 
 /// The shapes of one value, while it is serialized.
 #[derive(Default)]
-pub(super) struct Shapes {
+pub(super) struct RoundTripCache {
     is_tracked: bool,
     current: Cell<u64>,
     new: RefCell<Vec<u64>>,
@@ -44,7 +44,7 @@ pub(super) struct CollectionShape {
     last_element: u64,
 }
 
-impl Shapes {
+impl RoundTripCache {
     /// With `Default`, nothing is looked up.
     #[inline]
     pub(super) fn tracked(type_name: &'static str) -> Self {
