@@ -327,7 +327,7 @@ impl Store {
     }
 
     /// The sequence number up to which every write of a replica is known.
-    pub fn base_of(&self, replica: ReplicaId) -> u64 {
+    pub fn contiguous_seq(&self, replica: ReplicaId) -> u64 {
         self.lock().context.contiguous_seq(replica)
     }
 
@@ -362,7 +362,6 @@ impl Store {
 
     /// How many writes are known, without those after a gap. A replica with a lower number lacks some. See
     /// [`CausalContext::known`] for how to compare.
-    #[doc(alias = "contiguous_dot_count")]
     pub fn known(&self) -> u64 {
         self.lock().context.contiguous_dot_count()
     }

@@ -284,7 +284,7 @@ impl Cluster {
         let store = &self.node.context.store;
         if let Some(Ok(record)) = row.entry.value.as_deref().map(wire::decode::<TableCreationRecord>) {
             let replica = store.replica();
-            let record = TableCreationRecord { replica, writes: store.base_of(replica), ..record };
+            let record = TableCreationRecord { replica, writes: store.contiguous_seq(replica), ..record };
             row.entry.value = Some(wire::encode(&record)[..].into());
         }
     }

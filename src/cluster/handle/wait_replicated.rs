@@ -35,7 +35,7 @@ impl Cluster {
     /// # }
     /// ```
     pub async fn wait_replicated(&self, who: ReplicateTo, timeout: Duration) -> Result<(), WaitError> {
-        let until = self.node.context.store.base_of(self.replica());
+        let until = self.node.context.store.contiguous_seq(self.replica());
         let command = |request| Command::WaitReplicated { request, until, who };
         let replicated = |reply| if let Reply::ReplicateTo { gone } = reply { Some(gone) } else { None };
         match self.query_engine(timeout, command, replicated).await {

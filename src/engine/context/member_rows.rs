@@ -42,7 +42,7 @@ impl Context {
     /// release 0.1.0 writes no such row, but that is certain only once all its earlier writes are here.
     pub(in crate::engine) fn may_features_be_late(&self, member: ReplicaId) -> bool {
         self.features_of(member) == Features::NONE
-            && self.dot_of_declaration(member).is_some_and(|dot| self.store.base_of(member) < dot.seq)
+            && self.dot_of_declaration(member).is_some_and(|dot| self.store.contiguous_seq(member) < dot.seq)
     }
 
     pub(in crate::engine) fn features_of(&self, member: ReplicaId) -> Features {

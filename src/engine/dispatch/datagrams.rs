@@ -120,11 +120,11 @@ impl Engine {
         if asked.is_some() && self.members.swim.member(sender).is_some() && self.members.roster.is_admitted(sender) {
             self.messaging.on_digest_answered(&self.cx, sender);
         }
-        let stays = digest.base_of_receiver.is_some();
+        let stays = digest.contiguous_seq_of_receiver.is_some();
         if stays && asked.is_some_and(|asked| self.members.revoke_forged_goodbye(sender, asked)) {
             self.on_members_changed([sender]);
         }
-        if digest.base_of_receiver == Some(0) {
+        if digest.contiguous_seq_of_receiver == Some(0) {
             self.voters.on_foreign_digest(&self.cx, &mut self.system, &self.view, sender);
         }
         if digest.in_reply_to.is_none() {

@@ -159,7 +159,7 @@ impl Engine {
                 self.cx.store.report(self.cx.now);
             }
             self.tend_disk();
-            self.cx.store.tidy(self.cx.now);
+            self.cx.store.compact(self.cx.now);
             self.cx.store.collect(self.cx.now);
             self.replication.prune_departed_replicas(&self.cx, &mut self.members, &self.streams);
             let Self { replication, system, .. } = self;

@@ -16,7 +16,7 @@ impl LeaveState {
     /// does not shorten this wait.
     pub(super) fn enter_replicate_writes_stage(&mut self, net: &mut NetContext<'_>, replication: &mut Replication) {
         let Some(leaving) = &mut self.progress else { return };
-        leaving.stage = LeaveStage::SavingRows(net.cx.store.base_of(net.cx.own_id));
+        leaving.stage = LeaveStage::SavingRows(net.cx.store.contiguous_seq(net.cx.own_id));
         let timeout = leaving.timeouts.hand_over;
         let until = (leaving.since + timeout).max(net.cx.now.instant + timeout / 2);
         self.set_stage_timeout(net.cx, until);
@@ -27,7 +27,7 @@ impl LeaveState {
     /// Returns whether the stage goes on for these.
     pub(super) fn close_store_and_await_last_writes(&mut self, cx: &Context, members: &Members, held: u64) -> bool {
         cx.store.close();
-        let written = cx.store.base_of(cx.own_id);
+        let written = cx.store.contiguous_seq(cx.own_id);
         let has_more = written > held && !find_unreplicated_rows(cx, members, held, false, &[]).is_empty();
         if has_more && let Some(leaving) = &mut self.progress {
             leaving.stage = LeaveStage::SavingRows(written);

@@ -34,7 +34,7 @@ impl LeaveState {
         cx.store.forget_own_rows();
         let timeouts =
             LeaveTimeouts { hand_over: NAME_YIELD_ROW_HANDOVER_TIMEOUT, stop_grace: Duration::ZERO, deadline: None };
-        let stage = LeaveStage::YieldingName { until: cx.store.base_of(cx.own_id), leave_request: None };
+        let stage = LeaveStage::YieldingName { until: cx.store.contiguous_seq(cx.own_id), leave_request: None };
         self.progress = Some(LeaveProgress::new(RequestId(0), cx.now.instant, timeouts, stage));
         cx.departure = OwnDepartureState::Leaving;
         cx.timers.set(EngineTimer::LeaveTimeout, cx.now.instant + NAME_YIELD_ROW_HANDOVER_TIMEOUT);

@@ -154,7 +154,7 @@ impl Members {
         }
         // Before its initial sync is complete, this node knows no writes.
         let wrote_nothing =
-            |replica: &&ReplicaId| cx.has_joined_or_founded_cluster() && cx.store.base_of(**replica) == 0;
+            |replica: &&ReplicaId| cx.has_joined_or_founded_cluster() && cx.store.contiguous_seq(**replica) == 0;
         let are_many = silent.iter().filter(wrote_nothing).nth(MAX_SILENT_MEMBERS_WITHOUT_WRITES).is_some();
         let timeout = |replica: ReplicaId| {
             let usual = cx.config.timing.evict_after;
@@ -177,7 +177,7 @@ impl Members {
         for replica in other.members().filter(|replica| self.roster.get(*replica).is_none()) {
             let admitted_ms = other.get(replica).map_or(u64::MAX, |entry| entry.name_right.admitted.as_millis());
             let age = Duration::from_millis(cx.store.estimated(cx.now).as_millis().saturating_sub(admitted_ms));
-            if age >= cx.config.timing.evict_after && cx.store.base_of(replica) > 0 {
+            if age >= cx.config.timing.evict_after && cx.store.contiguous_seq(replica) > 0 {
                 self.revived.insert(replica, cx.now.instant);
             }
         }

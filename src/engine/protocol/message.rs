@@ -138,7 +138,7 @@ pub(in crate::engine) struct InheritedTimers {
     /// For how long the view has been a majority beside absent nodes.
     pub(in crate::engine) majority: Option<Duration>,
     /// For how much longer removals are noted.
-    pub(in crate::engine) removal_notes: Option<Duration>,
+    pub(in crate::engine) retained_tombstones: Option<Duration>,
 }
 
 /// The state of a node.
@@ -161,7 +161,7 @@ pub(in crate::engine) struct DigestMessage {
     pub(in crate::engine) members_fingerprint: u64,
     /// How many of the receiver's writes the sender holds without a hole. `None`
     /// if the sender is leaving: the receiver must not rely on its copies.
-    pub(in crate::engine) base_of_receiver: Option<u64>,
+    pub(in crate::engine) contiguous_seq_of_receiver: Option<u64>,
     /// Stable-time reports, if the asking node waits for stable time: the sender's own, and some that it passes on.
     pub(in crate::engine) reports: Vec<StabilityReport>,
     /// Digests of single tables, if asked for. They show which table differs.

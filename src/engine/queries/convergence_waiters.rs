@@ -334,7 +334,7 @@ mod tests {
             known_writes: 0,
             roster_fingerprint: own.roster,
             members_fingerprint: 0,
-            base_of_receiver: None,
+            contiguous_seq_of_receiver: None,
             reports: Vec::new(),
             tables: vec![(TableName::new("cars").unwrap(), 8)],
             wants_table_digests: false,

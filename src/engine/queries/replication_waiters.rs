@@ -60,7 +60,7 @@ impl Queries {
         who: ReplicateTo,
     ) {
         // A caller may have counted writes under a former replica id. Those that others may lack have new numbers.
-        let until = until.max(self.replicated.rewritten_count).min(cx.store.base_of(cx.own_id));
+        let until = until.max(self.replicated.rewritten_count).min(cx.store.contiguous_seq(cx.own_id));
         let needs = match who {
             ReplicateTo::All => {
                 // The view may still contain a member that is Down.
@@ -83,7 +83,7 @@ impl Queries {
 
     /// This node has a new replica id. Callers now wait for all writes that it has repeated under that id.
     pub(in crate::engine) fn on_replica_id_changed(&mut self, cx: &Context) {
-        self.replicated.rewritten_count = cx.store.base_of(cx.own_id);
+        self.replicated.rewritten_count = cx.store.contiguous_seq(cx.own_id);
         let ReplicationWaiters { waiters, rewritten_count: renewed, checked_acks } = &mut self.replicated;
         *checked_acks = None;
         waiters.iter_mut().for_each(|waiter| waiter.until = *renewed);

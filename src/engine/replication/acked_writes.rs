@@ -41,7 +41,7 @@ impl Replication {
     /// The age of the oldest write of this node that a member lacked at its last answer.
     pub(in crate::engine) fn replication_lag_of(&self, peer: &super::peers::PeerSyncState) -> Option<Duration> {
         let (asked, answer) = peer.last_answer.as_ref()?;
-        let (held, written) = (answer.base_of_receiver?, &self.acked_writes.write_history);
+        let (held, written) = (answer.contiguous_seq_of_receiver?, &self.acked_writes.write_history);
         written.get(written.partition_point(|(_, writes)| *writes <= held)).map(|(at, _)| asked.since(*at))
     }
 
@@ -50,7 +50,7 @@ impl Replication {
     /// Down members count, too: another process with this id may live beyond a partition, and write there.
     pub(in crate::engine) fn record_acked_writes(&mut self, cx: &Context, members: &Members) {
         let Self { acked_writes: held, peers, .. } = self;
-        let written = cx.store.base_of(cx.own_id);
+        let written = cx.store.contiguous_seq(cx.own_id);
         if held.write_history.back().is_none_or(|(_, before)| *before < written) {
             held.write_history.drain(..held.write_history.len().saturating_sub(MAX_WRITE_HISTORY_SECONDS));
             held.write_history.push_back((cx.now.instant, written));
@@ -106,7 +106,8 @@ mod tests {
                 cx.store.put(NOW, &TableName::new("cars").unwrap(), key, b"").unwrap();
             }
             let answers = Some((OWN, NOW.instant));
-            let digest = DigestMessage { in_reply_to: answers, base_of_receiver: Some(answer), ..digest_message() };
+            let digest =
+                DigestMessage { in_reply_to: answers, contiguous_seq_of_receiver: Some(answer), ..digest_message() };
             replication.peers.record_digest(NOW, PEER, OWN, true, digest);
             for millis in [0, 60_000] {
                 cx.now = now_plus_millis(millis);

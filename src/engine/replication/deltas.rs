@@ -101,7 +101,7 @@ impl Replication {
             return Ok(());
         }
         self.decode_and_merge_deltas(cx, members, system, view, body)?;
-        self.peers.record_deltas(cx.now.instant, sender, cx.store.base_of(sender));
+        self.peers.record_deltas(cx.now.instant, sender, cx.store.contiguous_seq(sender));
         Ok(())
     }
 

@@ -211,7 +211,7 @@ impl Replication {
             known_writes: net.cx.store.known(),
             roster_fingerprint: net.members.roster.fingerprint(),
             members_fingerprint: net.members.swim.member_list_fingerprint(),
-            base_of_receiver: (!net.cx.is_leaving()).then(|| net.cx.store.base_of(to)),
+            contiguous_seq_of_receiver: (!net.cx.is_leaving()).then(|| net.cx.store.contiguous_seq(to)),
             reports: Vec::new(),
             tables: Vec::new(),
             wants_table_digests: false,

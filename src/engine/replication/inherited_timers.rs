@@ -59,7 +59,7 @@ impl Replication {
             evicted: oldest(self.roster_pruner.eviction_ages(now), MAX_AGES_PER_DATAGRAM - silent.len()),
             silent,
             majority: voters.majority_age(now),
-            removal_notes: net.cx.store.removal_notes_span(net.cx.now),
+            retained_tombstones: net.cx.store.retained_tombstones_span(net.cx.now),
         };
         net.send_to_member(sender, &DatagramMessage::InheritedTimers(Box::new(inherited_timers)));
     }
@@ -76,7 +76,7 @@ impl Replication {
         {
             return;
         }
-        if let Some(span) = inherited_timers.removal_notes {
+        if let Some(span) = inherited_timers.retained_tombstones {
             cx.store.note_removals_for(cx.now, span.min(GRACE));
         }
         if is_broken(Rule::AgesBeginAnew) {

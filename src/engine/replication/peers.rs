@@ -98,14 +98,14 @@ impl PeerSyncStates {
     ) {
         let peer = self.known.entry(from).or_default();
         if let Some((_, asked)) = digest.in_reply_to.filter(|(asker, asked)| *asker == own && *asked <= now.instant) {
-            self.most_acked_writes = self.most_acked_writes.max(digest.base_of_receiver.unwrap_or(0));
+            self.most_acked_writes = self.most_acked_writes.max(digest.contiguous_seq_of_receiver.unwrap_or(0));
             peer.clock.on_reply(now, asked, digest.wall_ms);
             if let Some(offset) = peer.clock.offset_ms().filter(|_| counts) {
                 self.offsets.insert(from, offset);
                 peer.has_shared_time |= offset.abs_diff(self.time.offset_ms()) < MIN_SKIP_MS;
             }
             if peer.acked_writes.is_none_or(|(before, _)| asked >= before) {
-                peer.acked_writes = Some((asked, digest.base_of_receiver));
+                peer.acked_writes = Some((asked, digest.contiguous_seq_of_receiver));
             }
             if peer.last_answer.as_ref().is_none_or(|(before, _)| asked >= *before) {
                 if let Some(report) = std::mem::take(&mut digest.reports).first().filter(|it| it.replica == from) {

@@ -101,7 +101,8 @@ impl Replication {
         let now = cx.store.estimated(cx.now).as_millis();
         let is_overdue = |member: ReplicaId| {
             let admitted = members.roster.get(member).map_or(now, |entry| entry.name_right.admitted.as_millis());
-            Duration::from_millis(now.saturating_sub(admitted)) >= FIRST_ROWS_TIMEOUT && cx.store.base_of(member) == 0
+            Duration::from_millis(now.saturating_sub(admitted)) >= FIRST_ROWS_TIMEOUT
+                && cx.store.contiguous_seq(member) == 0
         };
         if members.live_roster_peers().iter().copied().any(is_overdue)
             && let Some(&peer) = members.sample_live_peers(cx, 1).first()

@@ -106,7 +106,7 @@ impl Replication {
     pub(super) fn await_resend(&mut self, net: &mut NetContext<'_>, author: ReplicaId) -> bool {
         let Some(peer) = self.peers.get(author) else { return false };
         // A NACK names the dot before the gap.
-        if !net.members.uses_direct_broadcast() || net.cx.store.base_of(author) == 0 {
+        if !net.members.uses_direct_broadcast() || net.cx.store.contiguous_seq(author) == 0 {
             return false;
         }
         match peer.resend_requested_at.filter(|at| Some(*at) > self.scheduler.gap_since(author)) {
@@ -145,7 +145,7 @@ impl Replication {
             return;
         }
         peer.resend_requested_at = Some(now);
-        let mut seqs = vec![net.cx.store.base_of(author), net.cx.store.context().highest_seq(author)];
+        let mut seqs = vec![net.cx.store.contiguous_seq(author), net.cx.store.context().highest_seq(author)];
         seqs.dedup();
         let dots = seqs.into_iter().filter(|seq| *seq > 0).map(|seq| Dot { replica: author, seq }).collect();
         net.send_to_member(author, &DatagramMessage::RowOffer(dots));

@@ -382,7 +382,7 @@ impl Replication {
         context: &crdt::CausalContext,
         floor: Stamp,
     ) -> Option<PullOutcome> {
-        let id_is_copied = context.highest_seq(cx.own_id) > cx.store.base_of(cx.own_id);
+        let id_is_copied = context.highest_seq(cx.own_id) > cx.store.contiguous_seq(cx.own_id);
         let state = streams.close(cx, stream)?;
         let (Some(peer), StreamPhase::Pulling(pull)) = (state.peer, state.phase) else { return None };
         let is_complete = pull.refused == 0 || is_broken(Rule::CommitPastRefused);

@@ -79,7 +79,7 @@ fn a_member_of_the_first_release_waits_only_for_the_writes_before_its_first_decl
 #[test]
 fn a_readmitted_node_rewrites_its_features_before_its_declaration() {
     let mut larry = ready_larry();
-    let writes_before = larry.cx.store.base_of(OWN);
+    let writes_before = larry.cx.store.contiguous_seq(OWN);
     let eviction = larry.members.eviction_delta(OWN).unwrap();
     larry.merge_roster_if_new(Some(PEER), &eviction);
     assert_eq!(larry.status().readmissions.0, 1);

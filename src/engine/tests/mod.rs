@@ -168,7 +168,7 @@ pub(super) fn digest_message() -> DigestMessage {
         known_writes: 0,
         roster_fingerprint: 0,
         members_fingerprint: 0,
-        base_of_receiver: Some(0),
+        contiguous_seq_of_receiver: Some(0),
         reports: Vec::new(),
         tables: Vec::new(),
         wants_table_digests: false,

@@ -77,7 +77,7 @@ impl HeldQueries {
             }
             return self.0.push_back(HeldQuery { query, replies, sender, since: now });
         };
-        if now.since(held.since) >= first_pause(net.cx) && net.cx.store.base_of(query.id.asker) < query.writes {
+        if now.since(held.since) >= first_pause(net.cx) && net.cx.store.contiguous_seq(query.id.asker) < query.writes {
             replication.pull_from(net, sender, RepairKind::Rows);
         }
         held.query = query;
@@ -120,7 +120,7 @@ impl HeldQuery {
         if !net.cx.is_ready() || net.cx.has_announced_own_departure() {
             return false;
         }
-        let holds_writes = net.cx.store.base_of(query.id.asker) >= query.writes;
+        let holds_writes = net.cx.store.contiguous_seq(query.id.asker) >= query.writes;
         if is_handover(query.id) {
             return holds_writes && !net.cx.is_leaving();
         }
@@ -170,7 +170,8 @@ impl HeldQuery {
         {
             replication.pull_from(net, self.sender, RepairKind::Rows);
         }
-        let answer = WitnessAnswer { id: query.id, superseded, writes: net.cx.store.base_of(net.cx.own_id), absent };
+        let answer =
+            WitnessAnswer { id: query.id, superseded, writes: net.cx.store.contiguous_seq(net.cx.own_id), absent };
         net.send_to_member(self.sender, &DatagramMessage::WitnessAnswer(Box::new(answer)));
     }
 }

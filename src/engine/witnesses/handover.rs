@@ -61,7 +61,7 @@ impl ConfirmedWrites {
     pub(super) fn hand_over(&mut self, net: &mut NetContext<'_>, cluster: ClusterState<'_>) -> bool {
         let now = net.cx.now.instant;
         // The writes of an author that the context has forgotten were on all members.
-        self.by_author.retain(|author, writes| net.cx.store.base_of(*author) >= *writes);
+        self.by_author.retain(|author, writes| net.cx.store.contiguous_seq(*author) >= *writes);
         if self.ask_at.is_none_or(|at| at <= now) {
             self.ask_at = Some(now + first_pause(net.cx));
             for (&author, &writes) in &self.by_author {

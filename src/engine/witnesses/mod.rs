@@ -110,7 +110,7 @@ impl Witnesses {
             Some(round) => round,
             None => self.begin_round(cx, purpose),
         };
-        round.writes = cx.store.base_of(cx.own_id);
+        round.writes = cx.store.contiguous_seq(cx.own_id);
         round.requests.add(request, term, replies);
         // A request for a copy takes no turn of the engine.
         if round.is_copy() && !self.is_copy_under_way(cx.now.instant) {

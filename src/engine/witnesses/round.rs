@@ -102,7 +102,7 @@ impl Round {
 
     pub(super) fn restart(&mut self, cx: &Context, number: u64) {
         self.number = number;
-        self.writes = cx.store.base_of(cx.own_id);
+        self.writes = cx.store.contiguous_seq(cx.own_id);
         self.answers.clear();
         self.asks = 0;
         self.ask_at = cx.now.instant;
@@ -177,7 +177,8 @@ impl Round {
         });
         let holds_absent_writes =
             answer.absent.is_some_and(|theirs| theirs.view == ours.view && (theirs.hash == ours.hash || has_pulled));
-        (holds_absent_writes && cx.store.base_of(witness) >= answer.writes) || is_broken(Rule::TakeoverWithoutFetch)
+        (holds_absent_writes && cx.store.contiguous_seq(witness) >= answer.writes)
+            || is_broken(Rule::TakeoverWithoutFetch)
     }
 
     /// Asks the witnesses whose answer is missing, and pulls from those that hold more.

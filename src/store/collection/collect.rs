@@ -83,7 +83,7 @@ impl Store {
         if self.gc_guards.load(Ordering::Acquire) > 0 {
             return 0;
         }
-        core.removal_notes.expire(now.instant);
+        core.retained_tombstones.expire(now.instant);
         core.held_dots = None;
         if core.tombstones.is_empty() {
             return 0;
@@ -100,16 +100,17 @@ impl Store {
         tombstones.len()
     }
 
-    /// Keeps [notes](crate::store::state::removal_notes) for this long of the rows that exist now and are removed.
+    /// Keeps [notes](crate::store::state::retained_tombstones) for this long of the rows that exist now and are
+    /// removed.
     pub fn note_removals_for(&self, now: Now, span: Duration) {
         let mut core = self.lock();
         let stamp = core.clock.estimated_cluster_time(now).max(core.clock.last_plus_max_drift());
-        core.removal_notes.extend_horizon(stamp, now.instant + span);
+        core.retained_tombstones.extend_horizon(stamp, now.instant + span);
     }
 
     /// For how much longer removals are noted.
-    pub(crate) fn removal_notes_span(&self, now: Now) -> Option<Duration> {
-        self.lock().removal_notes.deadline().map(|until| until.since(now.instant))
+    pub(crate) fn retained_tombstones_span(&self, now: Now) -> Option<Duration> {
+        self.lock().retained_tombstones.deadline().map(|until| until.since(now.instant))
     }
 
     /// As [`stable_time`](Self::stable_time), without the members that are absent.

@@ -52,8 +52,7 @@ impl Store {
     }
 
     /// Removes rows that are no longer needed, and tables that are not in use.
-    #[doc(alias = "compact")]
-    pub fn tidy(&self, now: Now) {
+    pub fn compact(&self, now: Now) {
         let needing_compaction = self.tables_needing_compaction();
         if self.journaled_read(|| !needing_compaction.is_empty()) {
             self.run_with_journaled_writes(now, || {
@@ -121,10 +120,10 @@ mod tests {
             store.put(Now::default(), table, b"key", b"value").unwrap();
         }
         store.remove(Now::default(), &removed, b"key").unwrap();
-        store.tidy(Now::default());
+        store.compact(Now::default());
         assert_eq!(store.tables(), [held, removed, rows.clone()], "a mark of a removed row is needed");
         drop(in_use);
-        store.tidy(Now::default());
+        store.compact(Now::default());
         assert_eq!(store.tables().len(), 2);
         assert!(store.get(&rows, b"key").is_some());
     }
@@ -136,13 +135,13 @@ mod tests {
         let name = |name: &str| TableName::new(name).unwrap();
         store.put(Now::default(), &name("_roles"), b"key", b"value").unwrap();
         store.table(&name("@claims"));
-        store.tidy(Now::default());
+        store.compact(Now::default());
         assert_eq!(store.tables(), [name("@claims"), name("_roles")]);
         for number in 0..768 {
             store.table(&name(&format!("_x{number}")));
             store.table(&name(&format!("@x{number}")));
         }
-        store.tidy(Now::default());
+        store.compact(Now::default());
         assert_eq!(store.tables().len(), 1);
         assert!(store.get(&name("_roles"), b"key").is_some());
     }

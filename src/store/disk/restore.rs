@@ -200,7 +200,8 @@ impl Store {
         core.durability.past_context.replicas().any(|author| !core.roster.contains(&author))
     }
 
-    /// As [`base_of`](Self::base_of), with the writes that the disk knew. Of those, only durable rows are held.
+    /// As [`contiguous_seq`](Self::contiguous_seq), with the writes that the disk knew. Of those, only durable rows are
+    /// held.
     pub fn base_with_past_of(&self, author: crate::id::ReplicaId) -> u64 {
         let core = self.lock();
         let mut known = core.context.of_replica(author);

@@ -231,8 +231,8 @@ impl StoreState {
         let is_collected = (was_known || self.durability.remembers(row.entry.dot))
             && (self.was_collected(now, row) || is_inferred)
             && !is_broken(Rule::DurableRowsReturn);
-        let is_noted =
-            self.removal_notes.covers(&row.table, &row.key, row.entry.rank()) && !is_broken(Rule::RemovalsNotNoted);
+        let is_noted = self.retained_tombstones.covers(&row.table, &row.key, row.entry.rank())
+            && !is_broken(Rule::RemovalsNotNoted);
         let is_late = self.creations.is_late_row(&row.table, row.entry.meta()) && self.creations.is_shared(&row.table);
         if (is_collected || is_noted || is_late) && slot.is_outranked_by(&row.entry) {
             self.remove_again(now, slot, row);

@@ -176,7 +176,7 @@ mod tests {
         sync_from_to(&copy, &member);
         assert_eq!(keys(&member, &cars), [b"a".to_vec(), b"b".to_vec(), b"old".to_vec()], "the dots were known");
         copy.take_new_id(at_ms(3), NEW_ID, 0);
-        assert_eq!((copy.replica(), copy.base_of(NEW_ID)), (NEW_ID, 2));
+        assert_eq!((copy.replica(), copy.contiguous_seq(NEW_ID)), (NEW_ID, 2));
         sync_from_to(&copy, &member);
         sync_from_to(&member, &copy);
         for store in [&member, &copy] {
@@ -192,7 +192,7 @@ mod tests {
         let one = store(1);
         let dots = [b"a", b"b", b"c"].map(|key| one.put(at_ms(1), &cars, key, b"").unwrap());
         one.take_new_id(at_ms(2), NEW_ID, 2);
-        assert_eq!((one.base_of(ReplicaId(1)), one.base_of(NEW_ID)), (2, 1));
+        assert_eq!((one.contiguous_seq(ReplicaId(1)), one.contiguous_seq(NEW_ID)), (2, 1));
         let rows = one.snapshot_for_repair(&Default::default()).next_rows(usize::MAX).unwrap();
         let mut held: Vec<_> = rows.iter().map(|row| row.entry.dot).collect();
         held.sort_unstable();

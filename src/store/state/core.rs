@@ -13,7 +13,7 @@ use super::ended::FoldSchedule;
 use super::journal_edit::JournalEdit;
 use super::outbox::OutboxQueue;
 use super::pending_changes::PendingChangeNotifications;
-use super::removal_notes::RemovalNotes;
+use super::retained_tombstones::RetainedTombstones;
 use super::stability::StableTimeTracker;
 use crate::crdt::{CausalContext, Dot, Entry, EntryMeta, RowKey};
 use crate::id::ReplicaId;
@@ -105,7 +105,7 @@ pub(in crate::store) struct StoreState {
     pub(in crate::store) fold_schedule: FoldSchedule,
     pub(in crate::store) durability: Durability,
     pub(in crate::store) creations: Creations,
-    pub(in crate::store) removal_notes: RemovalNotes,
+    pub(in crate::store) retained_tombstones: RetainedTombstones,
     /// The authors that gave one dot to two writes: see `reused_dots`.
     pub(in crate::store) authors_with_reused_dots: BTreeSet<ReplicaId>,
     /// The sorted dots of all entries, from the first need in a comparison of buckets until the next collection.
@@ -168,7 +168,7 @@ impl StoreState {
             fold_schedule: FoldSchedule::default(),
             durability: Durability::default(),
             creations: Creations::default(),
-            removal_notes: RemovalNotes::new(config.hash_seed),
+            retained_tombstones: RetainedTombstones::new(config.hash_seed),
             authors_with_reused_dots: BTreeSet::new(),
             held_dots: None,
             disk_log: None,

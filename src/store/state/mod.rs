@@ -11,7 +11,7 @@ pub(super) mod ended;
 pub(super) mod journal_edit;
 pub(super) mod outbox;
 pub(super) mod pending_changes;
-pub(super) mod removal_notes;
+pub(super) mod retained_tombstones;
 pub(super) mod row_groups;
 pub(super) mod set_record;
 pub(super) mod stability;

@@ -73,12 +73,12 @@ impl StoreState {
             if name.as_str() == CREATION_RECORDS {
                 self.creations.on_record_changed(slot.key, former.and_then(Record::value), record);
             }
-        } else if self.removal_notes.deadline().is_some()
+        } else if self.retained_tombstones.deadline().is_some()
             && let Some(former) = former
-            && let Some(rank) = self.removal_notes.rank_to_note(former.meta(), record.map(Record::meta))
+            && let Some(rank) = self.retained_tombstones.rank_to_note(former.meta(), record.map(Record::meta))
             && !self.durability.is_durable(name, slot.key)
         {
-            self.removal_notes.insert(name, slot.key, rank);
+            self.retained_tombstones.insert(name, slot.key, rank);
         }
         self.log_for_disk(name, slot.key, record);
         if let Some(table) = slot.table.arc_if_watched()

@@ -79,7 +79,7 @@ fn a_joiner_that_changes_between_contact_nodes_loses_no_dot_of_its_own() {
     }
     joiner.open();
     let first_write = joiner.put(at_ms(1_000), &cars_table(), b"other", b"in").unwrap();
-    assert_eq!((first_write.seq, joiner.base_of(replica_id(2))), (1, 1));
+    assert_eq!((first_write.seq, joiner.contiguous_seq(replica_id(2))), (1, 1));
 }
 
 #[test]

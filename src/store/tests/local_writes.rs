@@ -70,7 +70,7 @@ fn only_empty_removals_and_equal_owner_rows_are_not_writes() {
     assert_eq!(store.put_own(at_ms(1_000), &table_name("@load"), b"cpu", b"1").unwrap(), None);
     assert!(store.remove_own(at_ms(1_000), &table_name("@load"), b"cpu").unwrap());
     assert!(!store.remove_own(at_ms(1_000), &table_name("@load"), b"cpu").unwrap());
-    assert_eq!(store.base_of(replica_id(1)), 5);
+    assert_eq!(store.contiguous_seq(replica_id(1)), 5);
     let stats = store.stats();
     assert_eq!((stats.live, stats.tombstones, stats.tables), (0, 2, 2));
 }
@@ -143,7 +143,7 @@ fn concurrent_updates_do_not_interleave() {
     assert_eq!(*store.get(&cars_table(), b"count").unwrap(), 1_000_u32.to_le_bytes());
     let keep = store.update(at_ms(1), &cars_table(), b"count", |value| (RowUpdate::Keep, value.is_some()));
     let removed = store.update(at_ms(1), &cars_table(), b"count", |_| (RowUpdate::Remove, ()));
-    assert_eq!((keep, removed, store.base_of(replica_id(1))), (Ok(true), Ok(()), 1_001));
+    assert_eq!((keep, removed, store.contiguous_seq(replica_id(1))), (Ok(true), Ok(()), 1_001));
     assert!(store.table(&cars_table()).is_empty());
 }
 
@@ -256,7 +256,7 @@ fn owner_rows_coalesce_and_every_dot_arrives() {
     let shape: Vec<_> = rows.iter().map(|row| (row.entry.dot.seq, row.replaced_seqs.clone())).collect();
     assert_eq!(shape, [(5, vec![1, 3]), (2, vec![]), (4, vec![])], "the newest takes the place of the oldest");
     b.merge(at_ms(1_000), rows);
-    assert_eq!((b.base_of(replica_id(1)), b.gaps(), b.digest()), (5, vec![], a.digest()));
+    assert_eq!((b.contiguous_seq(replica_id(1)), b.gaps(), b.digest()), (5, vec![], a.digest()));
     let owned = |name: &[u8], value: &[u8]| (replica_id(1), name.to_vec(), Value::from(value));
     assert_eq!(b.owner_rows(&load), [owned(b"cpu", &[3]), owned(b"memory", b"9")]);
     put_load(4);

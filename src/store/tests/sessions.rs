@@ -21,7 +21,7 @@ fn an_interrupted_session_makes_known_only_the_rows_it_carried() {
         assert_eq!(b.knows(dot), carried.contains(&dot), "{dot:?}");
     }
     run_repair_session(at_ms(1_000), &b, &a);
-    assert_eq!((b.digest(), b.base_of(replica_id(1)), live_rows(&b)), (a.digest(), 31, live_rows(&a)));
+    assert_eq!((b.digest(), b.contiguous_seq(replica_id(1)), live_rows(&b)), (a.digest(), 31, live_rows(&a)));
 }
 
 #[test]
@@ -48,7 +48,10 @@ fn own_writes_are_never_learned_from_others() {
     store.join_context(
         &[Dot { replica: replica_id(1), seq: 9 }, Dot { replica: replica_id(2), seq: 1 }].into_iter().collect(),
     );
-    assert_eq!((store.base_of(replica_id(1)), store.gaps(), store.base_of(replica_id(2))), (1, vec![], 1));
+    assert_eq!(
+        (store.contiguous_seq(replica_id(1)), store.gaps(), store.contiguous_seq(replica_id(2))),
+        (1, vec![], 1)
+    );
     put(&store, 1_000, "k", "w");
     assert_eq!(drain_outbox(&store).len(), 2);
 }
@@ -68,7 +71,7 @@ fn claimed_intervals_are_bounded_and_members_catch_up_nevertheless() {
     honest.add_range(replica_id(2), 1, 7);
     honest.add_range(replica_id(3), 1, 5);
     store.join_context(&honest);
-    assert_eq!((store.base_of(replica_id(2)), store.base_of(replica_id(3))), (7, 5));
+    assert_eq!((store.contiguous_seq(replica_id(2)), store.contiguous_seq(replica_id(3))), (7, 5));
 }
 
 #[test]
@@ -77,12 +80,12 @@ fn a_table_of_others_is_forgotten_when_its_rows_are_gone() {
     put(&a, 1_000, "k", "v");
     remove(&a, 1_001, "k");
     b.merge(at_ms(1_001), drain_outbox(&a));
-    b.tidy(at_ms(1_002));
+    b.compact(at_ms(1_002));
     assert_eq!(b.tables(), [cars_table()], "its tombstone is needed");
     b.set_roster(&[replica_id(2)].into(), 2);
     b.report(at_ms(1_002));
     assert_eq!(b.collect(at_ms(1_002)), 1);
-    b.tidy(at_ms(1_002));
+    b.compact(at_ms(1_002));
     assert!(b.tables().is_empty());
 }
 
@@ -177,7 +180,11 @@ fn owner_rows_are_deleted_when_their_owner_leaves_the_roster() {
     a.set_roster(&[replica_id(1), replica_id(3)].into(), 2);
     assert_eq!(a.owner_rows(&load).iter().map(|(owner, ..)| *owner).collect::<Vec<_>>(), [replica_id(1)]);
     assert_eq!((a.stats().tombstones, recorder.recorded_changes().len()), (0, 1));
-    assert_eq!((get(&a, "k").as_deref(), a.base_of(replica_id(2))), (Some("stays"), 4), "what is known stays known");
+    assert_eq!(
+        (get(&a, "k").as_deref(), a.contiguous_seq(replica_id(2))),
+        (Some("stays"), 4),
+        "what is known stays known"
+    );
     assert_eq!(a.merge(at_ms(1_000), vec![from_b[0].clone()]).refused, 1);
     let alone = store(1);
     alone.put_own(at_ms(1_000), &load, b"cpu", &[1]).unwrap();

@@ -34,7 +34,8 @@ impl Store {
             time = table.snapshot().into_filter_map(|row| row.meta().creation_time()).fold(time, Ord::max);
         }
         let replica = self.replica();
-        let record = TableCreationRecord { node, replica, writes: self.base_of(replica), wall_ms: time.as_wall_ms() };
+        let record =
+            TableCreationRecord { node, replica, writes: self.contiguous_seq(replica), wall_ms: time.as_wall_ms() };
         let value = postcard::to_stdvec(&record).unwrap_or_default();
         let records = self.table(&TableName::system(CREATION_RECORDS));
         let slot = HashedTableKey::new(&records, name);

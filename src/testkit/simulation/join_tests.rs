@@ -93,7 +93,7 @@ fn a_joiner_in_a_burst_pulls_the_first_rows_that_it_missed() {
             drop(cut.take());
         }
         let author = simulation.store(joiners[5]).replica();
-        assert!(simulation.store(joiners[4]).base_of(author) > 0, "{is_lost}");
+        assert!(simulation.store(joiners[4]).contiguous_seq(author) > 0, "{is_lost}");
         assert_eq!(simulation.engine(joiners[4]).unwrap().stats().pulls > 0, is_lost);
     }
 }

@@ -63,7 +63,7 @@ impl Simulation {
         to: NodeIndex,
     ) {
         let replica = self.store(author).replica();
-        let dot = Dot { replica, seq: self.store(author).base_of(replica) + ahead };
+        let dot = Dot { replica, seq: self.store(author).contiguous_seq(replica) + ahead };
         let stamp = Stamp::from_millis(self.true_wall_ms());
         let value = Some(b"forged"[..].into());
         let entry = Entry { dot, stamp, rank_time: stamp, rank_author: replica, expires: None, value };

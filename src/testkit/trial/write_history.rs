@@ -63,7 +63,7 @@ impl WriteHistory {
         key: &str,
     ) -> Result<&RecordedWrite, String> {
         let own = store.replica();
-        let seq = store.base_of(own);
+        let seq = store.contiguous_seq(own);
         let mut have = store.context();
         have.remove_replica(own);
         if seq > 1 {

@@ -291,7 +291,7 @@ mod tests {
             let reports = stores.each_ref().map(|store| store.report(at_ms(ms)));
             stores.iter().for_each(|store| store.observe_reports(&reports));
         }
-        stores.iter().for_each(|store| store.tidy(at_ms(ms)));
+        stores.iter().for_each(|store| store.compact(at_ms(ms)));
     }
 
     /// Both rows are stable, and a removal of only the newer one is still on its way to the author of that row.

@@ -166,7 +166,7 @@ fn settings_out_of_range_fail_the_start() {
 #[test]
 fn a_job_that_can_begin_at_once_takes_two_saves() {
     with_office(queue_spec(), async |cluster, third| {
-        let writes = || store_of(cluster, "host").base_of(cluster.node("host").replica());
+        let writes = || store_of(cluster, "host").contiguous_seq(cluster.node("host").replica());
         let before = writes();
         queue(&third).enqueue(&Work::new(1)).await.unwrap();
         assert!(holds_within(SECOND, || successes(1) == 1 && counts(&third) == [0, 0, 0]).await);

@@ -52,7 +52,7 @@ fn a_fold_forgets_its_authors_after_the_grace() {
         for now in (60..64).map(|second| at(day * DAY + second * SECOND)) {
             store.report(now);
             store.fold_shares(now);
-            store.tidy(now);
+            store.compact(now);
         }
         assert_eq!(merge_replica_shares::<Counter>(&index.live_crdt_shares_of_key(b"k")), Ok(Some(700)));
         assert_eq!(table.len(), 1, "day {day}");

@@ -79,7 +79,7 @@ fn an_operation_without_an_effect_is_not_sent_and_such_an_update_wakes_no_watche
         add(&larry, 0..50);
         cluster.settle().await.unwrap();
         let mut changes = spaces(&gary).watch();
-        let writes = || store_of(&cluster, "larry").base_of(larry.replica());
+        let writes = || store_of(&cluster, "larry").contiguous_seq(larry.replica());
         let before = writes();
         spaces(&larry).apply(&0, |set, _| set.rm(99, set.contains(&99).derive_rm_ctx())).unwrap();
         assert_eq!(writes(), before);

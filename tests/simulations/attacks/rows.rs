@@ -62,7 +62,7 @@ fn a_forged_removal_with_the_highest_rank_does_not_keep_a_key() {
 fn a_forged_row_does_not_replace_what_a_member_declares() {
     assert_survives(HOUR, |simulation, [larry, gary, _]| {
         let (members, replica) = (TableName::new("@members").unwrap(), simulation.store(gary).replica());
-        let mut forged = row("@members", Dot { replica, seq: simulation.store(gary).base_of(replica) + 1 });
+        let mut forged = row("@members", Dot { replica, seq: simulation.store(gary).contiguous_seq(replica) + 1 });
         forged.key = RowKey::from(&encode_owner_row_key(replica, &[])[..]);
         forged.entry.rank_time = Stamp::from_millis(FUTURE_MS);
         let declared = simulation.store(gary).get(&members, &forged.key);

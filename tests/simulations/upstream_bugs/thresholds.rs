@@ -135,7 +135,7 @@ fn owner_rows_around_the_limit_of_predecessors_leave_no_gap() {
         simulation.run_for(5 * MILLISECOND);
         let [from, to] = [simulation.store(nodes[0]), simulation.store(nodes[1])];
         assert!(
-            to.gaps().is_empty() && to.base_of(from.replica()) == from.base_of(from.replica()),
+            to.gaps().is_empty() && to.contiguous_seq(from.replica()) == from.contiguous_seq(from.replica()),
             "{writes} swallowed"
         );
         assert_eq!(from.owner_rows(&own), to.owner_rows(&own));

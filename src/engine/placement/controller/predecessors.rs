@@ -114,7 +114,7 @@ impl PlacementController {
         predecessors.members.retain(|replica, member| {
             let is_complete = member.has_left && cx.store.stable_time().is_some();
             let is_down = !member.has_left && !members.live_roster_peers().contains(replica);
-            let base = if is_complete || is_down { UNKNOWN_LAST_WRITE_SEQ } else { cx.store.base_of(*replica) };
+            let base = if is_complete || is_down { UNKNOWN_LAST_WRITE_SEQ } else { cx.store.contiguous_seq(*replica) };
             if std::mem::replace(&mut member.base, base) == base && !is_due {
                 return true;
             }

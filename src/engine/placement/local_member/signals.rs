@@ -110,7 +110,7 @@ mod tests {
             let rows = self.engine.cx.store.owner_rows(&self.engine.system.names().signals);
             let (owner, name, value) = rows.first()?;
             assert_eq!((rows.len(), *owner, name.len()), (1, OWN, 0));
-            Some((self.engine.cx.store.base_of(OWN), signals::decode_load_row(value).unwrap()))
+            Some((self.engine.cx.store.contiguous_seq(OWN), signals::decode_load_row(value).unwrap()))
         }
     }
 

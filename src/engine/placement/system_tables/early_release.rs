@@ -18,7 +18,7 @@ impl EarlyRelease {
     /// Call this when the row arrives: it reads the causal context, which the next rows change.
     pub(super) fn of_claim_row(cx: &Context, row: &Row) -> Option<Self> {
         let dot = row.entry.dot;
-        if dot.replica == cx.own_id || cx.store.base_of(dot.replica) >= dot.seq {
+        if dot.replica == cx.own_id || cx.store.contiguous_seq(dot.replica) >= dot.seq {
             return None;
         }
         let is_release = |value: &[u8]| wire::decode(value).is_ok_and(|claim| is_claim_released(&claim));

@@ -105,7 +105,7 @@ impl Voters {
             return false;
         }
         if self.disks.writes_until_listed == 0 {
-            self.disks.writes_until_listed = cx.store.base_of(cx.own_id);
+            self.disks.writes_until_listed = cx.store.contiguous_seq(cx.own_id);
         }
         true
     }

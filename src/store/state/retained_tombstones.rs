@@ -1,4 +1,4 @@
-//! Removal notes: what is left of collected tombstones while an evicted member may return with the removed rows.
+//! Retained tombstones: what is left of collected tombstones while an evicted member may return with the removed rows.
 //!
 //! A note says that each put of a key below some rank was replaced. This replica has seen that happen, and infers
 //! nothing from an absence. So a note removes only what the tombstone would have removed. Notes are local and in
@@ -13,10 +13,10 @@ use crate::store::rows::row::TableName;
 use crate::time::{Instant, Stamp};
 
 /// So many notes are always kept. One takes about 70 bytes.
-const MAX_REMOVAL_NOTES: usize = 250_000;
+const MAX_RETAINED_TOMBSTONES: usize = 250_000;
 
 /// So many further notes are dropped together.
-const NOTE_TRIM_BATCH: usize = MAX_REMOVAL_NOTES / 8;
+const NOTE_TRIM_BATCH: usize = MAX_RETAINED_TOMBSTONES / 8;
 
 #[derive(Clone, Copy, Debug)]
 struct Note {
@@ -42,7 +42,7 @@ struct Horizon {
 }
 
 #[derive(Debug)]
-pub(in crate::store) struct RemovalNotes {
+pub(in crate::store) struct RetainedTombstones {
     /// Keeps a writer from choosing keys whose hashes collide.
     seed: u64,
     horizon: Option<Horizon>,
@@ -50,7 +50,7 @@ pub(in crate::store) struct RemovalNotes {
     next_expiry: Option<Instant>,
 }
 
-impl RemovalNotes {
+impl RetainedTombstones {
     pub(in crate::store) fn new(seed: u64) -> Self {
         Self { seed, horizon: None, by_key_hash: BTreeMap::new(), next_expiry: None }
     }
@@ -90,8 +90,8 @@ impl RemovalNotes {
         let note = self.by_key_hash.entry(hash).or_insert(Note { rank, until });
         *note = Note { rank: note.rank.max(rank), until };
         self.next_expiry.get_or_insert(until);
-        if self.by_key_hash.len() > MAX_REMOVAL_NOTES + NOTE_TRIM_BATCH {
-            self.trim(MAX_REMOVAL_NOTES);
+        if self.by_key_hash.len() > MAX_RETAINED_TOMBSTONES + NOTE_TRIM_BATCH {
+            self.trim(MAX_RETAINED_TOMBSTONES);
         }
     }
 
@@ -145,8 +145,8 @@ mod tests {
     }
 
     /// The horizon is 100. The key of each change is its position.
-    fn notes_after(changes: &[(EntryMeta, Option<EntryMeta>)]) -> RemovalNotes {
-        let mut notes = RemovalNotes::new(7);
+    fn notes_after(changes: &[(EntryMeta, Option<EntryMeta>)]) -> RetainedTombstones {
+        let mut notes = RetainedTombstones::new(7);
         notes.extend_horizon(Stamp(100), Instant::from_nanos(END));
         for (key, (former, next)) in (0..).zip(changes) {
             if let Some(rank) = notes.rank_to_note(*former, *next) {
@@ -156,7 +156,7 @@ mod tests {
         notes
     }
 
-    fn last_covered_put(notes: &RemovalNotes, key: u8) -> Option<u64> {
+    fn last_covered_put(notes: &RetainedTombstones, key: u8) -> Option<u64> {
         (0..300).rfind(|time| notes.covers(&TableName::new("cars").unwrap(), &[key], put(*time).rank()))
     }
 
