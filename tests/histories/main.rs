@@ -1,6 +1,6 @@
 //! Checks with Porcupine that the histories of the trials of saved entities are linearizable.
 //!
-//! `histories FILE` reads what `tests/simulations/world/ledgers.rs` has written.
+//! `histories FILE` reads what `tests/simulations/node_trials/ledgers.rs` has written.
 
 use std::error::Error;
 

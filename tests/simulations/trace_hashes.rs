@@ -8,8 +8,8 @@ use std::panic::catch_unwind;
 use unisono::internal::sabotage::{Rule, break_rules};
 use unisono::testkit::{Rng, Simulation, TestCluster};
 
+use crate::node_trials::{self, Focus, Setup};
 use crate::seeds::run_on_all_cores;
-use crate::world::{self, Focus, Setup};
 use crate::{deployments, old_clusters, sick_members, slow_roles};
 
 const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/simulations/trace_hashes.txt");
@@ -46,9 +46,9 @@ impl Trial {
         TestCluster::run(seed, async |mut cluster| {
             cluster.with_simulation(Simulation::hash_statuses);
             match self {
-                Self::Nodes(_) => cluster = world::run_on(cluster, Setup::draw).await,
-                Self::Transfers => cluster = world::run_on(cluster, Setup::draw_with_transfers).await,
-                Self::WebNodes => cluster = world::run_on(cluster, Setup::draw_with_web_nodes).await,
+                Self::Nodes(_) => cluster = node_trials::run_on(cluster, Setup::draw).await,
+                Self::Transfers => cluster = node_trials::run_on(cluster, Setup::draw_with_transfers).await,
+                Self::WebNodes => cluster = node_trials::run_on(cluster, Setup::draw_with_web_nodes).await,
                 Self::OldClusters => cluster = old_clusters::trial::run_on(cluster).await,
                 Self::SlowRoles => slow_roles::trial::run_trial(&cluster).await,
                 Self::Deployments => deployments::run_trial(&cluster).await,

@@ -42,7 +42,7 @@ fn sweep(usual: u64, trial: impl Fn(u64) -> (Trial, usize, Option<Plan>)) {
         }
     }
     println!("{seeds} seeds, {writes} writes, {collected} collected, healed at the latest after {slowest:?}");
-    crate::excuses::report(&tally);
+    crate::known_anomalies::report(&tally);
     assert!(failed.is_empty(), "failing seeds: {failed:?}");
 }
 

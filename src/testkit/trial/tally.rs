@@ -6,7 +6,7 @@ use std::fmt;
 /// Counts the checks and the excuses of trials, by their names.
 ///
 /// An excuse is a case that the manual admits. It is used when a check would have failed without it.
-/// `tests/simulations/excuses.rs` lists them all.
+/// `tests/simulations/known_anomalies.rs` lists them all.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct CheckTally {
     trials: u64,

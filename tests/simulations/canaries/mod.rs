@@ -22,6 +22,10 @@ use unisono::testkit::{Plan, Trial};
 use self::Workload::Nodes;
 use crate::churn::handover_under_churn;
 use crate::duplicate_replica_ids::forged_dots;
+use crate::node_trials::Focus::{
+    self, ColdStart, CopiedDisk, Entities, Failover, Growth, LongFreeze, MajorityColdStart, OldDisk, Outbox, Shutdown,
+    Tables, Wake, WrongClocks,
+};
 use crate::old_clusters::{self, resets};
 use crate::rules::{fault_free, placement, scenarios};
 use crate::schedule;
@@ -31,10 +35,6 @@ use crate::workloads::joining::silent_contact_node;
 use crate::workloads::roles::lower_revision_came_later;
 use crate::workloads::saved::{addresses, finished_jobs, guarded_replies, rules as saved, starts};
 use crate::workloads::{SECOND, returning_disks, wrong_clocks};
-use crate::world::Focus::{
-    self, ColdStart, CopiedDisk, Entities, Failover, Growth, LongFreeze, MajorityColdStart, OldDisk, Outbox, Shutdown,
-    Tables, Wake, WrongClocks,
-};
 
 /// What runs while a rule is broken.
 #[derive(Clone, Copy)]

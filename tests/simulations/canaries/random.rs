@@ -9,8 +9,8 @@ use unisono::internal::sabotage::{Rule, break_rules};
 use unisono::testkit::Rng;
 
 use super::{CANARIES, Workload, describe_panic};
+use crate::node_trials::{Focus, Setup, run_trial};
 use crate::seeds::{env_number, run_on_all_cores};
-use crate::world::{Focus, Setup, run_trial};
 
 const MAX_TRIALS: u64 = 1_000;
 

@@ -9,7 +9,7 @@ use unisono::testkit::{DiskFault, NetworkRule};
 use super::fault_log::{Harm, HurtKind};
 use super::hosts::{Host, MS, World};
 use super::setup::{Disks, EVICT_AFTER, Focus, Setup};
-use crate::excuses;
+use crate::known_anomalies;
 use crate::workloads::folds::UNTIL_FOLDED;
 use crate::workloads::jobs::holds_within;
 use crate::workloads::saved::site::FIVE_MINUTES;
@@ -102,7 +102,7 @@ impl World {
             self.faults.note_crash_of_last_disk(crashed);
         }
         if self.hosts.iter().any(|host| host.is_unlisted) {
-            self.faults.note_old_state(excuses::LATE_DISK);
+            self.faults.note_old_state(known_anomalies::LATE_DISK);
         }
         self.cold_start.insert(ColdStart::new())
     }
@@ -124,7 +124,7 @@ impl World {
         if self.setup.needs_majority && has_list {
             self.faults.note_late_minority(cold_start.stopped);
         } else {
-            self.faults.note_old_state(excuses::LATE_DISK);
+            self.faults.note_old_state(known_anomalies::LATE_DISK);
         }
     }
 
@@ -194,7 +194,7 @@ impl World {
         while is_staged && rest.len() > 1 && (older.is_empty() || is_shutdown || self.rng.percent(80)) {
             let count = if leaves && !is_shutdown && rest.len() > 2 { self.rng.between(1, 2) } else { 1 };
             let first: Vec<_> = rest.drain(..count).collect();
-            self.plan_errands(first[0]).await;
+            self.plan_jobs(first[0]).await;
             if leaves {
                 self.leave(&first).await;
             } else {
@@ -384,8 +384,8 @@ impl World {
         }
         let gates = self.cluster.running("gate");
         if gates.len() > 1 {
-            let excuse = has_added_nodes.then_some(excuses::TWO_MAJORITIES);
-            self.faults.require(excuse, || format!("a majority role runs on {gates:?}"));
+            let known_anomaly = has_added_nodes.then_some(known_anomalies::TWO_MAJORITIES);
+            self.faults.require(known_anomaly, || format!("a majority role runs on {gates:?}"));
             self.faults.has_two_majorities = true;
         }
     }

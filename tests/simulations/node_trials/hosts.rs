@@ -10,18 +10,18 @@ use unisono::member::{Events, Phase};
 use unisono::testkit::{DiskImage, NodeOptions, Rng, RuleGuard, Simulation, TestCluster};
 use unisono::{Cluster, Event};
 
-use super::bystanders::Bystanders;
-use super::errands::Errands;
 use super::fault_log::{FaultLog, HurtKind};
+use super::jobs::TrackedJobs;
 use super::ledgers::Ledgers;
 use super::named_calls::NamedCalls;
 use super::setup::{Program, Setup};
 use super::starts::ColdStart;
 use super::table_history::Promises;
 use super::table_workload::{TableUser, TableWorkload};
+use super::topics_and_timers::TopicsAndTimers;
 use super::transfers::Payments;
 use super::web_nodes::WebNode;
-use crate::excuses;
+use crate::known_anomalies;
 use crate::workloads::event_mirror::EventMirror;
 use crate::workloads::jobs::forget_runs;
 use crate::workloads::steady_writes::{BUSY_TABLE, SteadyWrites};
@@ -90,10 +90,10 @@ pub(super) struct World {
     pub(super) disk_copy: Option<(DiskImage, Promises)>,
     pub(super) tables: TableWorkload,
     pub(super) ledgers: Ledgers,
-    pub(super) errands: Errands,
+    pub(super) jobs: TrackedJobs,
     pub(super) payments: Payments,
     pub(super) named_calls: NamedCalls,
-    pub(super) bystanders: Bystanders,
+    pub(super) topics_and_timers: TopicsAndTimers,
     /// Whether the entities are called, and their promise limits the nemesis.
     pub(super) checks_entities: bool,
     /// From the last heal on, in a busy trial.
@@ -158,10 +158,10 @@ impl World {
             disk_copy: None,
             tables: TableWorkload::default(),
             ledgers: Ledgers::default(),
-            errands: Errands::default(),
+            jobs: TrackedJobs::default(),
             payments: Payments::default(),
             named_calls: NamedCalls::default(),
-            bystanders: Bystanders::default(),
+            topics_and_timers: TopicsAndTimers::default(),
             steady_writes: None,
             last_id: 0,
             events: channel(),
@@ -279,19 +279,23 @@ impl World {
         let number = self.next_id();
         let setup = self.setup.clone();
         let tokens = self.tables.tokens.0.clone();
-        let bystanders = self.bystanders.clone();
+        let topics_and_timers = self.topics_and_timers.clone();
         let named_calls = self.named_calls.clone();
         let configure = move |builder| {
             let builder = setup.configure(builder, host, program, founding.clone());
             let builder = super::table_workload::with_roles(builder, &setup, host, tokens.clone());
-            if setup.has_entities { named_calls.with_desk(bystanders.with_timer(builder), number) } else { builder }
+            if setup.has_entities {
+                named_calls.with_desk(topics_and_timers.with_timer(builder), number)
+            } else {
+                builder
+            }
         };
         let node = self.cluster.start_on(&self.hosts[host].machine, NAMES[host], configure).await.unwrap();
         self.log(format_args!("n{host} starts as {}", node.replica()));
         self.follow_events(&node);
         let mirror = (host != 0 || !self.setup.is_mixed()).then(|| EventMirror::follow(&node));
         if self.setup.has_entities {
-            self.bystanders.subscribe(&node, number);
+            self.topics_and_timers.subscribe(&node, number);
         }
         if let Some(writes) = &mut self.steady_writes {
             writes.add(&node);
@@ -339,7 +343,7 @@ impl World {
         if let Some(cold_start) = &mut self.cold_start {
             cold_start.note_start(host, &self.hosts[host]);
         } else if may_found && !self.hosts[host].knows_no_cluster && self.has_network_fault() {
-            self.faults.note_old_state(excuses::LATE_DISK);
+            self.faults.note_old_state(known_anomalies::LATE_DISK);
         }
     }
 
@@ -411,13 +415,13 @@ impl World {
         let id = self.next_id();
         let Some(Process { node, number, .. }) = &self.hosts[host].process else { return };
         let node = node.clone();
-        self.bystanders.publish(&node, *number);
+        self.topics_and_timers.publish(&node, *number);
         if self.rng.percent(20) {
             self.named_calls.call(&node, *number, id);
         }
         if self.rng.percent(35) {
-            self.log(format_args!("n{host} asks for errand {id}"));
-            self.errands.begin(&node, id, &mut self.rng);
+            self.log(format_args!("n{host} asks for job {id}"));
+            self.jobs.begin(&node, id, &mut self.rng);
         }
         if self.setup.has_transfers && self.rng.percent(20) {
             self.pay_from(host);
@@ -489,7 +493,7 @@ impl World {
             }
             let has_old_node = self.setup.has_released_node || self.setup.has_previous_release;
             if began.elapsed() >= 2 * LONG && has_old_node && self.steady_writes.take().is_some() {
-                self.faults.require(Some(excuses::RELEASED_NODE_MAKES_NO_AUDITS), String::new);
+                self.faults.require(Some(known_anomalies::RELEASED_NODE_MAKES_NO_AUDITS), String::new);
                 self.cluster.settle_within(5 * SECOND).await.unwrap();
                 continue;
             }

@@ -14,7 +14,7 @@ use super::hosts::{Host, MS, Process, World};
 use super::setup::Setup;
 use super::table_history::{DiskAge, History, Promises, Write};
 use super::tables::{ITEMS_PER_COUNTER, Item, Kind, SHARED_KEYS, Tables, open_durable};
-use crate::excuses;
+use crate::known_anomalies;
 use crate::workloads::durable::store_of;
 use crate::workloads::{SECOND, idle};
 
@@ -193,8 +193,8 @@ impl World {
         let is_stale = matches!(set_aside, Some((_, SetAsideReason::Stale { .. })))
             || store_of(&self.cluster, machine).stale_disk_age().is_some();
         if is_stale && !process.user.is_checked {
-            let excuse = self.tables.has_stale_disks.then_some(excuses::STALE_DISK);
-            self.faults.require(excuse, || format!("the disk of n{host} is lost, although it is not stale"));
+            let known_anomaly = self.tables.has_stale_disks.then_some(known_anomalies::STALE_DISK);
+            self.faults.require(known_anomaly, || format!("the disk of n{host} is lost, although it is not stale"));
             *promises = Promises { local: promises.local.take(), ..Promises::default() };
         }
     }

@@ -1,12 +1,12 @@
-//! The one list of excuses: the cases in which a check of a trial may fail, because the manual admits them.
+//! The one list of known anomalies: the cases in which a check of a trial may fail, because the manual admits them.
 //!
-//! A trial asks for an excuse only after a check has failed, and counts it. A case that no sentence admits is a fault.
+//! A trial asks for a known anomaly only after a check has failed, and counts it. A case that no sentence admits is a fault.
 
 use unisono::testkit::CheckTally;
 
 /// A case that the manual admits.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Excuse {
+pub(crate) struct KnownAnomaly {
     pub(crate) name: &'static str,
     page: &'static str,
     sentence: &'static str,
@@ -21,14 +21,14 @@ const STORAGE: &str = "src/facade/storage.rs";
 const MAP: &str = "src/store/DESIGN.md";
 const TIME: &str = "docs/time.md";
 
-macro_rules! excuses {
+macro_rules! known_anomalies {
     ($($constant:ident = $name:literal, $page:expr, $sentence:literal;)+) => {
-        $(pub(crate) const $constant: Excuse = Excuse { name: $name, page: $page, sentence: $sentence };)+
-        const ALL: &[Excuse] = &[$($constant),+];
+        $(pub(crate) const $constant: KnownAnomaly = KnownAnomaly { name: $name, page: $page, sentence: $sentence };)+
+        const ALL: &[KnownAnomaly] = &[$($constant),+];
     };
 }
 
-excuses! {
+known_anomalies! {
     // The trials of engines, in `src/testkit`, know these by their names.
     EVICTED_MEMBER_RETURNS = "evicted-member-returns", GUIDE,
         "A removed row can reappear when an evicted node rejoins without having restarted.";
@@ -86,14 +86,18 @@ excuses! {
     TIME_STEPS_DURING_CALL = "time-steps-during-call", TIME, "step during a call to a saved entity can interrupt";
 }
 
-/// Prints the tally of a run, and the excuses that it has not used.
+/// Prints the tally of a run, and the known anomalies that it has not used.
 pub(crate) fn report(tally: &CheckTally) {
     println!("{tally}");
     let used: Vec<_> = tally.excuses().collect();
-    let unused: Vec<_> = ALL.iter().map(|excuse| excuse.name).filter(|name| !used.contains(name)).collect();
+    let unused: Vec<_> =
+        ALL.iter().map(|known_anomaly| known_anomaly.name).filter(|name| !used.contains(name)).collect();
     println!("not used: {}", unused.join(", "));
     for name in used {
-        assert!(ALL.iter().any(|excuse| excuse.name == name), "the excuse {name} is not in the list");
+        assert!(
+            ALL.iter().any(|known_anomaly| known_anomaly.name == name),
+            "the known anomaly {name} is not in the list"
+        );
     }
 }
 
@@ -105,8 +109,8 @@ fn plain_text(page: &str) -> String {
 }
 
 #[test]
-fn the_manual_admits_each_excuse() {
-    for Excuse { name, page, sentence } in ALL {
+fn the_manual_admits_each_known_anomaly() {
+    for KnownAnomaly { name, page, sentence } in ALL {
         assert!(plain_text(page).contains(sentence), "{page} does not say {sentence:?}, which {name} needs");
     }
 }

@@ -15,7 +15,7 @@ use unisono::member::ReplicateTo;
 
 use super::fault_log::{Harm, HurtKind, MIN_STEP};
 use super::hosts::{Host, MS, World};
-use crate::excuses;
+use crate::known_anomalies;
 use crate::workloads::backups::export;
 use crate::workloads::saved::{FIRST_MERGING_KEY, Order, kept_deposits, ledger, read};
 use crate::workloads::{LONG, SECOND};
@@ -159,8 +159,8 @@ impl World {
             if held.iter().any(|id| self.ledgers.undone.contains(id)) {
                 // Like any write, a restore is lost if the power fails before its commit.
                 let mut risks = self.ledgers.restores.iter().filter_map(|at| self.faults.risk(Harm::Loss, *at, *at));
-                let excuse = risks.find(|excuse| *excuse == excuses::POWER_CUT);
-                self.faults.require(excuse, || format!("a restore is undone: {held:?}"));
+                let known_anomaly = risks.find(|known_anomaly| *known_anomaly == known_anomalies::POWER_CUT);
+                self.faults.require(known_anomaly, || format!("a restore is undone: {held:?}"));
             }
             let risk = self.faults.any_risk(Harm::Conflict);
             let conflict = risk.or(self.faults.any_risk(Harm::FalseConflict));
@@ -211,9 +211,9 @@ impl World {
     /// `resolve` makes one state of versions that may both have a repeated call.
     fn check_counts_once(&self, call: &Call, held: &[u32]) {
         if held.iter().filter(|id| Some(**id) == call.deposit).count() > 1 {
-            let excuse = self.faults.risk(Harm::FalseConflict, call.began, call.ended);
-            let excuse = excuse.filter(|_| call.key >= FIRST_MERGING_KEY);
-            self.faults.require(excuse, || format!("{} counts twice: {held:?}", self.describe_call(call)));
+            let known_anomaly = self.faults.risk(Harm::FalseConflict, call.began, call.ended);
+            let known_anomaly = known_anomaly.filter(|_| call.key >= FIRST_MERGING_KEY);
+            self.faults.require(known_anomaly, || format!("{} counts twice: {held:?}", self.describe_call(call)));
         }
     }
 
@@ -242,8 +242,8 @@ impl World {
                     *lead >= MIN_STEP && *at <= call.ended && call.began <= *at + MAX_TIME_TO_SKIP
                 };
                 let has_skipped = self.faults.clock_leads.iter().any(is_skipped_during_call);
-                let excuse = (has_stepped || has_skipped).then_some(excuses::TIME_STEPS_DURING_CALL);
-                self.faults.require(excuse, || format!("{} is interrupted", self.describe_call(call)));
+                let known_anomaly = (has_stepped || has_skipped).then_some(known_anomalies::TIME_STEPS_DURING_CALL);
+                self.faults.require(known_anomaly, || format!("{} is interrupted", self.describe_call(call)));
             }
             Err(_) => {}
         }

@@ -1,6 +1,6 @@
 //! The wrong clocks of a trial: hosts boot with them, and get the right time later or not at all.
 //!
-//! A wrong clock excuses nothing by itself. It does when the time of a cluster has become wrong.
+//! A wrong clock known anomalies nothing by itself. It does when the time of a cluster has become wrong.
 
 use std::time::Duration;
 

@@ -8,7 +8,7 @@ use unisono::timer::Every;
 use unisono::{Builder, Cluster, RoleContext, RoleSpec};
 
 use super::hosts::World;
-use crate::excuses;
+use crate::known_anomalies;
 use crate::workloads::SECOND;
 
 /// The number of a process, and of its message.
@@ -16,7 +16,7 @@ type Line = (u32, u32);
 
 /// What the subscribers and the timer have seen.
 #[derive(Clone, Default)]
-pub(super) struct Bystanders(Arc<Mutex<Seen>>);
+pub(super) struct TopicsAndTimers(Arc<Mutex<Seen>>);
 
 #[derive(Default)]
 struct Seen {
@@ -29,7 +29,7 @@ struct Seen {
     received: BTreeMap<(u32, u32), (u32, bool)>,
 }
 
-impl Bystanders {
+impl TopicsAndTimers {
     pub(super) fn with_timer(&self, builder: Builder) -> Builder {
         let seen = Arc::clone(&self.0);
         let timer = move |context: RoleContext| {
@@ -81,20 +81,20 @@ impl Bystanders {
 
 impl World {
     /// Requires that the timer ticks, and that all processes get the last messages of each other.
-    pub(super) async fn check_bystanders(&mut self) {
-        let ticks = self.bystanders.0.lock().unwrap().ticks;
+    pub(super) async fn check_topics_and_timers(&mut self) {
+        let ticks = self.topics_and_timers.0.lock().unwrap().ticks;
         for process in self.processes() {
-            self.bystanders.publish(&process.node, process.number);
+            self.topics_and_timers.publish(&process.node, process.number);
         }
         self.cluster.advance(3 * SECOND).await;
         self.observe();
         self.faults.note_check("a timer and a topic go on, in order", true);
-        let seen = self.bystanders.0.lock().unwrap();
+        let seen = self.topics_and_timers.0.lock().unwrap();
         assert!(seen.ticks > ticks, "the timer is silent");
         for (at, failure) in &seen.wrong_ticks {
             let is_rewound =
                 self.faults.time_steps.iter().any(|step| *step <= *at + SECOND && *at <= *step + 3 * SECOND);
-            self.faults.require(is_rewound.then_some(excuses::TIMER_IS_REWOUND), || failure.clone());
+            self.faults.require(is_rewound.then_some(known_anomalies::TIMER_IS_REWOUND), || failure.clone());
         }
         assert_eq!(seen.faults, [""; 0]);
         for subscriber in self.processes().map(|process| process.number) {

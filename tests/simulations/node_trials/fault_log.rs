@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use unisono::testkit::CheckTally;
 
 use super::setup::{Disks, Setup};
-use crate::excuses::{self, Excuse};
+use crate::known_anomalies::{self, KnownAnomaly};
 
 /// Within this time, a disk that works has each row of its node, unless that waits for a commit interval.
 const WRITE_BEHIND: Duration = Duration::from_millis(50);
@@ -57,7 +57,7 @@ impl Harm {
 
 #[derive(PartialEq, Eq, Debug)]
 struct Risk {
-    excuse: Excuse,
+    known_anomaly: KnownAnomaly,
     harm: Harm,
     from: Instant,
     /// `None` until all nodes run and have converged.
@@ -158,21 +158,21 @@ impl FaultLog {
         self.tally.borrow_mut().note_check(check, is_on);
     }
 
-    /// A check has failed. Counts the excuse, or panics without one.
+    /// A check has failed. Counts the known anomaly, or panics without one.
     #[track_caller]
-    pub(super) fn require(&self, excuse: Option<Excuse>, failure: impl FnOnce() -> String) {
-        let Some(excuse) = excuse else { panic!("{}", failure()) };
-        self.tally.borrow_mut().note_excuse(excuse.name);
+    pub(super) fn require(&self, known_anomaly: Option<KnownAnomaly>, failure: impl FnOnce() -> String) {
+        let Some(known_anomaly) = known_anomaly else { panic!("{}", failure()) };
+        self.tally.borrow_mut().note_excuse(known_anomaly.name);
     }
 
     /// Why something that was under way at some moment of this time may come to this harm.
-    pub(super) fn risk(&self, harm: Harm, began: Instant, ended: Instant) -> Option<Excuse> {
+    pub(super) fn risk(&self, harm: Harm, began: Instant, ended: Instant) -> Option<KnownAnomaly> {
         let overlaps = |risk: &Risk| risk.from <= ended && risk.until.is_none_or(|until| began <= until);
-        self.risks.iter().find(|risk| risk.harm.includes(harm) && overlaps(risk)).map(|risk| risk.excuse)
+        self.risks.iter().find(|risk| risk.harm.includes(harm) && overlaps(risk)).map(|risk| risk.known_anomaly)
     }
 
-    pub(super) fn any_risk(&self, harm: Harm) -> Option<Excuse> {
-        self.risks.iter().find(|risk| risk.harm.includes(harm)).map(|risk| risk.excuse)
+    pub(super) fn any_risk(&self, harm: Harm) -> Option<KnownAnomaly> {
+        self.risks.iter().find(|risk| risk.harm.includes(harm)).map(|risk| risk.known_anomaly)
     }
 
     pub(super) fn has_new_member_in_split(&self) -> bool {
@@ -242,7 +242,7 @@ impl FaultLog {
         self.period.has_network_fault = true;
     }
 
-    /// Without a fault of the network, that is no excuse.
+    /// Without a fault of the network, that is no known anomaly.
     pub(super) fn note_live_member_down(&mut self) {
         self.period.is_split |= self.period.has_network_fault;
         self.assess();
@@ -253,7 +253,12 @@ impl FaultLog {
         let now = Instant::now();
         if is_power_cut && !self.awaits_disk {
             let from = if disks_are_behind { self.last_calm_of_all } else { now - self.commit_delay };
-            self.risks.push(Risk { excuse: excuses::POWER_CUT, harm: Harm::Loss, from, until: Some(now) });
+            self.risks.push(Risk {
+                known_anomaly: known_anomalies::POWER_CUT,
+                harm: Harm::Loss,
+                from,
+                until: Some(now),
+            });
         }
         self.note_end_of_lone_copies();
         self.period = Period::new(0);
@@ -262,7 +267,7 @@ impl FaultLog {
     pub(super) fn note_crash_of_last_disk(&mut self, at: Instant) {
         if !self.awaits_disk {
             self.risks.push(Risk {
-                excuse: excuses::POWER_CUT,
+                known_anomaly: known_anomalies::POWER_CUT,
                 harm: Harm::Loss,
                 from: at - self.commit_delay,
                 until: Some(at),
@@ -271,14 +276,14 @@ impl FaultLog {
     }
 
     /// A node may go on from an old state, without those that have a later one.
-    pub(super) fn note_old_state(&mut self, excuse: Excuse) {
-        self.open_risk(excuse, Harm::Conflict, self.last_calm_of_all);
+    pub(super) fn note_old_state(&mut self, known_anomaly: KnownAnomaly) {
+        self.open_risk(known_anomaly, Harm::Conflict, self.last_calm_of_all);
     }
 
     /// A majority may go on without the disk that has the last saves from before a stop of all.
     pub(super) fn note_late_minority(&mut self, stopped: Instant) {
         let risk = Risk {
-            excuse: excuses::LATE_DISK,
+            known_anomaly: known_anomalies::LATE_DISK,
             harm: Harm::Conflict,
             from: self.last_calm_of_all,
             until: Some(stopped),
@@ -290,14 +295,14 @@ impl FaultLog {
 
     /// Members came or went while another one had just failed.
     pub(super) fn note_churn_in_failover(&mut self) {
-        self.open_risk(excuses::MEMBERS_CHANGE, Harm::FalseConflict, self.last_calm_of_all);
+        self.open_risk(known_anomalies::MEMBERS_CHANGE, Harm::FalseConflict, self.last_calm_of_all);
     }
 
     /// A call of this time went into a state that a lone node began, and an older state has come back.
     pub(super) fn note_fresh_version(&mut self, from: Instant, until: Instant) {
         if self.has_had_lone_node && self.any_risk(Harm::FalseConflict).is_some() {
             self.risks.push(Risk {
-                excuse: excuses::FRESH_VERSION_LOSES,
+                known_anomaly: known_anomalies::FRESH_VERSION_LOSES,
                 harm: Harm::Conflict,
                 from,
                 until: Some(until),
@@ -321,23 +326,32 @@ impl FaultLog {
 
     /// The save of a call of this time could arrive only after a takeover among other members.
     pub(super) fn note_late_save(&mut self, from: Instant, until: Instant) {
-        self.risks.push(Risk { excuse: excuses::MEMBERS_CHANGE, harm: Harm::FalseConflict, from, until: Some(until) });
+        self.risks.push(Risk {
+            known_anomaly: known_anomalies::MEMBERS_CHANGE,
+            harm: Harm::FalseConflict,
+            from,
+            until: Some(until),
+        });
     }
 
     pub(super) fn note_lost_majority(&mut self) {
-        self.open_risk(excuses::MAJORITY_IS_LOST, Harm::Repetition, self.period.began);
+        self.open_risk(known_anomalies::MAJORITY_IS_LOST, Harm::Repetition, self.period.began);
     }
 
     fn note_end_of_lone_copies(&mut self) {
         let open = self.risks.iter().filter(|risk| risk.until.is_none() && risk.harm.includes(Harm::Conflict));
         if let Some(from) = open.map(|risk| risk.from).min().filter(|_| !self.awaits_disk) {
-            self.open_risk(excuses::ONLY_COPY_DIES, Harm::Loss, from);
+            self.open_risk(known_anomalies::ONLY_COPY_DIES, Harm::Loss, from);
         }
     }
 
-    fn open_risk(&mut self, excuse: Excuse, harm: Harm, from: Instant) {
-        if !self.risks.iter().any(|risk| risk.excuse == excuse && risk.until.is_none() && risk.from <= from) {
-            self.risks.push(Risk { excuse, harm, from, until: None });
+    fn open_risk(&mut self, known_anomaly: KnownAnomaly, harm: Harm, from: Instant) {
+        if !self
+            .risks
+            .iter()
+            .any(|risk| risk.known_anomaly == known_anomaly && risk.until.is_none() && risk.from <= from)
+        {
+            self.risks.push(Risk { known_anomaly, harm, from, until: None });
         }
     }
 
@@ -355,12 +369,17 @@ impl FaultLog {
             && !keeps_majority
         {
             let harm = if self.awaits_disk { Harm::Conflict } else { Harm::Loss };
-            self.risks.push(Risk { excuse: excuses::SEVERAL_FAIL, harm, from: began, until: Some(last_but_one) });
+            self.risks.push(Risk {
+                known_anomaly: known_anomalies::SEVERAL_FAIL,
+                harm,
+                from: began,
+                until: Some(last_but_one),
+            });
         }
         if is_split && !self.needs_majority {
-            self.open_risk(excuses::SPLIT, Harm::Conflict, began);
+            self.open_risk(known_anomalies::SPLIT, Harm::Conflict, began);
         } else if is_split && has_new_member {
-            self.open_risk(excuses::TWO_MAJORITIES, Harm::Conflict, began);
+            self.open_risk(known_anomalies::TWO_MAJORITIES, Harm::Conflict, began);
         } else if is_split {
             self.note_lost_majority();
         }

@@ -235,13 +235,13 @@ impl World {
             return;
         }
         self.check_ledgers().await;
-        self.check_errands().await;
+        self.check_jobs().await;
         if self.setup.has_transfers {
             self.check_sum().await;
         }
-        self.check_bystanders().await;
+        self.check_topics_and_timers().await;
         self.named_calls.check(&self.faults, self.processes()).await;
-        self.meet_stranger_sometimes().await;
+        self.meet_lone_node_sometimes().await;
         self.checks_entities = false;
     }
 }

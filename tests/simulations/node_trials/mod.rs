@@ -2,24 +2,24 @@
 //!
 //! ```text
 //!   seed ─▶ Setup: hosts, workloads, kinds of faults
-//!             nemesis ─▶ World ── what callers were told ─▶ checks ── if one fails ─▶ an excuse, or the end
+//!             nemesis ─▶ World ── what callers were told ─▶ checks ── if one fails ─▶ a known anomaly, or the end
 //!                └─────▶ FaultLog: which fault puts which calls at risk ──────────────────▲
 //! ```
 //!
-//! `UNISONO_SEEDS=20000 UNISONO_FIRST_SEED=5000 cargo test-long --test simulations world::nothing` runs more trials
+//! `UNISONO_SEEDS=20000 UNISONO_FIRST_SEED=5000 cargo test-long --test simulations node_trials::nothing` runs more trials
 //! than usual, with other seeds. `UNISONO_SEEDS=1` prints each step. With `UNISONO_HISTORIES=FILE`, the histories that
 //! must be linearizable are written to that file, for `tests/histories`.
 
 mod archive;
-mod bystanders;
 mod clocks;
 mod disks;
-mod errands;
 mod events;
 mod failovers;
 mod fault_log;
 mod hosts;
+mod jobs;
 mod ledgers;
+mod lone_node;
 mod named_calls;
 mod nemesis;
 mod network_faults;
@@ -28,10 +28,10 @@ mod process_faults;
 mod saved_attempts;
 mod setup;
 mod starts;
-mod stranger;
 mod table_history;
 mod table_workload;
 mod tables;
+mod topics_and_timers;
 mod transfers;
 mod web_nodes;
 
@@ -49,7 +49,7 @@ pub(crate) struct Outcome {
     histories: String,
 }
 
-/// Panics if a check fails without an excuse.
+/// Panics if a check fails without a known anomaly.
 pub(crate) fn run_trial(seed: u64) -> Outcome {
     run_trial_with(seed, Setup::draw)
 }
@@ -89,7 +89,7 @@ fn nothing_acknowledged_is_lost_or_doubled() {
     if let Some(path) = std::env::var_os("UNISONO_HISTORIES") {
         std::fs::write(path, histories).unwrap();
     }
-    crate::excuses::report(&tally);
+    crate::known_anomalies::report(&tally);
     let outcomes = run.expect_no_failure();
     for (check, percent) in tally.checks() {
         assert!(outcomes.len() < 200 || percent > 0, "the trials are too tame for this check: {check}");
@@ -113,6 +113,6 @@ fn run_variant(draw: fn(&mut Rng) -> Setup) {
     for of_trial in &run.results {
         tally.add(of_trial);
     }
-    crate::excuses::report(&tally);
+    crate::known_anomalies::report(&tally);
     run.expect_no_failure();
 }

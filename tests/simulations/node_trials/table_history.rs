@@ -11,7 +11,7 @@ use unisono::role::FencingToken;
 
 use super::fault_log::FaultLog;
 use super::tables::{Item, Kind, lifetime};
-use crate::excuses::{self, Excuse};
+use crate::known_anomalies::{self, KnownAnomaly};
 
 /// The clocks of the nodes agree on an expiry within this time.
 const EXPIRY_MARGIN: Duration = Duration::from_secs(1);
@@ -114,7 +114,7 @@ impl History {
     }
 
     /// Why a removal may not be final. A share that was written concurrently survives with all that it contains.
-    fn excuse_for_return(&self, removal: &Write, item: Item) -> Option<Excuse> {
+    fn known_anomaly_for_return(&self, removal: &Write, item: Item) -> Option<KnownAnomaly> {
         let kind = removal.kind;
         let mut of_key =
             self.of_kind(kind).filter(|it| it.added.is_some_and(|it| kind.key_of(it) == kind.key_of(item)));
@@ -125,16 +125,16 @@ impl History {
             !is_copied || removal.context.includes(&write.context.of_replica(write.author))
         };
         match kind {
-            Kind::Counter => (!of_key.all(was_seen)).then_some(excuses::CONCURRENT_SHARE),
+            Kind::Counter => (!of_key.all(was_seen)).then_some(known_anomalies::CONCURRENT_SHARE),
             Kind::Merge => {
-                (!of_key.all(|write| was_seen(write) && had_share(write))).then_some(excuses::CONCURRENT_SHARE)
+                (!of_key.all(|write| was_seen(write) && had_share(write))).then_some(known_anomalies::CONCURRENT_SHARE)
             }
-            Kind::Leases => self.has_had_wrong_time().then_some(excuses::TTL_ROW_RETURNS),
+            Kind::Leases => self.has_had_wrong_time().then_some(known_anomalies::TTL_ROW_RETURNS),
             Kind::Late => of_key
                 .any(|write| {
                     write.added == Some(item) && write.is_in_memory && write.at <= self.last_start_without_late
                 })
-                .then_some(excuses::ROW_WAS_IN_MEMORY),
+                .then_some(known_anomalies::ROW_WAS_IN_MEMORY),
             _ => None,
         }
     }
@@ -153,15 +153,16 @@ impl History {
             let is_noted = keeps_notes && write.author == process;
             if is_own && write.kind == kind && (kind != Kind::Memory || is_noted) && write.removed.contains(&item) {
                 let was_missed = write.is_in_memory && faults.has_evicted_live_member && !is_noted;
-                let excuse =
-                    was_missed.then_some(excuses::EVICTED_MEMBER_RETURNS).or(self.excuse_for_return(write, item));
-                faults.require(excuse, || format!("{kind:?}: {item} came back after {write:?}"));
+                let known_anomaly = was_missed
+                    .then_some(known_anomalies::EVICTED_MEMBER_RETURNS)
+                    .or(self.known_anomaly_for_return(write, item));
+                faults.require(known_anomaly, || format!("{kind:?}: {item} came back after {write:?}"));
             }
         }
     }
 
     /// Why an item may be gone although no later call has removed or replaced it.
-    fn excuse_for_loss(&self, write: &Write, item: Item, now: Duration) -> Option<Excuse> {
+    fn known_anomaly_for_loss(&self, write: &Write, item: Item, now: Duration) -> Option<KnownAnomaly> {
         let kind = write.kind;
         let has_met_other_time = self.has_met_other_time(write);
         let may_outrank = |other: &Write| {
@@ -170,8 +171,8 @@ impl History {
         };
         let may_have_expired = now + EXPIRY_MARGIN + self.clock_errors > write.at + lifetime(item);
         match kind {
-            Kind::Lww => self.of_kind(kind).any(may_outrank).then_some(excuses::SIDES_HAVE_OTHER_TIMES),
-            Kind::Leases => (has_met_other_time && may_have_expired).then_some(excuses::FOUNDER_IS_AHEAD),
+            Kind::Lww => self.of_kind(kind).any(may_outrank).then_some(known_anomalies::SIDES_HAVE_OTHER_TIMES),
+            Kind::Leases => (has_met_other_time && may_have_expired).then_some(known_anomalies::FOUNDER_IS_AHEAD),
             _ => None,
         }
     }
@@ -193,16 +194,16 @@ impl History {
             if expiry(write).is_some_and(|end| now >= end + EXPIRY_MARGIN) {
                 let renewed_end =
                     self.times_differed_until.map(|until| until.saturating_add(lifetime(*item) + EXPIRY_MARGIN));
-                let excuse = renewed_end.filter(|end| now < *end).map(|_| excuses::TTL_BEGINS_ANEW);
-                faults.require(excuse, || format!("{kind:?}: {item} has not expired"));
+                let known_anomaly = renewed_end.filter(|end| now < *end).map(|_| known_anomalies::TTL_BEGINS_ANEW);
+                faults.require(known_anomaly, || format!("{kind:?}: {item} has not expired"));
             }
         }
         for write in acknowledged.iter().map(|index| &self.writes[*index]).filter(|write| write.kind == kind) {
             for item in &write.removed {
-                let excuse = self.excuse_for_return(write, *item);
-                faults.note_check("a removed row stays away", excuse.is_none());
+                let known_anomaly = self.known_anomaly_for_return(write, *item);
+                faults.note_check("a removed row stays away", known_anomaly.is_none());
                 if items.contains(item) {
-                    faults.require(excuse, || format!("{kind:?}: {item} came back after {write:?}"));
+                    faults.require(known_anomaly, || format!("{kind:?}: {item} came back after {write:?}"));
                 }
             }
             let Some(item) = write.added else { continue };
@@ -213,7 +214,7 @@ impl History {
             let is_there = items.iter().any(|other| *other == item || replaces(other));
             let has_expired = expiry(write).is_some_and(|end| now + EXPIRY_MARGIN > end);
             if !is_there && !has_expired && !self.may_be_removed(kind, item) {
-                faults.require(self.excuse_for_loss(write, item, now), || format!("{kind:?}: {item} is lost"));
+                faults.require(self.known_anomaly_for_loss(write, item, now), || format!("{kind:?}: {item} is lost"));
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Each node's events agree with its status, whatever the faults. These checks have no excuse.
+//! Each node's events agree with its status, whatever the faults. These checks have no known anomaly.
 
 use unisono::member::Liveness;
 

@@ -1,7 +1,7 @@
 //! Non-voting web nodes that come, call, go and crash, and overload an entity.
 //!
 //! The [`FaultLog`](super::fault_log::FaultLog) learns nothing of their starts and ends, so these give no check an
-//! excuse. They outlive each stop of all hosts.
+//! known anomaly. They outlive each stop of all hosts.
 
 use unisono::Cluster;
 use unisono::config::FoundingConfig;

@@ -6,7 +6,7 @@ use unisono::testkit::NetworkRule;
 use super::fault_log::HurtKind;
 use super::hosts::{Host, MS, Pause, World};
 use super::setup::{Disks, EVICT_AFTER, Focus, STALL_TIMEOUT};
-use crate::excuses;
+use crate::known_anomalies;
 use crate::workloads::sickness::{ThinLink, write_burst};
 use crate::workloads::{LONG, SECOND};
 
@@ -118,14 +118,14 @@ impl World {
         for (host, is_cut_off, leave) in leaves {
             self.faults.note_check("a leave succeeds", true);
             if let Err(error) = leave.await.unwrap() {
-                let excuse = match error {
-                    LeaveError::Unsaved { .. } => is_cut_off.then_some(excuses::NO_MEMBER_TAKES_ROWS),
+                let known_anomaly = match error {
+                    LeaveError::Unsaved { .. } => is_cut_off.then_some(known_anomalies::NO_MEMBER_TAKES_ROWS),
                     LeaveError::Storage { .. } => {
-                        self.hosts[host].has_disk_fault.then_some(excuses::DISK_FAILS_IN_LEAVE)
+                        self.hosts[host].has_disk_fault.then_some(known_anomalies::DISK_FAILS_IN_LEAVE)
                     }
                     _ => None,
                 };
-                self.faults.require(excuse, || format!("the leave of n{host} fails: {error}"));
+                self.faults.require(known_anomaly, || format!("the leave of n{host} fails: {error}"));
             }
             self.hosts[host].process = None;
             self.hosts[host].has_left = !self.cold_start.as_ref().is_some_and(|it| it.keeps_vote_of(host));
@@ -176,7 +176,7 @@ impl World {
     pub(super) async fn freeze_for_a_while(&mut self, host: usize) {
         let is_long = self.setup.focus == Focus::LongFreeze || self.rng.percent(10);
         if is_long && self.checks_entities {
-            self.plan_errands(host).await;
+            self.plan_jobs(host).await;
         }
         if !self.freeze(host) {
             return;
@@ -224,7 +224,7 @@ impl World {
         if let Pause::Frozen(known) = pause
             && !self.processes().any(|process| known.contains(&process.number) && !process.is_frozen())
         {
-            self.faults.note_old_state(excuses::ALONE);
+            self.faults.note_old_state(known_anomalies::ALONE);
         }
         if self.checks_entities {
             self.call_from(host);
