@@ -145,7 +145,7 @@ impl EngineEncryptionLayer {
             }
             Output::Reply { reply: Reply::Stats(stats), .. } => stats.seal = self.endpoint.stats(),
             Output::Reply { reply: Reply::EngineMetrics(engine_metrics), .. } => {
-                engine_metrics.stats.seal = self.endpoint.stats()
+                engine_metrics.stats.seal = self.endpoint.stats();
             }
             Output::Reply { reply: Reply::Keys(members), .. } => {
                 for member in members {

@@ -7,7 +7,7 @@
 mod fleet;
 #[path = "../../examples/support/process.rs"]
 mod process;
-#[expect(dead_code, reason = "other suites use the rest")]
+
 use std::path::PathBuf;
 
 use fleet::{ACCOUNTS, Fleet, this_build};

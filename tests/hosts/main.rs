@@ -39,8 +39,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use harness::stage::{Failure, ObservedNodes, ProcessHarness, all_see_car, each_gate_runs_once};
+use harness::{assert_holds_for, parking_lot, run_async_test};
 use support::lab::{Lab, NET};
-use support::{assert_holds_for, format_durations, median, parking_lot, print_uncaptured, run_async_test};
+use support::{format_durations, median, print_uncaptured};
 use unisono_tests::{support, workloads};
 
 use crate::workloads::LONG;

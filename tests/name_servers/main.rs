@@ -14,7 +14,6 @@ mod namespace;
 #[path = "../../examples/support/process.rs"]
 mod process;
 mod resolv_conf;
-#[expect(dead_code, reason = "other suites use the rest")]
 mod servers;
 mod shutdown;
 

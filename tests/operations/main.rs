@@ -18,7 +18,7 @@ mod metrics;
 mod reference;
 mod routes;
 mod rows;
-#[allow(dead_code, clippy::disallowed_methods, reason = "a part of it is not used here")]
+#[allow(dead_code, unreachable_pub, clippy::disallowed_methods, reason = "a part of it is not used here")]
 #[path = "../support/scratch.rs"]
 mod scratch;
 #[path = "../all/versions/shape.rs"]

@@ -7,6 +7,7 @@
 //! ```
 
 #![allow(clippy::unwrap_used, clippy::print_stdout, clippy::disallowed_methods, reason = "a test program")]
+#![allow(unreachable_pub, reason = "the workloads are also part of a library")]
 
 #[path = "../workloads/batch_readers.rs"]
 mod batch_readers;

@@ -3,6 +3,7 @@
 
 #[path = "../heap.rs"]
 mod heap;
+#[allow(unreachable_pub, reason = "it is also part of a library")]
 #[path = "../../../tests/workloads/soak.rs"]
 mod workload;
 

@@ -84,7 +84,7 @@ impl SavedTable {
         if let Some(groups) = &self.0.shared.groups {
             let timeline = self.0.context.store.timeline();
             groups.with_secondary_index(|pending_effects: &mut PendingEffectsIndex, rows| {
-                pending_effects.configure(shards, timeline, rows)
+                pending_effects.configure(shards, timeline, rows);
             });
         }
     }

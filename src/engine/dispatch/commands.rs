@@ -37,7 +37,7 @@ impl Engine {
                 );
             }
             Command::EngineMetrics { request } => {
-                self.cx.reply_after_status(request, Reply::EngineMetrics(Box::new(self.engine_metrics())))
+                self.cx.reply_after_status(request, Reply::EngineMetrics(Box::new(self.engine_metrics())));
             }
             Command::Problems { request } => self.cx.reply_after_status(request, Reply::Problems(self.problems())),
             Command::PendingRollbacks { request } => {

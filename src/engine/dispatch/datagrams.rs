@@ -244,7 +244,7 @@ impl Engine {
             }
             DatagramMessage::InheritedTimersQuery => replication.on_inherited_timers_query(net!(self), voters, sender),
             DatagramMessage::InheritedTimers(inherited_timers) => {
-                replication.on_inherited_timers(cx, members, voters, &inherited_timers)
+                replication.on_inherited_timers(cx, members, voters, &inherited_timers);
             }
             DatagramMessage::ConnectionRefused(about) => members.watchers.on_connect_refusal_report(now, sender, about),
             DatagramMessage::CheckMember(about) => members.watchers.on_liveness_check_request(now, sender, about),

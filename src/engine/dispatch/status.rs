@@ -27,7 +27,7 @@ impl Engine {
         self.placement.assignment_input().cached_assignment.planned_roles()
     }
 
-    /// The number of entries that the caches of scheduling keep under the name of a role.
+    /// The number of entries that the caches of placement keep under the name of a role.
     #[cfg(feature = "testkit")]
     #[doc(hidden)]
     pub fn cached_role_names(&self) -> usize {

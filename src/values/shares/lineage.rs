@@ -63,7 +63,7 @@ pub struct ReplicaSharesOfKey {
     pub live: ReplicaShareRows,
     /// The obsolete shares: others replaced them, or they only replace others.
     pub obsolete: ReplicaShareRows,
-    pub(in crate::values) folds: FoldsOfKey,
+    pub(super) folds: FoldsOfKey,
     /// The removal markers that stay until they expire.
     pub(in crate::values) removal_records: ReplicaShareRows,
 }
