@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use unisono::Builder;
 use unisono::discovery::{File, Local, Lookup, LookupError, Multicast, MulticastConfig, ask};
 use unisono::{
-    Cluster, Event, Lww, RoleContext, RoleSpec, Status,
+    Cluster, Event, Lww, RoleSpec, Status,
     config::{Plumbing, keep_connected},
     member::Events,
 };

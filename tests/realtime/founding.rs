@@ -10,7 +10,7 @@ use unisono::discovery::{Lookup, LookupError, ask};
 use unisono::error::{Blocker, NotReady, WaitError};
 use unisono::member::Events;
 use unisono::role::PartitionPolicy;
-use unisono::{Builder, Cluster, Config, Event, Lww, RoleContext, RoleSpec, Table};
+use unisono::{Builder, Cluster, Config, Event, Lww, RoleSpec, Table};
 
 use crate::support::ports::reserved_port;
 use crate::workloads::idle;

@@ -7,7 +7,7 @@ use unisono::config::Preset;
 use unisono::internal::encryption::KeySet;
 use unisono::internal::engine::{EngineStats, Liveness};
 use unisono::security::Key;
-use unisono::{Builder, Cluster, Lww, RoleContext, RoleSpec, Table};
+use unisono::{Builder, Cluster, Lww, RoleSpec, Table};
 
 use super::{POLL_INTERVAL, TIMEOUT};
 use crate::workloads::idle;
