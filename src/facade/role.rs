@@ -139,8 +139,8 @@
 //! | `Majority` | the side with more than half of the voters | At most one side runs the role; after an even split, neither does. |
 //! | `Quorum(n)` | every side with at least `n` voters | Several sides can run the role, unless `n` exceeds half of all voters. |
 //!
-//! Under any policy, two sides can run the role until the partition is detected. When the partition heals, surplus
-//! instances stop, normally the newest.
+//! Under any policy, two sides can run the role until the partition is detected and one task has stopped. When the
+//! partition heals, surplus instances stop, normally the newest.
 //!
 //! After a full-cluster restart, a `Majority` role also
 //! [waits until a majority of nodes rejoin with their disks](crate::guide#avoiding-divergent-histories). With

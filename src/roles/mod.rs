@@ -6,6 +6,8 @@
 //!                                                       reports of role tasks ──▲
 //! ```
 //!
+//! The engine runs the steps of `assign_roles` through a `RoleAssignmentCache`, which plans only what has changed.
+//!
 //! Input: the members of the view and the role kinds that each can build, the role specs, the claims of these
 //! members, and whether the members agree. Output: the claims that this node writes, and the tasks that it starts and
 //! stops. This module must not know how claims are replicated or how agreement is found. [`RoleSupervisor`] shows the

@@ -72,7 +72,7 @@ pub struct EngineConfig {
 }
 
 /// What the settings of a node decide about its engine. Real and simulated nodes get their [`EngineConfig`] from it,
-/// and its fields mean the same.
+/// which documents the fields.
 #[derive(Clone, Debug)]
 pub(crate) struct EngineSettings {
     pub(crate) cluster: String,

@@ -17,20 +17,20 @@ use crate::id::ReplicaId;
 use crate::roles::{AffectedRoles, Balance, Candidate, is_worker_kind, queue_of_shard};
 
 impl PlacementController {
-    /// Updates the assignment input from the system tables and, if `whole`,
+    /// Updates the assignment input from the system tables and, if `have_members_changed`,
     /// from membership. Returns the roles that changed in any way.
     pub(in crate::engine) fn update_assignment_input(
         &mut self,
         cx: &mut Context,
         members: &mut Members,
         parts: &mut PlacementParts<'_>,
-        whole: bool,
+        have_members_changed: bool,
     ) -> AffectedRoles {
         parts.system.refresh(cx);
         let touched = parts.system.changed_roles_mut();
         let (specs, mut affected) = (std::mem::take(&mut touched.specs), std::mem::take(&mut touched.claims));
         let mut to_check = AffectedRoles::default();
-        match if whole { self.update_candidates(cx, members, parts) } else { ViewChange::None } {
+        match if have_members_changed { self.update_candidates(cx, members, parts) } else { ViewChange::None } {
             ViewChange::None => {}
             ViewChange::Members { changed, affects_planner } => {
                 affected.merge(&roles_claimed_by(&changed, parts.system));
@@ -42,7 +42,7 @@ impl PlacementController {
             }
             ViewChange::Rules => affected = AffectedRoles::All,
         }
-        if whole || !specs.is_empty() {
+        if have_members_changed || !specs.is_empty() {
             parts.registry.invalidate_configured_roles();
         }
         for (role, spec) in parts.registry.own_specs(cx, parts.system, &specs) {

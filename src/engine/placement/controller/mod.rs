@@ -39,7 +39,7 @@ use crate::engine::Timing;
 use crate::engine::api::config::EngineConfig;
 use crate::engine::context::Context;
 use crate::engine::placement::assignment_input::RoleAssignmentInput;
-use crate::engine::placement::system_tables::{RoleManagerDirtyFlags, SystemTables};
+use crate::engine::placement::system_tables::{PlacementDirtyLevel, SystemTables};
 use crate::engine::placement::voters::Voters;
 use crate::roles::{AffectedRoles, AllowedRoleActions, InstanceId, RoleSpec, RoleSupervisor};
 use crate::time::{Instant, Now};
@@ -173,7 +173,7 @@ impl PlacementController {
     /// Whether this node acts on an agreement. While changes wait for a pause, it checks the agreement again first.
     #[cfg(feature = "testkit")]
     pub(in crate::engine) fn has_agreement(&self, system: &SystemTables) -> bool {
-        self.agreement.is_agreed() && system.dirty_level() < RoleManagerDirtyFlags::Agreement
+        self.agreement.is_agreed() && system.dirty_level() < PlacementDirtyLevel::Agreement
     }
 
     #[cfg(feature = "testkit")]

@@ -7,7 +7,7 @@
 //! | `Move`, to stop | its spec was removed, or Down members have cost it the majority for `settle` |
 //! | none, to start | this node lacks writes of the previous host, see `predecessors` and `failover_catch_up` |
 //! | none, to start | it needs a majority, and this node is unconfirmed: an older cluster may run it |
-//! | none, to stop | it needs a majority, and live members that still pull the rows make one |
+//! | none, to stop | it needs a majority, and joiners in their initial sync would complete it |
 
 use std::collections::BTreeSet;
 

@@ -9,7 +9,7 @@ use crate::engine::placement::controller::fencing_tokens::publish_fencing_token;
 use crate::engine::placement::controller::report_throttle::FINGERPRINT_INTERVAL_PER_MEMBER;
 use crate::engine::placement::local_member::LocalMember;
 use crate::engine::placement::parts::PlacementParts;
-use crate::engine::placement::system_tables::{RoleManagerDirtyFlags, SystemTable, SystemTables};
+use crate::engine::placement::system_tables::{PlacementDirtyLevel, SystemTable, SystemTables};
 use crate::engine::placement::view::View;
 use crate::engine::placement::voters::Voters;
 use crate::engine::timers::EngineTimer;
@@ -67,18 +67,18 @@ impl PlacementController {
             return false;
         }
         let mut moved = false;
-        let mut dirty = RoleManagerDirtyFlags::Nothing;
+        let mut dirty = PlacementDirtyLevel::Nothing;
         if cx.coalescer.can_process_now() {
             dirty = parts.system.take_dirty_level();
         }
-        let reads_loads = dirty > RoleManagerDirtyFlags::Nothing && parts.system.take_stale_loads();
-        if reads_loads && dirty < RoleManagerDirtyFlags::Members && self.refresh_member_loads(cx, parts.system) {
-            dirty = RoleManagerDirtyFlags::Roles;
+        let reads_loads = dirty > PlacementDirtyLevel::Nothing && parts.system.take_stale_loads();
+        if reads_loads && dirty < PlacementDirtyLevel::Members && self.refresh_member_loads(cx, parts.system) {
+            dirty = PlacementDirtyLevel::Roles;
         }
-        if dirty >= RoleManagerDirtyFlags::Roles {
-            moved |= self.plan_and_report(cx, members, parts, dirty == RoleManagerDirtyFlags::Members);
+        if dirty >= PlacementDirtyLevel::Roles {
+            moved |= self.plan_and_report(cx, members, parts, dirty == PlacementDirtyLevel::Members);
         }
-        if dirty >= RoleManagerDirtyFlags::Agreement {
+        if dirty >= PlacementDirtyLevel::Agreement {
             moved |= self.agree_and_supervise(cx, members, parts);
         }
         moved | self.execute_supervisor_outputs(cx, parts.system, parts.local)

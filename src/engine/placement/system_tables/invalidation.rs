@@ -10,7 +10,7 @@ use crate::store::{Row, RowKey, TableName};
 /// What has to be updated. A new load usually affects nothing else. A report affects only
 /// the agreement, a claim affects some roles, and a change of the view may affect everything.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(in crate::engine) enum RoleManagerDirtyFlags {
+pub(in crate::engine) enum PlacementDirtyLevel {
     Nothing,
     Loads,
     Agreement,
@@ -28,23 +28,23 @@ impl SystemTables {
 
     /// Members came or went, or changed what they declare.
     pub(in crate::engine) fn invalidate_members(&mut self) {
-        self.dirty = RoleManagerDirtyFlags::Members;
+        self.dirty = PlacementDirtyLevel::Members;
     }
 
     /// Specs or claims changed, or the fingerprint has to be reported.
     pub(in crate::engine) fn invalidate_roles(&mut self) {
-        self.dirty = self.dirty.max(RoleManagerDirtyFlags::Roles);
+        self.dirty = self.dirty.max(PlacementDirtyLevel::Roles);
     }
 
     /// A permit may have changed.
     pub(in crate::engine) fn invalidate_agreement(&mut self) {
-        self.dirty = self.dirty.max(RoleManagerDirtyFlags::Agreement);
+        self.dirty = self.dirty.max(PlacementDirtyLevel::Agreement);
     }
 
     /// This node published a new load.
     pub(in crate::engine) fn invalidate_loads(&mut self) {
         self.are_loads_stale = true;
-        self.dirty = self.dirty.max(RoleManagerDirtyFlags::Loads);
+        self.dirty = self.dirty.max(PlacementDirtyLevel::Loads);
     }
 
     /// Rows of the system tables may have changed without a call of [`Self::on_rows_changed`].
@@ -79,20 +79,20 @@ impl SystemTables {
                 self.unprocessed_authors.insert(row.entry.dot.replica);
             }
             let level = if row.table == tables.agreement || row.table == tables.tokens {
-                RoleManagerDirtyFlags::Agreement
+                PlacementDirtyLevel::Agreement
             } else if row.table == tables.signals {
                 self.are_loads_stale = true;
-                RoleManagerDirtyFlags::Loads
+                PlacementDirtyLevel::Loads
             } else if [&tables.members, &tables.absent, &tables.withdrawn, &tables.disks].contains(&&row.table) {
-                RoleManagerDirtyFlags::Members
+                PlacementDirtyLevel::Members
             } else {
-                RoleManagerDirtyFlags::Roles
+                PlacementDirtyLevel::Roles
             };
             self.dirty = self.dirty.max(level);
             let is_joiner = |owner: ReplicaId| !view.contains(&owner);
             let joins = row.table == tables.disks
-                || (level == RoleManagerDirtyFlags::Members && row.owner().is_some_and(is_joiner));
-            if level >= RoleManagerDirtyFlags::Roles && !joins && cx.is_ready() {
+                || (level == PlacementDirtyLevel::Members && row.owner().is_some_and(is_joiner));
+            if level >= PlacementDirtyLevel::Roles && !joins && cx.is_ready() {
                 cx.coalescer.on_urgent_change(cx.now.instant);
             }
         }
@@ -100,12 +100,12 @@ impl SystemTables {
 
     /// Whether a change of the members is not processed yet.
     pub(in crate::engine) fn is_view_stale(&self) -> bool {
-        self.dirty >= RoleManagerDirtyFlags::Members
+        self.dirty >= PlacementDirtyLevel::Members
     }
 
     /// Whether a change that the status would show is not processed yet.
     pub(in crate::engine) fn are_statuses_stale(&self) -> bool {
-        self.dirty >= RoleManagerDirtyFlags::Roles
+        self.dirty >= PlacementDirtyLevel::Roles
     }
 
     pub(in crate::engine) fn has_unprocessed_writes_of(&self, author: ReplicaId) -> bool {
@@ -114,16 +114,16 @@ impl SystemTables {
 
     /// Whether a change is not processed yet.
     pub(in crate::engine) fn has_unprocessed_changes(&self) -> bool {
-        self.dirty > RoleManagerDirtyFlags::Nothing
+        self.dirty > PlacementDirtyLevel::Nothing
     }
 
-    pub(in crate::engine) fn dirty_level(&self) -> RoleManagerDirtyFlags {
+    pub(in crate::engine) fn dirty_level(&self) -> PlacementDirtyLevel {
         self.dirty
     }
 
     /// The caller must process all that the returned level stands for.
-    pub(in crate::engine) fn take_dirty_level(&mut self) -> RoleManagerDirtyFlags {
-        std::mem::replace(&mut self.dirty, RoleManagerDirtyFlags::Nothing)
+    pub(in crate::engine) fn take_dirty_level(&mut self) -> PlacementDirtyLevel {
+        std::mem::replace(&mut self.dirty, PlacementDirtyLevel::Nothing)
     }
 
     /// Whether any published load may have changed since the last call.

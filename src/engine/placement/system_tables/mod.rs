@@ -29,14 +29,14 @@ use crate::roles::{FencingToken, InstanceId, IssuedFencingTokens};
 use crate::store::{RowKey, TableName};
 
 pub(in crate::engine) use early_release::EarlyRelease;
-pub(in crate::engine) use invalidation::RoleManagerDirtyFlags;
+pub(in crate::engine) use invalidation::PlacementDirtyLevel;
 pub(in crate::engine) use names::{KNOWS_NON_VOTERS, ROLE_PROPOSAL_ROW_KEY, ROLE_VOTES_ROW_KEY, SystemTable};
 
 pub(in crate::engine) struct SystemTables {
     tables: names::SystemTableNames,
     decoded: decoded_rows::DecodedSystemRows,
     stale_rows: StaleRows,
-    dirty: RoleManagerDirtyFlags,
+    dirty: PlacementDirtyLevel,
     are_loads_stale: bool,
     changed_roles: decoded_rows::ChangedRoles,
     /// All tokens that this node ever read in a row or a claim, as far as they still matter. A claim may arrive
@@ -64,7 +64,7 @@ impl SystemTables {
             tables: names::SystemTableNames::new(),
             decoded: Default::default(),
             stale_rows: StaleRows::All,
-            dirty: RoleManagerDirtyFlags::Members,
+            dirty: PlacementDirtyLevel::Members,
             are_loads_stale: true,
             changed_roles: Default::default(),
             seen_tokens: IssuedFencingTokens::default(),

@@ -1,5 +1,5 @@
 //! The writes of this node to the system tables. Each marks its row as stale. The caller raises the
-//! [`RoleManagerDirtyFlags`](super::RoleManagerDirtyFlags), since only it knows what the row affects.
+//! [`PlacementDirtyLevel`](super::PlacementDirtyLevel), since only it knows what the row affects.
 
 use crate::engine::context::Context;
 use crate::engine::placement::system_tables::{SystemTable, SystemTables};

@@ -111,7 +111,7 @@ impl Voters {
         self.has_majority_among(cx, members, system, view, |_| true)
     }
 
-    /// Whether a majority was heard after it had lasted for `evict_after`. A split may not have been noticed yet.
+    /// Whether the majority has lasted for `evict_after`, and was heard from since: a partition may be unnoticed yet.
     fn has_lasting_majority(&self, cx: &Context, members: &Members, system: &mut SystemTables, view: &View) -> bool {
         let now = cx.now.instant;
         let excess = self.majority_age(now).and_then(|age| age.checked_sub(cx.config.timing.evict_after));
@@ -146,7 +146,8 @@ impl Voters {
         replica: ReplicaId,
     ) -> bool {
         let applies = cx.is_ready() && view.has_role_agreement() && self.is_voter(replica);
-        // Non-voters keep it Down through a stop of all. A disk that is missing then gets all of `evict_after` anew.
+        // Non-voters can outlive all voters, so its Down timer may have run through a full-cluster shutdown. A missing
+        // disk then gets all of `evict_after` anew.
         let may_have_stopped = system.has_met_non_voter() && !self.has_lasting_majority(cx, members, system, view);
         if !applies
             || (self.has_majority(cx, members, system, view) && !may_have_stopped)
@@ -178,7 +179,7 @@ impl Voters {
         is_absent
     }
 
-    /// Removes the row of a node that has returned, and says goodbye before all members know of its return. Only the
+    /// Removes the row of a node that returned and then said goodbye before all members knew of its return. Only the
     /// goodbye counts: a member that was cut off while it was leaving may have restarted on the other side.
     pub(in crate::engine) fn forget_absent_leavers(
         &self,
