@@ -1,6 +1,6 @@
 //! Suggestions for a wrong line of a configuration.
 
-use super::source::variable_table::toml_keys_only_of_settings;
+use super::settings::Settings;
 use crate::util::suggest::closest_name;
 use crate::util::text::BOM;
 
@@ -15,9 +15,9 @@ pub(super) fn toml_error_hint(key: &str, message: &str) -> String {
         }
         let unknown = names.next();
         let mut known: Vec<_> = names.collect();
-        for key in toml_keys_only_of_settings().filter(|_| is_top_level) {
-            known.push(key);
-        }
+        // The parser knows only the keys of `Config`.
+        let settings = serde_json::to_value(Settings::default()).unwrap_or_default();
+        known.extend(settings.as_object().filter(|_| is_top_level).into_iter().flatten().map(|(key, _)| key.as_str()));
         let meant = unknown.and_then(|unknown| closest_name(unknown, known));
         return meant.map_or_else(String::new, |meant| format!("\ndid you mean `{meant}`?"));
     }

@@ -23,8 +23,8 @@ use crate::util::text::{InvalidText, read_text_file};
 use document::{deserialize_toml_table, parse_toml_table, warn_of_missing_units};
 use substitution::substitute_variables;
 use unknown_variables::warn_of_unknown_variables;
-use variable_table::toml_keys_only_of_settings;
-use variables::{apply_to_config, apply_to_settings, read_env_variables};
+use variable_table::{apply_to_config, apply_to_settings, toml_keys_only_of_settings};
+use variables::read_env_variables;
 
 impl Config {
     /// Reads a configuration from a TOML text.

@@ -5,7 +5,8 @@ use super::variables::EnvVariable;
 use crate::configuration::error::ConfigError;
 use crate::configuration::node_config::{Config, fill_default_role_kinds};
 use crate::configuration::settings::Settings;
-use crate::util::text::split_list;
+use crate::util::log::log;
+use crate::util::text::{Escaped, excerpt, split_list};
 
 /// The variable of one setting.
 pub(super) struct Variable {
@@ -13,11 +14,11 @@ pub(super) struct Variable {
     pub(super) name: &'static str,
     /// With its table, as in `founding.wait`.
     pub(super) toml_key: &'static str,
-    pub(super) apply: Apply,
+    apply: Apply,
 }
 
 /// Parses the value of a variable, and assigns it.
-pub(super) enum Apply {
+enum Apply {
     ToConfig(fn(&mut Config, &EnvVariable<'_>) -> Result<(), ConfigError>),
     ToSettings(fn(&mut Settings, &EnvVariable<'_>) -> Result<(), ConfigError>),
 }
@@ -93,8 +94,49 @@ pub(super) const VARIABLES: &[Variable] = &[
 /// These are for the command `unisono`, and for the inspector.
 pub(super) const VARIABLES_OF_TOOLS: [&str; 3] = ["AT", "METRICS_TOKEN", "TOKEN"];
 
+fn find_in_table(variable: &EnvVariable<'_>) -> Option<&'static Apply> {
+    VARIABLES.iter().find(|row| row.name == variable.key).map(|row| &row.apply)
+}
+
+pub(super) fn apply_to_settings(
+    settings: &mut Settings,
+    variable: &EnvVariable<'_>,
+    unknown: &mut Vec<String>,
+) -> Result<(), ConfigError> {
+    match find_in_table(variable) {
+        Some(Apply::ToSettings(apply)) => apply(settings, variable),
+        _ => apply_to_config(&mut settings.config, variable, unknown),
+    }
+}
+
+pub(super) fn apply_to_config(
+    config: &mut Config,
+    variable: &EnvVariable<'_>,
+    unknown: &mut Vec<String>,
+) -> Result<(), ConfigError> {
+    let EnvVariable { name, key, value, .. } = *variable;
+    match find_in_table(variable) {
+        Some(_) if variable.is_service_link() => log!(
+            warn,
+            "{}={:?} is ignored: Kubernetes injects this variable for a Service with a matching name; set the \
+             variable to a port number, or set enableServiceLinks to false",
+            Escaped(name),
+            excerpt(value)
+        ),
+        Some(Apply::ToConfig(apply)) => apply(config, variable)?,
+        Some(Apply::ToSettings(_)) => {
+            return Err(ConfigError::NeedsSettings { key: name.to_owned(), loader: "with_env" });
+        }
+        None if VARIABLES_OF_TOOLS.contains(&key) => {}
+        // Kubernetes sets these for a service named `unisono` or `unisono-web`.
+        None if name.contains("_SERVICE_") || name.contains("_PORT_") || variable.is_service_link() => {}
+        None => unknown.push(key.to_owned()),
+    }
+    Ok(())
+}
+
 /// The top-level TOML keys that [`Config`] does not have. A key may repeat.
-pub(in crate::configuration) fn toml_keys_only_of_settings() -> impl Iterator<Item = &'static str> + Clone {
+pub(super) fn toml_keys_only_of_settings() -> impl Iterator<Item = &'static str> + Clone {
     let of_settings = VARIABLES.iter().filter(|variable| matches!(variable.apply, Apply::ToSettings(_)));
     of_settings.filter_map(|variable| variable.toml_key.split('.').next())
 }

@@ -1,4 +1,4 @@
-//! Reads the `UNISONO_*` variables of the [table](super::variable_table), however their values are spelt.
+//! Reads `UNISONO_*` variables, however their values are spelt.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -11,11 +11,9 @@ use serde::de::DeserializeOwned;
 use super::document::{
     ENV_PREFIX, deserialize_toml_table, parse_toml_table, warn_of_missing_unit, warn_of_missing_units,
 };
-use super::variable_table::{Apply, VARIABLES, VARIABLES_OF_TOOLS};
 use crate::configuration::error::ConfigError;
-use crate::configuration::node_config::{Config, Preset};
+use crate::configuration::node_config::Preset;
 use crate::configuration::security::redact_secret_keys;
-use crate::configuration::settings::Settings;
 use crate::encryption::{Key, KeySet, Mode};
 use crate::time::span;
 use crate::util::log::log;
@@ -23,9 +21,9 @@ use crate::util::text::{BOM, Escaped, excerpt, strip_quotes};
 
 /// A variable that has the prefix.
 pub(super) struct EnvVariable<'a> {
-    name: &'a str,
+    pub(super) name: &'a str,
     /// The name without the prefix.
-    key: &'a str,
+    pub(super) key: &'a str,
     /// The value without the white space around it.
     raw: &'a str,
     /// The value without quotes around it either. The env files of Docker and the lists of Compose pass them on.
@@ -57,54 +55,13 @@ pub(super) fn read_env_variables<N: AsRef<OsStr>, V: AsRef<OsStr>>(
     Ok(())
 }
 
-pub(super) fn apply_to_settings(
-    settings: &mut Settings,
-    variable: &EnvVariable<'_>,
-    unknown: &mut Vec<String>,
-) -> Result<(), ConfigError> {
-    match variable.find_in_table() {
-        Some(Apply::ToSettings(apply)) => apply(settings, variable),
-        _ => apply_to_config(&mut settings.config, variable, unknown),
-    }
-}
-
-pub(super) fn apply_to_config(
-    config: &mut Config,
-    variable: &EnvVariable<'_>,
-    unknown: &mut Vec<String>,
-) -> Result<(), ConfigError> {
-    let EnvVariable { name, key, value, .. } = *variable;
-    match variable.find_in_table() {
-        Some(_) if variable.is_service_link() => log!(
-            warn,
-            "{}={:?} is ignored: Kubernetes injects this variable for a Service with a matching name; set the \
-             variable to a port number, or set enableServiceLinks to false",
-            Escaped(name),
-            excerpt(value)
-        ),
-        Some(Apply::ToConfig(apply)) => apply(config, variable)?,
-        Some(Apply::ToSettings(_)) => {
-            return Err(ConfigError::NeedsSettings { key: name.to_owned(), loader: "with_env" });
-        }
-        None if VARIABLES_OF_TOOLS.contains(&key) => {}
-        // Kubernetes sets these for a service named `unisono` or `unisono-web`.
-        None if name.contains("_SERVICE_") || name.contains("_PORT_") || variable.is_service_link() => {}
-        None => unknown.push(key.to_owned()),
-    }
-    Ok(())
-}
-
 impl EnvVariable<'_> {
-    fn find_in_table(&self) -> Option<&'static Apply> {
-        VARIABLES.iter().find(|variable| variable.name == self.key).map(|variable| &variable.apply)
-    }
-
     pub(super) fn keys(&self, field: &'static str) -> Result<Vec<Key>, ConfigError> {
         KeySet::parse(self.value).map_err(|why| ConfigError::Key { field, why })
     }
 
     /// Kubernetes sets `<SERVICE>_PORT=tcp://10.0.0.1:4870` in every container of the namespace of a service.
-    fn is_service_link(&self) -> bool {
+    pub(super) fn is_service_link(&self) -> bool {
         self.name.ends_with("_PORT") && ["tcp://", "udp://", "sctp://"].iter().any(|it| self.value.starts_with(it))
     }
 

@@ -92,7 +92,7 @@ fn planted_methods_in_other_parts_are_found() {
     let found = [
         "engine/replication/gossip.rs: impl Members",
         "engine/replication/gossip.rs: impl Context",
-        "engine/replication/eager_rows.rs: impl Store",
+        "engine/replication/deltas.rs: impl Store",
     ];
     assert_eq!(foreign_impls(&sources), found);
 }

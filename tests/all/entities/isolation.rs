@@ -83,7 +83,7 @@ fn an_entity_that_hangs_after_an_idle_end_is_aborted_and_its_key_lives_on() {
         assert_eq!(counter(&caller, 1).call(Step::Get).await, Ok(0));
         assert_eq!(counters.hosts(1).len(), 1);
         assert_eq!(counters.seen().starts.len(), 2);
-        assert!(host.story().to_string().contains("type count was aborted (it did not stop within 3.0s;"));
+        assert!(host.story().to_string().contains("type count was aborted (it did not stop within 3.0s)"));
     });
 }
 
