@@ -30,7 +30,7 @@ pub use handle::{
     OperateError, RemoveRoleError, RoundTripError, StatusWatch, StoreCounters, TableSummary,
 };
 pub use handle::{ExportError, ImportError};
-pub use load::Usage;
+pub use load::{Allocation, Usage};
 pub use messaging::{
     AllNodes, HandlerError, Mailbox, Message, MessageError, NodeRef, Responder, RoleProtocol, RoleRef, TryNextError,
 };
@@ -38,7 +38,10 @@ pub use messaging::{
 #[doc(hidden)]
 pub use messaging::{recode_offer, recode_packet};
 pub use node::Aborted;
-pub use role::{ArgumentsError, HandOverError, HandlerContext, ReadinessGuard, RoleContext, RoleError, RoleResult};
+pub use role::{
+    ArgumentsError, HandOverError, HandlerContext, PinError, PinGuard, ReadinessGuard, RoleContext, RoleError,
+    RoleResult,
+};
 #[cfg(feature = "testkit")]
 pub(crate) use table::JsonTable;
 pub use table::{

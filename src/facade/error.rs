@@ -60,7 +60,7 @@ use crate::{
 
 pub use crate::cluster::{
     AddRoleError, ArgumentsError, ExplainError, HandOverError, HandlerError, KeyringError, LeaveError, MessageError,
-    OperateError, RemoveRoleError, RoundTripError, TableError, TryNextError, WaitError, WriteError,
+    OperateError, PinError, RemoveRoleError, RoundTripError, TableError, TryNextError, WaitError, WriteError,
 };
 pub use crate::configuration::ConfigError;
 pub use crate::encryption::KeyError;

@@ -117,6 +117,15 @@
 //! other instances: those that are starting too, such as standbys, for a minute, and running ones for five minutes.
 //! Failovers, graceful shutdowns and moves between zones are not throttled.
 //!
+//! # Pinned instances and cordoned nodes
+//!
+//! A move restarts an instance. To protect a long session, hold the guard from [`RoleContext::pin`]: rebalancing then
+//! moves other roles and shards instead. A graceful shutdown, a removal or a constraint still stops a pinned instance.
+//!
+//! To keep new work away from a node that warms up or awaits maintenance, cordon it with [`Cluster::cordon`],
+//! [`Builder::cordoned`] or `unisono cordon`. It keeps its roles, and gets new roles, shards and
+//! [allocations](crate::load) only if no other node can take them. Its job workers and roles on every node continue.
+//!
 //! # Anti-affinity
 //!
 //! Roles that are [apart from](method@RoleSpec::apart_from) each other never share a node. If such roles block all
@@ -246,8 +255,8 @@ use crate::{
 };
 
 pub use crate::cluster::{
-    Aborted, AllNodes, HandlerContext, Mailbox, Message, NodeRef, ReadinessGuard, Responder, RoleContext, RoleError,
-    RoleProtocol, RoleRef, RoleResult,
+    Aborted, AllNodes, HandlerContext, Mailbox, Message, NodeRef, PinGuard, ReadinessGuard, Responder, RoleContext,
+    RoleError, RoleProtocol, RoleRef, RoleResult,
 };
 pub use crate::engine::{RoleHost, RoleStatus, StopReason, Unplaced};
 pub use crate::roles::{

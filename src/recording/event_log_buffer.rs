@@ -107,6 +107,8 @@ impl EventLogBuffer {
         let what = match command {
             Command::Leave { .. } => "leave".to_owned(),
             Command::SetTiming { .. } => "change its timing settings".to_owned(),
+            Command::SetCordoned { cordoned: true, .. } => "cordon itself".to_owned(),
+            Command::SetCordoned { cordoned: false, .. } => "uncordon itself".to_owned(),
             Command::Evict { node, .. } => format!("forget {node}"),
             Command::AddRole { spec, .. } => format!("add the role {}", spec.name),
             Command::RemoveRole { role, .. } => format!("remove the role {role}"),

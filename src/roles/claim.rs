@@ -48,10 +48,14 @@ pub struct InstanceId {
 ///    instance may have written in the meantime, and a write computed from old state must not succeed with a new token.
 ///
 /// If the resource refuses an instance, that instance was replaced, or another one was started on the other side of a
-/// partition. The refused instance must not end by itself: that counts as a failure, and its next start would be the
+/// partition. The refused instance must not end immediately: that counts as a failure, and its next start would be the
 /// youngest instance. It must wait until it is asked to end ([`RoleContext::stopped`](crate::RoleContext::stopped)), or
 /// until it stays and its token is raised. While the partition lasts, neither may happen, and the instance on the other
 /// side has the resource.
+///
+/// The resource may also hold the token of another cluster, as after a blue-green rollback. Then neither ever happens,
+/// so let the instance fail after some minutes, as the [leader recipe](crate::recipes#leader-election) does. Its
+/// restart gets a higher token. Two live clusters on one resource then take turns.
 ///
 /// ```
 /// # use unisono::{RoleContext, role::{FencingToken, RoleResult}};
@@ -192,8 +196,7 @@ pub struct Claim {
     pub token: FencingToken,
     /// The state of the role at the owner.
     pub state: ClaimState,
-    /// Whether the role was moved here a short time ago and must not be moved again for balance. The owner decides
-    /// for how long.
+    /// Whether the role must not be moved for balance: it was moved here a short time ago, or its task has pinned it.
     pub pinned: bool,
     /// The data that the task hands over to its successor, in [`ClaimState::Stopped`]. While the instance is starting:
     /// its `StartAge`.

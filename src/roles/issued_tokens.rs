@@ -213,6 +213,7 @@ mod tests {
             labels: BTreeMap::new(),
             load: 0,
             is_voter: true,
+            is_cordoned: false,
         };
         let roles = [RoleSpec::new("r").count(count)];
         let (candidates, balance) = ([1, 2, 3].map(node), Balance::Sticky);

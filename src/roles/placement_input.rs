@@ -24,6 +24,8 @@ pub struct Candidate {
     pub load: u8,
     /// Whether it counts for a majority or a quorum, and may host what needs a majority.
     pub is_voter: bool,
+    /// Whether it gets an instance only if no other candidate can take it, and is left out of moves for balance.
+    pub is_cordoned: bool,
 }
 
 impl Candidate {
@@ -34,9 +36,9 @@ impl Candidate {
     }
 
     pub(crate) fn is_equal_except_for_load(&self, other: &Self) -> bool {
-        let Self { node, replica, kinds, labels, load: _, is_voter } = self;
+        let Self { node, replica, kinds, labels, load: _, is_voter, is_cordoned } = self;
         (node, replica, kinds, labels) == (&other.node, &other.replica, &other.kinds, &other.labels)
-            && *is_voter == other.is_voter
+            && (*is_voter, *is_cordoned) == (other.is_voter, other.is_cordoned)
     }
 }
 
@@ -95,6 +97,9 @@ impl<'a> PlacementInput<'a> {
             }
             if !candidate.is_voter {
                 piece(true, b"non-voter");
+            }
+            if candidate.is_cordoned {
+                piece(true, b"cordoned");
             }
         }
         // The roster changes more often than the view, and only this policy depends on it.

@@ -231,7 +231,15 @@ impl OwnedPlacementInput {
                 }
                 let NewNode { node, kinds, labels, load } = new.clone();
                 let replica = self.unused_replica_id();
-                self.candidates.push(Candidate { node, replica, kinds, labels, load, is_voter: true });
+                self.candidates.push(Candidate {
+                    node,
+                    replica,
+                    kinds,
+                    labels,
+                    load,
+                    is_voter: true,
+                    is_cordoned: false,
+                });
                 self.candidates.sort_by(|a, b| (&a.node, a.replica).cmp(&(&b.node, b.replica)));
                 self.roster += 1;
             }

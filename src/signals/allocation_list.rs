@@ -29,10 +29,13 @@ pub struct NodeLoad {
     /// The parts of the score, by name: the signals of the application, `cpu` and `memory`, and last `roles`, if
     /// it hosts any.
     pub parts: Arc<[Part]>,
-    /// Whether it is [stalled](crate::Member::stalled) or [leaving](crate::Member::leaving). It then comes last,
-    /// whatever its score.
+    /// Whether it is [stalled](crate::Member::stalled), [leaving](crate::Member::leaving) or
+    /// [cordoned](crate::Member::is_cordoned). It then comes last, whatever its score.
     #[serde(default)]
     pub unavailable: bool,
+    /// Whether only a cordon makes it unavailable. It then comes before stalled and leaving members.
+    #[serde(skip)]
+    pub(crate) is_only_cordoned: bool,
 }
 
 impl NodeLoad {
@@ -46,12 +49,17 @@ impl NodeLoad {
             parts.push(Part::roles(roles));
         }
         let score = if unclear { f64::MAX } else { total_load_score(&parts) };
-        Self { node, replica, address, score, parts: parts.into(), unavailable: false }
+        Self { node, replica, address, score, parts: parts.into(), unavailable: false, is_only_cordoned: false }
+    }
+
+    /// Members of a higher tier get work only if there is none of a lower one.
+    fn tier(&self) -> (bool, bool) {
+        (self.unavailable, !self.is_only_cordoned)
     }
 
     /// The lesser one gets work first.
     fn compare_busy(&self, other: &Self) -> Ordering {
-        self.unavailable.cmp(&other.unavailable).then(self.score.total_cmp(&other.score))
+        self.tier().cmp(&other.tier()).then(self.score.total_cmp(&other.score))
     }
 
     /// The part with this name.
@@ -89,6 +97,11 @@ impl AllocationList {
         Self(members.into())
     }
 
+    /// The available members; without any, the cordoned ones; without any, all.
+    pub(crate) fn lowest_tier(&self) -> &[NodeLoad] {
+        &self[..self.partition_point(|load| load.tier() == self[0].tier())]
+    }
+
     /// Chooses a member at random, where less busy members are more likely. `draw` is any random number: it selects two
     /// different members, and the less busy of the two is returned.
     ///
@@ -101,9 +114,8 @@ impl AllocationList {
     /// next to one of 0. Two choices only compare which member is busier.
     #[doc(alias = "power_of_two_choices")]
     pub fn spread(&self, draw: u64) -> Option<&NodeLoad> {
-        // One unavailable member takes the last place, which gets nothing. Further ones are not drawn.
-        let available = self.partition_point(|load| !load.unavailable);
-        let count = if available == 0 { self.len() } else { self.len().min(available + 1) } as u64;
+        // One member of a higher tier takes the last place, which gets nothing. Further ones are not drawn.
+        let count = self.len().min(self.lowest_tier().len() + 1) as u64;
         if count < 2 {
             return self.first();
         }
@@ -166,7 +178,7 @@ fn format_load_score(score: f64) -> String {
 fn format_load_components(load: &NodeLoad) -> String {
     let mut components: Vec<_> = load.parts.iter().map(Part::to_string).collect();
     if load.unavailable {
-        components.push("stalled or leaving".to_owned());
+        components.push(if load.is_only_cordoned { "cordoned" } else { "stalled or leaving" }.to_owned());
     }
     components.join(", ")
 }

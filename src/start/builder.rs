@@ -242,6 +242,13 @@ impl Builder {
         self
     }
 
+    /// Starts the node [cordoned](crate::Cluster::cordon), for example until it has warmed up. Call
+    /// [`Cluster::uncordon`](crate::Cluster::uncordon) then.
+    pub fn cordoned(mut self, cordoned: bool) -> Self {
+        self.settings.cordoned = cordoned;
+        self
+    }
+
     /// Whether running roles are moved so that the nodes host similar numbers, see [`Config::balance`].
     pub fn balance(mut self, balance: Balance) -> Self {
         self.settings.config.balance = balance;

@@ -110,6 +110,7 @@ impl NodeStartupPlan {
                 founding: settings.founding.clone(),
                 disk_types: factories.disk_types.clone(),
                 declarative_roles: settings.declarative_roles,
+                cordoned: settings.cordoned,
             },
             node: validated.node.clone(),
             lookups: None,

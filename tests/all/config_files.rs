@@ -170,6 +170,7 @@ fn every_variable_is_read_in_its_usual_spellings() {
     cases.extend(["FOUNDING_WAIT", "FOUNDING_WAIT_FOR_DISKS"].map(|key| (key, "7s", &["7S"][..])));
     cases.extend(["BROADCAST", "OWN_THREAD", "MONITOR"].map(|key| (key, "false", &["False", "0", "no", "OFF"][..])));
     let switches = [
+        "CORDONED",
         "DECLARATIVE_ROLES",
         "RECORD_HASH_VALUES",
         "FOUNDING_JOIN_ONLY",

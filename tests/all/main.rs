@@ -11,6 +11,7 @@
 #![allow(clippy::disallowed_methods, reason = "the ban on reading clocks is for the library's core")]
 
 mod admin_operations;
+mod allocation;
 mod anti_affinity;
 mod architecture;
 mod backup;
@@ -19,6 +20,7 @@ mod cancellation;
 mod clocks;
 mod config_files;
 mod converged_state;
+mod cordons;
 #[cfg(feature = "storage")]
 mod creation_fixtures;
 #[cfg(feature = "storage")]
@@ -41,6 +43,7 @@ mod logs;
 mod messages;
 mod no_agreement;
 mod parking;
+mod pins;
 mod presence;
 #[cfg(unix)]
 mod process_harness;

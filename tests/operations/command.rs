@@ -88,6 +88,19 @@ async fn members_shows_all_keys_of_a_member() {
 }
 
 #[tokio::test]
+async fn a_node_is_cordoned_and_uncordoned() {
+    let (larry, _gary) = pair().await;
+    assert_output(serve(Inspector::new(&larry)).at(), "cordon", 1, "allow_changes").await;
+    let server = serve(Inspector::new(&larry).allow_changes());
+    for (command, answer, gauge) in [("cordon", "larry is cordoned", 1), ("uncordon", "no longer cordoned", 0)] {
+        assert_output(server.at(), command, 0, answer).await;
+        assert_eq!(json(server.at(), "members").await[1]["cordoned"], gauge == 1);
+        assert_output(server.at(), "members", 0, if gauge == 1 { "alive, cordoned" } else { "alive" }).await;
+        assert!(larry.metrics().await.unwrap().to_string().contains(&format!("unisono_cordoned {gauge}")));
+    }
+}
+
+#[tokio::test]
 async fn a_death_is_shown_with_its_cause_and_can_be_forgotten() {
     let (larry, gary) = pair().await;
     let server = serve(Inspector::new(&larry).allow_changes());

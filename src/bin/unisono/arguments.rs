@@ -191,6 +191,12 @@ pub(crate) enum InspectorCliCommand {
     ///
     /// To record a whole run for `replay`, start the node with UNISONO_RECORD=FILE.
     Record,
+    /// Keep new roles, shards and allocations away from the node; requires `Inspector::allow_changes`
+    ///
+    /// The node keeps its roles, and gets new ones only if no other node can take them. A restart ends the cordon.
+    Cordon,
+    /// End the node's cordon; requires `Inspector::allow_changes`
+    Uncordon,
     /// Make the node hand over its roles and rows, then leave; requires `Inspector::allow_changes`
     ///
     /// Use this command for a graceful shutdown, for example in a preStop hook.

@@ -83,6 +83,8 @@ pub(crate) async fn run_inspector_command(
             let story: Story = serde_json::from_value(answer.clone())?;
             out.print(&answer, |_| story)
         }
+        InspectorCliCommand::Cordon => change("cordon", &[]).await,
+        InspectorCliCommand::Uncordon => change("uncordon", &[]).await,
         InspectorCliCommand::Drain => change("drain", &[]).await,
         InspectorCliCommand::Forget { node } => change("forget", &[("node", &node)]).await,
         InspectorCliCommand::Export { file, table } => backup::run_export(file, &table, client, out).await,

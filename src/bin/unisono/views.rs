@@ -101,7 +101,7 @@ pub(crate) fn members_table(list: &Value) -> TextTable {
             [
                 field("node"),
                 field("address"),
-                field("liveness"),
+                if it["cordoned"] == true { format!("{}, cordoned", field("liveness")) } else { field("liveness") },
                 field("health"),
                 field("round_trip_ms"),
                 key,

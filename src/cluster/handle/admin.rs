@@ -88,6 +88,45 @@ impl Cluster {
         self.run_admin_command(|request| Command::Evict { request, node }).await
     }
 
+    /// Cordons this node, for example while it warms up or awaits maintenance.
+    ///
+    /// The node keeps its roles, but gets new roles, shards and [allocations](crate::load) only if no other node can
+    /// take them. Calls to its instances, its job workers and roles on every node continue. To move its roles away,
+    /// [leave](Self::leave). Placement obeys a cordon once all members in the view run release 0.1.6 or later.
+    ///
+    /// Other members learn of the cordon shortly after this returns. It ends with the process; to start cordoned, use
+    /// [`Builder::cordoned`](crate::Builder::cordoned).
+    ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let cluster = unisono::Cluster::builder().name("doc-cordon").port(0).start().await?;
+    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// cluster.cordon().await?;
+    /// assert!(cluster.members()[0].is_cordoned());
+    /// cluster.uncordon().await?;
+    /// # assert!(!cluster.members()[0].is_cordoned());
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// [`OperateError::Gone`]. Not cancel safe: afterwards the node may or may not be cordoned.
+    #[doc(alias("unschedulable", "maintenance"))]
+    pub async fn cordon(&self) -> Result<(), OperateError> {
+        self.run_admin_command(|request| Command::SetCordoned { request, cordoned: true }).await
+    }
+
+    /// Ends a [cordon](Self::cordon), so that rebalancing gives this node its share of the roles again.
+    ///
+    /// # Errors
+    ///
+    /// [`OperateError::Gone`]. Not cancel safe: afterwards the node may or may not be cordoned.
+    pub async fn uncordon(&self) -> Result<(), OperateError> {
+        self.run_admin_command(|request| Command::SetCordoned { request, cordoned: false }).await
+    }
+
     /// What this node has sent, dropped and refused since its start, without the headers of UDP and TCP and the
     /// datagrams of discovery. To measure a period, take the difference of two calls. A quiet cluster sends about
     /// 1 kB a second from each node, whatever its size.

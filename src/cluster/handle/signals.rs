@@ -6,7 +6,7 @@
 //! ```
 
 use super::Cluster;
-use crate::cluster::load::Usage;
+use crate::cluster::load::{Allocation, Usage};
 use crate::engine::Phase;
 use crate::signals::{AllocationList, NodeLoad, Signals, SignalsError};
 
@@ -49,8 +49,8 @@ impl Cluster {
 
     /// The least busy member, this node included. `None` while this node is joining, and once it is gone.
     ///
-    /// All callers within the same second get the same node. Use it for occasional work. To place many pieces of work,
-    /// use [`Cluster::allocate_spread`].
+    /// All callers within the same second get the same node. It suits occasional, long work. For requests, use
+    /// [`Cluster::allocate_least_requests`].
     #[doc(alias = "least_loaded")]
     pub fn allocate(&self) -> Option<NodeLoad> {
         self.allocation_list().first().cloned()
@@ -59,11 +59,24 @@ impl Cluster {
     /// A member that is not busy: the less busy of two members drawn at random. `None` while this node is joining, and
     /// once it is gone.
     ///
-    /// Of n members, the least busy gets 2/n of the work that is placed in this way, and the busiest gets none. So no
-    /// member is overloaded before it can publish that it is busy now.
+    /// Of n members, the least busy gets 2/n of the work that is placed in this way, and the busiest gets none, until
+    /// the scores change. That suits bursts of work that lasts much longer than a second. Short requests queue up on
+    /// the least busy members: use [`Cluster::allocate_least_requests`] for them.
     #[doc(alias = "power_of_two_choices")]
     pub fn allocate_spread(&self) -> Option<NodeLoad> {
         self.allocation_list().spread(self.node.load.next_random(self.replica())).cloned()
+    }
+
+    /// Chooses the available member with the fewest requests in flight from this node; ties are broken at random.
+    /// `None` while this node is joining, and once it is gone.
+    ///
+    /// Hold the returned guard until the request has ended, and call [`Allocation::fail`] if the member has failed it.
+    /// A slow member keeps more guards, so it gets fewer requests. Load scores and other nodes' requests are ignored.
+    /// An [unavailable](NodeLoad::unavailable) member is chosen only if all are. See the [example](crate::load).
+    #[doc(alias("least_connections", "least_outstanding_requests"))]
+    pub fn allocate_least_requests(&self) -> Option<Allocation> {
+        let load = &self.node.load;
+        load.requests.allocate(self.allocation_list().lowest_tier(), load.next_random(self.replica()))
     }
 
     /// How much of this host's CPU and memory is in use, as of the last measurement. `None` during the first second, if

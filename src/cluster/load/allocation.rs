@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::least_requests::RequestsInFlight;
 use super::monitor::HardwareMonitor;
 use crate::engine::Status;
 use crate::id::ReplicaId;
@@ -18,6 +19,7 @@ use crate::util::sync::IgnorePoison as _;
 pub(crate) struct LoadTracker {
     pub(crate) board: Arc<GaugeBoard>,
     pub(crate) monitor: Arc<HardwareMonitor>,
+    pub(crate) requests: Arc<RequestsInFlight>,
     table: TableName,
     dirty: Arc<LoadDirtyFlag>,
     /// The last list, and the status that it was made from.
@@ -42,7 +44,15 @@ impl LoadTracker {
         let table = TableName::new(signals::SIGNALS_TABLE).expect("the names of system tables are well formed");
         let told = Arc::<LoadDirtyFlag>::default();
         store.table(&table).watch(told.clone());
-        Self { board, monitor, table, dirty: told, cached_list: Mutex::default(), draws: AtomicU64::default() }
+        Self {
+            board,
+            monitor,
+            requests: Arc::default(),
+            table,
+            dirty: told,
+            cached_list: Mutex::default(),
+            draws: AtomicU64::default(),
+        }
     }
 
     /// The members of a view, ordered by load. The list is made again only if the view or a load changed, so that a
@@ -86,6 +96,8 @@ fn rank_by_load(status: &Status, store: &Store, table: &TableName) -> Allocation
     AllocationList::new(members.map(|member| {
         let roles = roles.get(&member.replica).copied().unwrap_or_default();
         let load = NodeLoad::new(member.node.clone(), member.replica, member.address, row_of(member.replica), roles);
-        NodeLoad { unavailable: member.stalled || member.leaving, ..load }
+        let is_impaired = member.stalled || member.leaving;
+        let is_only_cordoned = member.is_cordoned() && !is_impaired;
+        NodeLoad { unavailable: is_impaired || is_only_cordoned, is_only_cordoned, ..load }
     }))
 }

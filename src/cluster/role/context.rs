@@ -13,7 +13,7 @@ use tokio::sync::Semaphore;
 use crate::cluster::Cluster;
 use crate::cluster::messaging::{Inbox, KeyedInbox, Mailbox, MessageError, RoleProtocol};
 use crate::driver::{RoleNotReadyGuard, RoleTaskControl};
-use crate::roles::{FencingToken, RoleSpec};
+use crate::roles::{FencingToken, InstanceId, RoleSpec};
 use crate::util::text::Escaped;
 use crate::values::ValueUsage;
 use crate::values::codec::message::{decode_message, encode_for_all};
@@ -28,6 +28,7 @@ pub type RoleResult = Result<(), RoleError>;
 #[derive(Clone)]
 pub struct RoleContext {
     pub(super) spec: Arc<RoleSpec>,
+    pub(super) started: InstanceId,
     pub(super) control: RoleTaskControl,
     pub(super) cluster: Cluster,
     pub(super) inbox: Arc<Inbox>,

@@ -99,7 +99,7 @@ impl Drop for FactoryRoleRunner {
 
 impl RoleRunner for FactoryRoleRunner {
     fn build(&mut self, start: &RoleStart, line: RoleTaskControl) -> driver::RoleFuture {
-        let spec = Arc::clone(&start.spec);
+        let (spec, started) = (Arc::clone(&start.spec), start.started);
         let factory = self.factories.get(&spec.kind).cloned();
         let (cluster, deadline) = (self.cluster.clone(), self.start_deadline);
         // The role counts as starting until its task was polled once, so that the task can take a guard of its own.
@@ -114,8 +114,13 @@ impl RoleRunner for FactoryRoleRunner {
             // The inbox is closed when the task ends for any reason.
             let opened = cluster.node.router.open_role_inbox(&spec.name, line.clone());
             let inbox = Arc::clone(opened.inbox());
-            let context =
-                RoleContext { spec: Arc::clone(&spec), control: line.clone(), cluster: cluster.clone(), inbox };
+            let context = RoleContext {
+                spec: Arc::clone(&spec),
+                started,
+                control: line.clone(),
+                cluster: cluster.clone(),
+                inbox,
+            };
             // The factory is called within the task, so that its panic fails the task and not the driver.
             let mut task = pin!(catch_future_panic(async {
                 let ended = cluster.node.spawner.freezable(factory(context)).await;

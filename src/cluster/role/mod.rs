@@ -11,10 +11,12 @@
 mod context;
 mod factories;
 mod handler;
+mod pin;
 mod slow_start;
 
 pub use context::{ArgumentsError, HandOverError, ReadinessGuard, RoleContext, RoleError, RoleResult};
 pub(crate) use factories::{RoleFactories, StartHook, format_error_chain};
 pub(crate) use handler::CallHandlerFactories;
 pub use handler::HandlerContext;
+pub use pin::{PinError, PinGuard};
 pub(crate) use slow_start::SLOW_ROLE_START;

@@ -51,6 +51,7 @@ pub(super) const VARIABLES: &[Variable] = &[
     variable!("BROADCAST", config.broadcast = |it| it.boolean()?),
     variable!("CLUSTER", config.cluster = |it| it.verbatim()),
     variable!("CONVERGE_TIMEOUT", config.converge_timeout = |it| it.duration()?),
+    variable!("CORDONED", settings.cordoned = |it| it.boolean()?),
     variable!("DECLARATIVE_ROLES", settings.declarative_roles = |it| it.boolean()?),
     variable!("DISCOVERY", config.discovery = |it| it.toml()?),
     variable!("FOUNDING_CONFIRM_ALONE", settings.founding.confirm_alone = |it| it.boolean()?),

@@ -212,9 +212,9 @@ impl PendingEngineRequests {
         self.abandoned.pop().map_or(Poll::Pending, Poll::Ready)
     }
 
-    /// Passes a reply to the caller, if it still waits. Every reply except `Waiting` ends the request.
+    /// Passes a reply to the caller, if it still waits. Every reply except `Waiting` and `Pinned` ends the request.
     pub(in crate::driver) fn reply(&mut self, request: RequestId, reply: Reply) {
-        if let Reply::Waiting(_) = reply {
+        if let Reply::Waiting(_) | Reply::Pinned = reply {
             if let Some(replies) = self.open.get(&request) {
                 replies.progress.set(Some(reply));
             }

@@ -285,6 +285,8 @@ async fn a_panic_of_the_engine_ends_all_waits_and_dumps_the_event_log() {
         leaving: false,
         non_voting: false,
         hung: false,
+        cordoned: false,
+        labels: Default::default(),
         since: Default::default(),
     });
     node.push_outputs([Output::Status(Arc::new(crowded))]);

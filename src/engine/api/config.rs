@@ -69,6 +69,9 @@ pub struct EngineConfig {
     /// Whether the configurations of the members decide which roles run.
     #[serde(default)]
     pub(crate) declarative_roles: bool,
+    /// Whether this node starts cordoned.
+    #[serde(default)]
+    pub(crate) cordoned: bool,
 }
 
 /// What the settings of a node decide about its engine. Real and simulated nodes get their [`EngineConfig`] from it,
@@ -84,6 +87,7 @@ pub(crate) struct EngineSettings {
     pub(crate) founding: FoundingConfig,
     pub(crate) disk_types: BTreeSet<String>,
     pub(crate) declarative_roles: bool,
+    pub(crate) cordoned: bool,
 }
 
 impl EngineSettings {
@@ -99,12 +103,14 @@ impl EngineSettings {
             founding: FoundingConfig::default(),
             disk_types: BTreeSet::new(),
             declarative_roles: false,
+            cordoned: false,
         }
     }
 
     pub(crate) fn into_config(self, identity: membership::Identity, seed: u64) -> EngineConfig {
         // Without `..`, so that a new setting cannot be left out.
-        let Self { cluster, timing, kinds, labels, balance, roles, founding, disk_types, declarative_roles } = self;
+        let Self { cluster, timing, kinds, labels, balance, roles, founding, disk_types, declarative_roles, cordoned } =
+            self;
         EngineConfig {
             cluster,
             identity,
@@ -123,6 +129,7 @@ impl EngineSettings {
             lookups: None,
             disk_types,
             declarative_roles,
+            cordoned,
         }
     }
 }
@@ -158,6 +165,7 @@ impl EngineConfig {
             (self.founding.non_voting, Features::IS_NON_VOTER.union(Features::HAS_MET_NON_VOTER)),
             (self.configured_roles().next().is_some(), Features::HAS_CONFIGURED_ROLES),
             (self.declarative_roles, Features::HAS_DECLARATIVE_ROLES),
+            (self.cordoned, Features::IS_CORDONED),
             (self.balance == Balance::Rendezvous, Features::PLACES_BY_HASH),
         ];
         for (is_set, flag) in flags {

@@ -332,6 +332,24 @@ pub enum Command {
         /// The number that the reply carries.
         request: RequestId,
     },
+    /// Pin an instance of this node until the request is forgotten.
+    #[doc(hidden)]
+    Pin {
+        /// The number that the reply carries.
+        request: RequestId,
+        /// Its role.
+        role: String,
+        /// The id under which its task was started.
+        started: crate::roles::InstanceId,
+    },
+    /// Cordon this node, or uncordon it.
+    #[doc(hidden)]
+    SetCordoned {
+        /// The number that the reply carries.
+        request: RequestId,
+        /// Whether it is cordoned from now on.
+        cordoned: bool,
+    },
 }
 
 /// Which members must hold the writes.

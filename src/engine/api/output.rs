@@ -212,6 +212,9 @@ pub enum Reply {
     /// What the witnesses say.
     #[doc(hidden)]
     Verdict(crate::engine::Verdict),
+    /// The instance is pinned. Like `Waiting`, this leaves the request open.
+    #[doc(hidden)]
+    Pinned,
 }
 
 impl Reply {

@@ -71,6 +71,11 @@ pub struct Member {
     /// Whether its stall has lasted so long that other members take over its work.
     #[serde(skip)]
     pub(crate) hung: bool,
+    #[serde(skip)]
+    pub(crate) cordoned: bool,
+    /// `None` until its declaration has arrived.
+    #[serde(skip)]
+    pub(crate) labels: Uncompared<Option<Arc<BTreeMap<String, String>>>>,
     /// When its address, liveness, view membership or stall last changed. This is the clock of this node, which
     /// continues from the time of its host at the start.
     #[serde(default, rename = "since_ms")]
@@ -98,6 +103,31 @@ impl MemberKeys {
 }
 
 impl Member {
+    /// The member's [labels](crate::Builder::label), such as its zone.
+    ///
+    /// They may be empty until the member is [in the view](Self::in_view). They are not part of a member's serialized
+    /// form, and `==` ignores them.
+    ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// let cluster = unisono::Cluster::builder().name("doc-labels").port(0).label("zone", "east").start().await?;
+    /// cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// assert_eq!(cluster.members()[0].labels()["zone"], "east");
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[doc(alias("tags", "metadata", "zone"))]
+    pub fn labels(&self) -> &BTreeMap<String, String> {
+        static NONE: BTreeMap<String, String> = BTreeMap::new();
+        self.labels.0.as_deref().unwrap_or(&NONE)
+    }
+
+    /// Whether the member is [cordoned](crate::Cluster::cordon). Like its labels, this is not serialized.
+    pub fn is_cordoned(&self) -> bool {
+        self.cordoned
+    }
+
     /// Copies `since` from the previous list of members, if this member is unchanged.
     fn keep_timestamp_if_unchanged(&mut self, before: &[Self]) {
         let order = |member: &Self| (&member.node, member.replica).cmp(&(&self.node, self.replica));

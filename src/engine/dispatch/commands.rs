@@ -64,6 +64,16 @@ impl Engine {
             Command::Forget { request } => {
                 self.queries.cancel_request(request);
                 self.witnesses.cancel_request(request);
+                self.placement.release_pin(&self.cx, request);
+            }
+            Command::Pin { request, role, started } => {
+                let is_pinned = self.placement.pin_instance(&mut self.cx, parts!(self), &role, started, request);
+                self.cx.reply_to_command(request, if is_pinned { Reply::Pinned } else { Reply::Done });
+            }
+            Command::SetCordoned { request, cordoned } => {
+                self.local.set_cordoned(&mut self.cx, &mut self.system, cordoned);
+                self.process_pending_changes();
+                self.cx.reply_after_status(request, Reply::Done);
             }
             // The doctor has taken them.
             Command::Examine { .. } | Command::RoundTrip { .. } => {}

@@ -35,7 +35,7 @@ impl Engine {
             clock_offset_ms: peer
                 .and_then(|peer| peer.clock.offset_ms()?.checked_sub(self.replication.peers.time.lead_ms())),
             protocol: own.or_else(|| self.transport.versions.versions_spoken_at_address(address)),
-            labels: info.map(|info| info.labels.clone()).unwrap_or_default(),
+            labels: info.map(|info| (*info.labels).clone()).unwrap_or_default(),
             health: info.filter(|_| is_live || own.is_some()).map(health_label),
             lag: peer.and_then(|peer| self.replication.replication_lag_of(peer)).unwrap_or_default(),
             difference_age: self.replication.audits.difference_age(replica),

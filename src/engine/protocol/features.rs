@@ -116,6 +116,9 @@ impl Features {
     /// whose data directory has moved instead of evicting it. It publishes each status before the events that it shows.
     pub const REVISION_0_1_6: Self = Self(1 << 31);
 
+    /// A state of the member: it is cordoned. Placement obeys that while the view has [`Self::REVISION_0_1_6`].
+    pub(in crate::engine) const IS_CORDONED: Self = Self(1 << 32);
+
     /// The features of a node of release 0.1.1.
     pub const RELEASE_0_1_1: Self = Self(63);
 
@@ -169,6 +172,10 @@ impl Features {
 
     pub(in crate::engine) fn union(self, other: Self) -> Self {
         Self(self.0 | other.0)
+    }
+
+    pub(in crate::engine) fn difference(self, other: Self) -> Self {
+        Self(self.0 & !other.0)
     }
 
     /// The features that both sets have.

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -292,7 +293,7 @@ pub(in crate::engine) struct MemberInfo {
     /// The kinds of roles that it can build, sorted.
     pub(in crate::engine) kinds: Vec<String>,
     /// Its labels.
-    pub(in crate::engine) labels: BTreeMap<String, String>,
+    pub(in crate::engine) labels: Arc<BTreeMap<String, String>>,
     /// Whether it wants running roles to be moved for balance. Of
     /// all members' settings, the one that moves the least applies.
     pub(in crate::engine) balance: Balance,

@@ -1,5 +1,7 @@
 //! The status of the cluster, as this node sees it.
 
+use std::sync::Arc;
+
 use crate::engine::admission::NameOwnership;
 use crate::engine::api::status::Uncompared;
 use crate::engine::context::Context;
@@ -23,6 +25,7 @@ pub(in crate::engine) fn build_status(
     let ClusterState { system, view, voters } = cluster;
     let input = placement.assignment_input();
     let own = members.swim.identity();
+    let labels_of = |member| Uncompared(system.member_info(member).map(|info| Arc::clone(&info.labels)));
     let myself = Member {
         node: own.node.clone(),
         replica: own.replica,
@@ -33,6 +36,8 @@ pub(in crate::engine) fn build_status(
         leaving: system.is_member_leaving(own.replica),
         non_voting: !voters.is_voter(own.replica),
         hung: system.is_member_app_hung(own.replica),
+        cordoned: cx.config.features.contains(Features::IS_CORDONED),
+        labels: labels_of(own.replica),
         since: WallTime::from_millis(cx.now.wall_ms),
     };
     // Down members are shown until they are evicted. Of two nodes
@@ -55,6 +60,8 @@ pub(in crate::engine) fn build_status(
         leaving: system.is_member_leaving(identity.replica),
         non_voting: !voters.is_voter(identity.replica),
         hung: system.is_member_app_hung(identity.replica),
+        cordoned: system.is_member_cordoned(identity.replica),
+        labels: labels_of(identity.replica),
         since: WallTime::from_millis(cx.now.wall_ms),
     });
     let mut all: Vec<Member> = others.chain([myself]).collect();

@@ -87,6 +87,8 @@ pub(super) fn inspector_api_router(shared: Arc<InspectorState>) -> Router {
         .route("/api/reset-role", post(post_reset_role))
         .route("/api/remove-entity-type", post(post_remove_entity_type))
         .route("/api/drain", post(post_drain_node))
+        .route("/api/cordon", post(post_cordon_node))
+        .route("/api/uncordon", post(post_uncordon_node))
         .route("/api/forget", post(post_forget_node))
         .route_layer(middleware::from_fn_with_state(Arc::clone(&shared), access::auth_middleware))
         .merge(metrics)
@@ -203,6 +205,16 @@ async fn post_drain_node(shared: InspectorStateExtractor) -> JsonResult {
         }
     };
     Ok(Json(json!({ "text": text })))
+}
+
+async fn post_cordon_node(shared: InspectorStateExtractor) -> JsonResult {
+    shared.cluster.cordon().await.map_err(InspectorApiError::unavailable)?;
+    Ok(Json(json!({ "text": format!("{} is cordoned", shared.cluster.node()) })))
+}
+
+async fn post_uncordon_node(shared: InspectorStateExtractor) -> JsonResult {
+    shared.cluster.uncordon().await.map_err(InspectorApiError::unavailable)?;
+    Ok(Json(json!({ "text": format!("{} is no longer cordoned", shared.cluster.node()) })))
 }
 
 async fn post_forget_node(shared: InspectorStateExtractor, parameters: UrlQueryPairs) -> JsonResult {

@@ -84,6 +84,7 @@ impl InspectorState {
             "is_self": member.replica == status.replica,
             "liveness": member.liveness,
             "in_view": member.in_view,
+            "cordoned": member.is_cordoned(),
             "since_ms": member.since,
             "why": self.history.lock().ignore_poison().outages.get(&member.replica).map(|(_, fate)| fate.to_string()),
             "health": measured.health,

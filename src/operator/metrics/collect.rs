@@ -124,6 +124,8 @@ impl Metrics {
             "This node's Lifeguard local health score, from 0 (healthy) to 4 (worst).",
             probes.health.into(),
         );
+        let is_cordoned = status.members.iter().any(|it| it.replica == status.replica && it.is_cordoned());
+        self.add("unisono_cordoned", "1 if this node is cordoned.", is_cordoned.into());
         self.add("unisono_agreed", "1 if all members see the same members and roles.", status.agreed.into());
         self.add_histogram(
             "unisono_convergence_seconds",

@@ -197,7 +197,8 @@ impl DisplacementSearch {
             self.slots[row].values().filter(|(other, _)| zones[*other] == zones[candidate]).count()
         };
         choices.sort_by_cached_key(|Choice { candidate, blockers, stops }| {
-            (*stops, blockers.len(), in_zone(*candidate), planner.rendezvous_rank(row, *candidate))
+            let rank = planner.rendezvous_rank(row, *candidate);
+            (planner.is_cordoned(*candidate), *stops, blockers.len(), in_zone(*candidate), rank)
         });
         Some(choices)
     }

@@ -68,7 +68,7 @@ pub struct ClaimInfo {
     pub started: InstanceId,
     /// Its current fencing token.
     pub token: FencingToken,
-    /// Whether the role was moved there a short time ago and must not be moved again for balance.
+    /// Whether rebalancing skips the instance: it was just moved, or its task has [pinned](crate::RoleContext::pin) it.
     pub pinned: bool,
 }
 
@@ -105,6 +105,9 @@ pub struct RankedCandidate {
     pub zone: Option<String>,
     /// The number of instances that this zone should have. 0 if the role is not spread.
     pub in_zone: usize,
+    /// Whether it is [cordoned](crate::Cluster::cordon), and placement obeys that.
+    #[serde(skip)]
+    pub(super) is_cordoned: bool,
 }
 
 /// Explains the placement of a role; `None` if the role has no spec. The caller sets `fingerprint` and `converged`.
@@ -189,6 +192,7 @@ impl PlacementPlanner<'_> {
             score: self.rendezvous_rank(index, candidate_index).0,
             zone,
             in_zone: self.instances_in_zone(index, counts, candidate_index),
+            is_cordoned: candidate.is_cordoned,
             placement,
         }
     }

@@ -142,7 +142,7 @@ impl fmt::Display for Explanation {
             let mark = if one.placement.is_some() { "*" } else { "" };
             let cells = [
                 mark.to_owned(),
-                one.node.to_string(),
+                if one.is_cordoned { format!("{} (cordoned)", one.node) } else { one.node.to_string() },
                 format!("{}/{cap}", one.hosted),
                 one.load.to_string(),
                 one.busy.to_string(),

@@ -46,9 +46,9 @@
 //! 7. [`Balance::Rendezvous`]: step 3 ignores how busy a node is. Under the conditions of step 5, an instance moves to
 //!    a node with a **higher hash**.
 //!
-//! Steps 4 to 7 do not move instances that were moved a short time ago (*pinned*) or are being handed over. So,
-//! after an assignment is carried out, the next assignment is the same, except for the next tenth of the instances
-//! to even out.
+//! Steps 4 to 7 move nothing to or from a cordoned node, which step 3 ranks last. Nor do they move instances that are
+//! being handed over, or are *pinned*: by a recent move, or by their task. So, after an assignment is carried out, the
+//! next assignment is the same, except for the next tenth of the instances to even out.
 //!
 //! Loads and [`PlacementInput::calm`] can change at any time. The fingerprint of the cluster covers the resulting
 //! assignment instead. So a load that does not change the assignment costs no agreement. In a stable cluster, loads are

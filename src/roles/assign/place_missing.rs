@@ -8,9 +8,10 @@ use super::planner::PlacementPlanner;
 use super::reasons::RemovalReason;
 use super::{Balance, PlacementReason};
 
-/// The rank of a candidate; the lowest is the best. In order: the number of instances in its zone; whether its node has
-/// its share already and would have to shed more, or is stalled; how busy it is; and how well it suits.
-pub(super) type CandidateRank = (usize, bool, u64, Reverse<u64>, CandidateIndex);
+/// The rank of a candidate; the lowest is the best. In order: whether it is cordoned; the number of instances in its
+/// zone; whether its node has its share already and would have to shed more, or is stalled; how busy it is; and how
+/// well it suits.
+pub(super) type CandidateRank = (bool, usize, bool, u64, Reverse<u64>, CandidateIndex);
 
 /// The cost of moving an instance for another role: whether it runs, whether it was moved a short time ago, how good
 /// its candidate is for the new role, and which role it belongs to.
@@ -66,6 +67,7 @@ impl PlacementPlanner<'_> {
         let busy =
             if self.balance == Balance::Rendezvous { 0 } else { self.effective_load_of_node(row, candidate_index) };
         (
+            self.is_cordoned(candidate_index),
             self.instances_in_zone(row, counts, candidate_index),
             full,
             busy,

@@ -161,6 +161,15 @@ impl<'a> PlacementPlanner<'a> {
         self.candidates[candidate_index].load == u8::MAX
     }
 
+    pub(super) fn is_cordoned(&self, candidate_index: CandidateIndex) -> bool {
+        self.candidates[candidate_index].is_cordoned
+    }
+
+    /// Whether an instance may leave its candidate for balance.
+    pub(super) fn is_movable(&self, candidate_index: CandidateIndex, instance: &PlacedInstance) -> bool {
+        instance.can_rebalance() && !self.is_cordoned(candidate_index)
+    }
+
     pub(super) fn computation_info(&self) -> AssignmentComputationInfo {
         AssignmentComputationInfo { uses_loads: self.uses_loads.get(), uneven: self.uneven }
     }

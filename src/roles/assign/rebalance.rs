@@ -30,7 +30,7 @@ impl PlacementPlanner<'_> {
                 let movable = self.rows[row]
                     .hosts
                     .iter()
-                    .filter(|(_, host)| host.can_rebalance())
+                    .filter(|(at, host)| self.is_movable(**at, host))
                     .map(|(candidate_index, _)| *candidate_index);
                 let fullest = movable.max_by_key(|candidate_index| {
                     let over = self.instance_counts[self.node_of[*candidate_index]] > self.cap;
@@ -102,7 +102,9 @@ impl PlacementPlanner<'_> {
     /// that hosts the fewest, as far as such a move is allowed. Among those instances, the one that suits the new host
     /// best.
     fn next_rebalance_move(&self) -> Option<(usize, CandidateIndex, CandidateIndex)> {
-        let mut nodes: Vec<usize> = self.eligible_nodes.iter().copied().collect();
+        // A cordoned node that stays empty would cause a search at each plan.
+        let is_open = |node: &usize| !self.candidates_of_node(*node).all(|candidate| self.is_cordoned(candidate));
+        let mut nodes: Vec<usize> = self.eligible_nodes.iter().copied().filter(is_open).collect();
         nodes.sort_by_key(|node| (Reverse(self.instance_counts[*node]), *node));
         let least = nodes.last().map(|node| self.instance_counts[*node])?;
         if nodes.first().is_none_or(|node| self.instance_counts[*node] < least + 2) {
@@ -173,7 +175,7 @@ impl PlacementPlanner<'_> {
         let own = &self.rows[row];
         let candidate_index = self
             .candidates_of_node(from)
-            .find(|candidate_index| own.hosts.get(candidate_index).is_some_and(PlacedInstance::can_rebalance))?;
+            .find(|at| own.hosts.get(at).is_some_and(|host| self.is_movable(*at, host)))?;
         let target = self
             .candidates_of_node(to)
             .find(|candidate_index| own.eligible.candidates.binary_search(candidate_index).is_ok())?;
@@ -203,9 +205,9 @@ impl PlacementPlanner<'_> {
         keeps_zones && self.is_open_to_move(row, to)
     }
 
-    /// Whether no role that must be kept apart has the node, or holds it.
+    /// Whether the node is not cordoned, and no role that must be kept apart has it or holds it.
     fn is_open_to_move(&self, row: usize, to: CandidateIndex) -> bool {
-        self.anti_affinity_conflict(row, to).is_none() && !self.is_held_against(row, to)
+        !self.is_cordoned(to) && self.anti_affinity_conflict(row, to).is_none() && !self.is_held_against(row, to)
     }
 
     /// Nodes above the cap give up the roles that suit them least, as long as a move is worthwhile. Returns
@@ -252,7 +254,7 @@ impl PlacementPlanner<'_> {
         for (row, of) in self.rows.iter().enumerate() {
             for (candidate_index, host) in &of.hosts {
                 let node = self.node_of[*candidate_index];
-                if self.instance_counts[node] > self.cap && host.can_rebalance() {
+                if self.instance_counts[node] > self.cap && self.is_movable(*candidate_index, host) {
                     hosted.entry(node).or_default().push((
                         Reverse(self.rendezvous_rank(row, *candidate_index)),
                         row,
@@ -283,7 +285,7 @@ impl PlacementPlanner<'_> {
             .filter(gains)
             .filter(|to| self.is_open_to_move(row, *to) && !self.is_candidate_stalled(*to));
         candidate_indexes.min_by_key(|to| {
-            let (_, full, busy, suits, at) = self.rank_candidate(row, &counts, *to);
+            let (_, _, full, busy, suits, at) = self.rank_candidate(row, &counts, *to);
             (full, busy, suits, at)
         })
     }

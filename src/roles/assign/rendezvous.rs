@@ -30,8 +30,10 @@ impl PlacementPlanner<'_> {
         }
         let rank = |candidate: &CandidateIndex| self.rendezvous_rank(row, *candidate);
         let worst_host = self.rows[row].hosts.keys().map(rank).max();
-        let mut better: Vec<_> =
-            self.candidates_not_hosting_role(row).filter(|it| Some(rank(it)) < worst_host).collect();
+        let mut better: Vec<_> = self
+            .candidates_not_hosting_role(row)
+            .filter(|it| !self.is_cordoned(*it) && Some(rank(it)) < worst_host)
+            .collect();
         better.sort_by_cached_key(rank);
         better
     }
@@ -43,7 +45,7 @@ impl PlacementPlanner<'_> {
             let hosts = self.rows[row].hosts.iter().filter(|(from, _)| self.allows_move(row, **from, to));
             let (&from, instance) = hosts.max_by_key(|(from, _)| rank(**from))?;
             let may_move = rank(to) < rank(from)
-                && instance.can_rebalance()
+                && self.is_movable(from, instance)
                 && self.do_other_instances_allow_move(row, from)
                 && !self.is_candidate_stalled(to);
             may_move.then_some((from, to))

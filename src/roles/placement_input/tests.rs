@@ -25,6 +25,7 @@ impl InputFixture {
             labels: BTreeMap::from([("zone".to_owned(), "a".to_owned())]),
             load: 0,
             is_voter: true,
+            is_cordoned: false,
         };
         let token = FencingToken { stamp: Stamp(5), replica: ReplicaId(1) };
         let started = InstanceId { stamp: Stamp(5), replica: ReplicaId(1) };

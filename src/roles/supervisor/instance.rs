@@ -48,8 +48,10 @@ pub(super) struct RoleInstance {
     pub(super) task: InstanceId,
     pub(super) token: FencingToken,
     pub(super) phase: RoleInstancePhase,
-    /// Until when the instance stays here after a move.
+    /// Until when the instance stays here after a move, or after its last pin.
     pub(super) pinned_until: Option<Instant>,
+    /// The number of [pins](super::pins) that its task holds.
+    pub(super) pins: usize,
     /// While the instance starts: the data from the previous instance. When it has stopped: the data for the successor.
     pub(super) handed: Option<Bytes>,
     pub(super) failures: FailureHistory,
@@ -72,6 +74,7 @@ impl RoleInstance {
             token,
             phase: RoleInstancePhase::Starting,
             pinned_until: None,
+            pins: 0,
             handed: None,
             failures: FailureHistory::default(),
             launched_at: Instant::ZERO,
@@ -100,7 +103,8 @@ impl RoleInstance {
             ClaimState::Starting | ClaimState::Backoff => self.start_age.encode(),
             _ => None,
         };
-        Claim { started: self.started, token: self.token, state, pinned: self.pinned_until.is_some(), handed }
+        let pinned = self.pinned_until.is_some() || (self.pins > 0 && state == ClaimState::Running);
+        Claim { started: self.started, token: self.token, state, pinned, handed }
     }
 
     /// The next deadline of this instance.

@@ -4,6 +4,7 @@ mod declined_moves;
 mod failure_history;
 mod instance;
 mod own_specs;
+mod pins;
 mod replica_id_change;
 mod required_permit;
 mod token_issuing;
@@ -62,6 +63,8 @@ pub struct RoleSupervisor {
     own: ReplicaId,
     instances: SortedMap<String, RoleInstance>,
     own_specs: OwnSpecs,
+    /// The role and the task of each pin, by its number.
+    pins: SortedMap<u64, (String, InstanceId)>,
     exclusions: PastExclusions,
     /// The highest stamps seen of each role, as long as the clock may be below them.
     highest_stamps: SortedMap<String, HighestSeenRoleStamps>,
@@ -82,6 +85,7 @@ impl RoleSupervisor {
             own,
             instances: SortedMap::new(),
             own_specs: OwnSpecs::default(),
+            pins: SortedMap::new(),
             exclusions: PastExclusions::default(),
             highest_stamps: SortedMap::new(),
             prune_threshold: token_issuing::MIN_ROLES_BEFORE_STAMP_PRUNING,
@@ -392,6 +396,7 @@ impl RoleSupervisor {
         let Some(instance) = self.instances.get_mut(role) else { return };
         (instance.started, instance.task, instance.token) = (started, started, token);
         instance.phase = RoleInstancePhase::Starting;
+        instance.pins = 0;
         instance.launched_at = now.instant;
         instance.starting_since.get_or_insert(now.instant);
         let (spec, handed) = (Arc::clone(&instance.spec), instance.handed.take());

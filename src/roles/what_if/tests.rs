@@ -10,6 +10,7 @@ fn node(n: u64) -> Candidate {
         labels: BTreeMap::new(),
         load: 0,
         is_voter: true,
+        is_cordoned: false,
     }
 }
 

@@ -17,6 +17,8 @@ fn member(name: &str, replica: u64, liveness: Liveness) -> Member {
         leaving: false,
         non_voting: false,
         hung: false,
+        cordoned: false,
+        labels: Default::default(),
         since: Default::default(),
     }
 }

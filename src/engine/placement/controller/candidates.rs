@@ -123,15 +123,17 @@ fn build_candidates(system: &SystemTables, view: &View, voters: &Voters) -> Vec<
         let mut others = ready.clone().filter(|(other, _)| voters.is_voter(*other) || !voters.is_voter(unready));
         others.any(|(_, info)| info.kinds.contains(kind))
     };
+    let obeys_cordons = view.common_features().contains(Features::REVISION_0_1_6);
     let candidate = |&(replica, info): &(ReplicaId, &MemberInfo)| {
         let builds = |kind: &&String| !info.is_leaving && !info.late && (!info.unready || !is_offered(kind, replica));
         Candidate {
             node: info.node.clone(),
             replica,
             kinds: info.kinds.iter().filter(builds).cloned().collect(),
-            labels: info.labels.clone(),
+            labels: (*info.labels).clone(),
             load: system.member_load_bucket(replica),
             is_voter: voters.is_voter(replica),
+            is_cordoned: obeys_cordons && system.is_member_cordoned(replica),
         }
     };
     living.iter().map(candidate).collect()

@@ -13,7 +13,7 @@ use crate::engine::placement::system_tables::{PlacementDirtyLevel, SystemTable, 
 use crate::engine::placement::view::View;
 use crate::engine::placement::voters::Voters;
 use crate::engine::timers::EngineTimer;
-use crate::engine::{Event, Output, StopReason};
+use crate::engine::{Event, Output, RequestId, StopReason};
 use crate::id::ReplicaId;
 use crate::roles::{Claim, ClaimState, InstanceId, RoleReport, SupervisorOutput};
 use crate::wire;
@@ -50,6 +50,25 @@ impl PlacementController {
         };
         cx.emit_event(told);
         self.supervisor.on_task_report(cx.now, &report, &self.input.placement_input());
+    }
+
+    /// Returns whether the instance is pinned now. Its claim is written first, so no later plan moves it for balance.
+    pub(in crate::engine) fn pin_instance(
+        &mut self,
+        cx: &mut Context,
+        parts: &mut PlacementParts<'_>,
+        role: &str,
+        started: InstanceId,
+        request: RequestId,
+    ) -> bool {
+        let is_pinned = self.supervisor.add_pin(role, started, request.0);
+        self.execute_supervisor_outputs(cx, parts.system, parts.local);
+        is_pinned
+    }
+
+    /// Releases the pin of a request, if it has one.
+    pub(in crate::engine) fn release_pin(&mut self, cx: &Context, request: RequestId) {
+        self.supervisor.remove_pin(cx.now, request.0);
     }
 
     /// If something changed: updates the assignment input, reports its fingerprint, and lets

@@ -18,11 +18,13 @@ mod flapping;
 mod rebalance_delay;
 mod signals;
 
-use crate::engine::AppHealth;
+use std::sync::Arc;
+
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::placement::system_tables::{SystemTable, SystemTables};
 use crate::engine::protocol::message::MemberInfo;
+use crate::engine::{AppHealth, Features};
 use crate::roles::Balance;
 use crate::wire;
 
@@ -48,7 +50,7 @@ impl LocalMember {
         let info = MemberInfo {
             node: members.swim.identity().node.clone(),
             kinds: cx.config.kinds.difference(&self.failing_disk.withdrawn_kinds).cloned().collect(),
-            labels: cx.config.labels.clone(),
+            labels: Arc::new(cx.config.labels.clone()),
             balance: cx.config.balance.min(Balance::Even),
             allows_rebalance: self.rebalance_delay.is_declared,
             unready: self.flapping.should_avoid_hosting_roles(),
@@ -58,5 +60,17 @@ impl LocalMember {
         };
         system.write_own_row(cx, SystemTable::Members, &[], Some(&wire::encode(&info)));
         system.invalidate_members();
+    }
+
+    /// The flag is in the row of features, which precedes the `MemberInfo`: no member sees this node without it.
+    pub(in crate::engine) fn set_cordoned(&self, cx: &mut Context, system: &mut SystemTables, is_cordoned: bool) {
+        let others = cx.config.features.difference(Features::IS_CORDONED);
+        let features = if is_cordoned { others.union(Features::IS_CORDONED) } else { others };
+        let has_changed = std::mem::replace(&mut cx.config.features, features) != features;
+        system.refresh(cx);
+        if has_changed && system.member_info(cx.own_id).is_some() {
+            system.publish_features(cx);
+            system.invalidate_members();
+        }
     }
 }

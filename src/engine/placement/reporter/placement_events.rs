@@ -114,6 +114,7 @@ mod tests {
             labels: [("zone".to_owned(), zone.to_owned())].into(),
             load: 0,
             is_voter: true,
+            is_cordoned: false,
         }
     }
 

@@ -29,6 +29,10 @@ impl SystemTables {
         self.failing_disks().get(&member).into_iter().flatten().any(|entity| entity_role_kind(entity) == kind)
     }
 
+    pub(in crate::engine) fn is_member_cordoned(&self, member: ReplicaId) -> bool {
+        self.protocol_features_of(member).contains(Features::IS_CORDONED)
+    }
+
     pub(in crate::engine) fn has_met_non_voter(&self) -> bool {
         self.members_with(Features::HAS_MET_NON_VOTER).next().is_some()
     }

@@ -61,6 +61,7 @@ export function groupBy(items, keyOf) {
 export function condition(member) {
   if (member.liveness !== 'alive') return [member.liveness, member.liveness === 'down' ? 'bad' : 'warn'];
   if (member.health && member.health !== 'well') return [member.health, 'warn'];
+  if (member.in_view && member.cordoned) return ['cordoned', 'warn'];
   return member.in_view ? ['alive', 'good'] : ['not in view', 'warn'];
 }
 

@@ -39,6 +39,7 @@ fn candidate(n: u64, kinds: &[&str]) -> Candidate {
         labels: BTreeMap::new(),
         load: 0,
         is_voter: true,
+        is_cordoned: false,
     }
 }
 

@@ -257,3 +257,28 @@ proptest! {
         prop_assert!(instance_counts(&second, &roles).values().all(|load| *load <= second.cap() + 1));
     }
 }
+
+proptest! {
+    #[test]
+    fn a_cordoned_node_keeps_its_instances_and_gets_only_those_that_no_other_can_take(
+        mut world in any_constrained_case(false, true, false),
+        cordons in any::<u16>(),
+        mode in 0_usize..4,
+    ) {
+        let balance = [Balance::Even, Balance::Sticky, Balance::Off, Balance::Rendezvous][mode];
+        let open = assign_roles(&PlacementInput { balance, ..world.placement_input() });
+        world.candidates.iter_mut().for_each(|candidate| candidate.is_cordoned = cordons >> candidate.replica.0 & 1 == 1);
+        let assignment = assign_roles(&PlacementInput { balance, ..world.placement_input() });
+        for spec in &world.roles {
+            prop_assert_eq!(assignment.hosts(&spec.name).len(), open.hosts(&spec.name).len());
+            let eligible = world.eligible_candidates(spec);
+            let holds = |candidate: &Candidate| world.holds_role(&spec.name, candidate.replica);
+            let gets = |candidate: &Candidate| assignment.wants(&spec.name, candidate.replica);
+            let has_surplus = eligible.iter().filter(|candidate| holds(candidate)).count() > spec.count as usize;
+            for cordoned in eligible.iter().filter(|candidate| candidate.is_cordoned) {
+                prop_assert!(!holds(cordoned) || gets(cordoned) || has_surplus);
+                prop_assert!(holds(cordoned) || !gets(cordoned) || eligible.iter().all(|it| it.is_cordoned || gets(it)));
+            }
+        }
+    }
+}

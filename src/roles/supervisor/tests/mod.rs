@@ -70,6 +70,7 @@ impl SupervisorHarness {
                 labels: BTreeMap::new(),
                 load: 0,
                 is_voter: true,
+                is_cordoned: false,
             })
             .collect();
         let seen = self.claims.iter().filter(|((_, owner), _)| self.view.contains(owner));

@@ -1,0 +1,60 @@
+//! [`RoleContext::pin`]: a task keeps rebalancing away from its instance.
+
+use super::RoleContext;
+use crate::driver::EngineReplyReceiver;
+use crate::engine::{Command, Reply};
+
+/// While this is held, rebalancing does not move the instance; see [`RoleContext::pin`].
+#[derive(Debug)]
+#[must_use = "the instance is pinned only until this guard is dropped"]
+pub struct PinGuard {
+    /// The engine holds the pin for as long as this request is open.
+    _request: EngineReplyReceiver,
+}
+
+/// The instance cannot be pinned, because it is already stopping or moving.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the role {role:?} is stopping or moving, so it cannot be pinned; leave new work to its next instance")]
+#[non_exhaustive]
+pub struct PinError {
+    /// The role.
+    pub role: String,
+}
+
+impl RoleContext {
+    /// Pins this instance to its node until the returned guard is dropped. Rebalancing moves other roles instead.
+    ///
+    /// Hold the guard during work that a restart would lose, such as a long session. A task may hold several guards,
+    /// and the pin lasts 5 s longer than the last one. [`Cluster::explain`](crate::Cluster::explain) shows it.
+    ///
+    /// A pinned instance still stops if its node leaves or fails, if its role is changed or removed, or if a
+    /// constraint requires it. While the task holds [`starting`](Self::starting), the pin has no effect yet.
+    ///
+    /// ```no_run
+    /// # async fn run_session() {}
+    /// # let builder = unisono::Cluster::builder();
+    /// builder.role_kind("session", |context: unisono::RoleContext| async move {
+    ///     if let Ok(_pin) = context.pin().await {
+    ///         tokio::select! {
+    ///             () = run_session() => {}
+    ///             () = context.stopped() => {} // for example, the node is leaving
+    ///         }
+    ///     }
+    ///     context.stopped().await;
+    ///     Ok(())
+    /// });
+    /// ```
+    ///
+    /// # Errors
+    /// [`PinError`] if the instance has been asked to stop, or its successor is starting. Cancel safe.
+    #[doc(alias("do_not_disrupt", "sticky"))]
+    pub async fn pin(&self) -> Result<PinGuard, PinError> {
+        let error = || PinError { role: self.spec.name.clone() };
+        let command = |request| Command::Pin { request, role: self.spec.name.clone(), started: self.started };
+        let mut request = self.cluster.node.commander.request(command).await.map_err(|_| error())?;
+        match request.next().await {
+            Some(Reply::Pinned) => Ok(PinGuard { _request: request }),
+            _ => Err(error()),
+        }
+    }
+}
