@@ -1,30 +1,44 @@
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use unisono::error::{TableError, WriteError};
-use unisono::{Cluster, Lww, Table, TableConfig};
+use unisono::{Cluster, Lww, ReplicaId, Table, TableConfig};
 
-/// One TTL for values and invalidations, so that an invalidation expires after the value that it hides.
 pub const TTL: Duration = Duration::from_secs(30);
+pub const MAX_BYTES: u64 = 64 << 20;
 
-/// An entry of `None` is an invalidation.
-pub struct Cache(Table<String, Lww<Option<String>>>);
+/// Each invalidation has its own.
+type Version = (ReplicaId, u64);
+
+pub struct Cache {
+    replica: ReplicaId,
+    invalidations: Table<String, Lww<Version>>,
+    values: moka::future::Cache<(String, Option<Version>), Arc<str>>,
+}
 
 impl Cache {
     pub fn open(cluster: &Cluster) -> Result<Self, TableError> {
-        Ok(Self(cluster.table(TableConfig::new("cache").ttl(TTL))?))
+        // A row must outlive the values that it hides: by the longest load, plus their TTL.
+        let invalidations = cluster.table(TableConfig::new("invalidations").ttl(10 * TTL))?;
+        let bytes = |(key, _): &(String, _), value: &Arc<str>| 400 + key.len() + value.len();
+        let values = moka::future::Cache::builder().time_to_live(TTL).max_capacity(MAX_BYTES);
+        let values = values.weigher(move |key, value| bytes(key, value).try_into().unwrap_or(u32::MAX)).build();
+        Ok(Self { replica: cluster.replica(), invalidations, values })
     }
 
-    pub async fn get_or_load(&self, key: &str, load: impl Future<Output = String>) -> String {
-        if let Some(Some(value)) = self.0.get(key) {
-            return value;
-        }
-        let value = load.await;
-        let _ = self.0.insert(key, &Some(value.clone())); // a failed fill only costs another miss
-        value
+    /// Concurrent callers on this node share one load. An error is not cached.
+    pub async fn get_or_load<E: Send + Sync + 'static>(
+        &self,
+        key: &str,
+        load: impl Future<Output = Result<Arc<str>, E>>,
+    ) -> Result<Arc<str>, Arc<E>> {
+        self.values.try_get_with((key.to_owned(), self.invalidations.get(key)), load).await
     }
 
     /// Call this after you have changed the value in your database.
     pub fn invalidate(&self, key: &str) -> Result<(), WriteError> {
-        self.0.insert(key, &None)
+        static COUNT: AtomicU64 = AtomicU64::new(0);
+        self.invalidations.insert(key, &(self.replica, COUNT.fetch_add(1, Ordering::Relaxed)))
     }
 }

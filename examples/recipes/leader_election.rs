@@ -1,10 +1,11 @@
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use chrono::{DateTime, Utc};
+use tokio::time::{sleep, timeout};
 use unisono::config::FoundingConfig;
 use unisono::member::WallTime;
 use unisono::role::{FencingToken, PartitionPolicy, RoleError, RoleResult};
-use unisono::{Builder, RoleContext, RoleSpec};
+use unisono::{Builder, Cluster, NodeId, RoleContext, RoleSpec};
 
 pub trait Database: Clone + Send + Sync + 'static {
     /// In one transaction: returns `false` if a higher token is stored.
@@ -22,6 +23,11 @@ pub fn with_leader(builder: Builder, database: impl Database) -> Builder {
         .role(RoleSpec::new("leader").partition(PartitionPolicy::Majority))
 }
 
+/// The leader, as far as this node knows.
+pub fn leader(cluster: &Cluster) -> Option<NodeId> {
+    cluster.lookup("leader").into_iter().max_by_key(|host| host.token).map(|host| host.node)
+}
+
 async fn lead(context: RoleContext, database: impl Database) -> RoleResult {
     let cron: croner::Cron = "* * * * *".parse()?; // every minute
     let mut ticks = context.ticks("report", move |after: WallTime| {
@@ -30,11 +36,16 @@ async fn lead(context: RoleContext, database: impl Database) -> RoleResult {
     })?;
     while let Some(tick) = ticks.next().await {
         let token = context.token();
-        if database.write_report(token, tick.slot()).await? {
+        if timeout(Duration::from_secs(30), database.write_report(token, tick.slot())).await?? {
             tick.done()?;
-        } else {
-            // Fenced. The cluster will stop this instance, or raise its token.
-            tokio::select! { () = context.stopped() => {}, _ = context.token_changed(token) => {} }
+            continue;
+        }
+        tracing::error!("the database has a higher fencing token than {token}");
+        tokio::select! {
+            () = context.stopped() => {}
+            _ = context.token_changed(token) => {}
+            // No instance of this cluster has that token. The restart gets a higher one.
+            () = sleep(Duration::from_secs(300)) => return Err("fenced by an unknown token".into()),
         }
     }
     Ok(())

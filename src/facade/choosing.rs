@@ -14,8 +14,8 @@
 //! | to know who is online | a [presence] | An entry disappears when its node stops. |
 //! | the least busy node | [load signals] | Every node knows the recent load of all nodes. |
 //!
-//! There are recipes for [leader election](crate::recipes#leader-election), [a cache](crate::recipes#a-cache) and
-//! [a rate limiter](crate::recipes#a-rate-limiter).
+//! There are recipes for [leader election](crate::recipes#leader-election), [a cache](crate::recipes#a-cache),
+//! [a rate limiter](crate::recipes#a-rate-limiter) and [a client pool](crate::recipes#a-client-pool).
 //!
 //! # Failure behaviour
 //!

@@ -38,6 +38,8 @@
 //! # Caveats
 //!
 //! - **A presence entry is not a distributed lock.** Each side of a network partition shows its own entries.
+//! - **A node whose application hangs keeps its entries**, and [`Cluster::members`](crate::Cluster::members) may no
+//!   longer list the node of a removed entry. The [client pool](crate::recipes#a-client-pool) handles both.
 //! - **Rapid changes may be coalesced**, so a short-lived entry may never appear on another node.
 //! - **A reconnected node's stale entries are visible** until its newer changes have replicated.
 //! - **Entries are only in memory.** Every node holds all entries, up to a [quota](PresenceConfig::quota). No data

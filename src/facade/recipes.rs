@@ -1,11 +1,11 @@
-//! Three everyday programs: leader election, a distributed cache and a rate limiter.
+//! Four everyday programs: leader election, a distributed cache, a rate limiter and a client pool.
 //!
 //! Each recipe is a file in `examples/recipes`, which the tests run through a network partition and a crash.
 //!
 //! # Leader election
 //!
 //! A [role](crate::role) with one instance is a cluster singleton, and its node is the leader. This leader runs a cron
-//! task on a [timer](crate::timer). Add the dependencies with `cargo add croner chrono`.
+//! task on a [timer](crate::timer). Add the dependencies with `cargo add croner chrono tracing`.
 //!
 //! ```
 #![doc = include_str!("../../examples/recipes/leader_election.rs")]
@@ -17,25 +17,37 @@
 //!   [`PartitionPolicy::Majority`], each side has its own leader (split brain).
 //! - **A deposed leader may still write**, because it was frozen or its request was delayed. Once the new leader has
 //!   written, the database rejects the deposed leader's requests, which carry a lower [`FencingToken`].
+//! - **If the database holds a token that this cluster never issued**, as after a blue-green rollback, the leader logs
+//!   an error and fails after five minutes. Its restart gets a higher token. Two live clusters on one database
+//!   therefore take turns, and each is fenced for five minutes at a time.
+//! - **Killed voters that never return still count.** If half of them are replaced under new names, there is no leader
+//!   until you run `unisono forget` for them. Keep node names stable, or shut nodes down gracefully.
+//! - **A slot within a full-cluster restart is skipped**, unless the nodes have [data directories](crate::storage).
+//!
+//! In SQL, store `token.to_string()`: its 32 hexadecimal digits sort like the token. Begin the transaction with this
+//! statement, and roll back if it changes no row:
+//!
+//! ```sql
+//! UPDATE fences SET token = $1 WHERE name = 'report' AND token <= $1; -- token CHAR(32) COLLATE "C"
+//! ```
 //!
 //! # A cache
 //!
-//! Every node holds every entry, so a hit is a local read.
+//! Each node keeps its values in [`moka`](https://docs.rs/moka), and only the invalidations replicate. A value is
+//! cached under the key's latest invalidation, so no watcher is needed, and none can lag. Run
+//! `cargo add moka -F future`.
 //!
-//! ```
+//! ```rust,ignore
 #![doc = include_str!("../../examples/recipes/cache.rs")]
 //! ```
 //!
-//! **Do not invalidate with [`Table::remove`]**, which only removes the writes that its node has already received: a
-//! write that is still replicating can survive on all nodes. Inserting `None` is an ordinary write, so last-writer-wins
-//! lets it replace every earlier value.
-//!
-//! - **In a network partition**, each side serves its own entries, and misses the other side's invalidations. When the
-//!   partition heals, the write with the later timestamp wins.
-//! - **If a node crashes**, the other nodes keep its entries. An invalidation that the node has not yet replicated is
-//!   lost; to prevent that, await [`Cluster::wait_replicated`] after `invalidate`.
-//! - **A cache fill that races with an invalidation leaves a stale value until the TTL expires**: a node loads the old
-//!   value before the invalidation, and caches it afterwards. Choose a TTL for which you can tolerate a stale value.
+//! - **Each node loads each key itself.** If loads are expensive and the values are few and below 64 KiB, share them in
+//!   a table with a [TTL](crate::TableConfig::ttl) instead. Invalidate such an entry by inserting `None`:
+//!   [`Table::remove`] misses a write that is still replicating.
+//! - **An invalidation during a load** hides the loaded value from later callers.
+//! - **In a network partition**, each side misses the other side's invalidations until the partition heals.
+//! - **If a node crashes**, an invalidation that it has not yet replicated is lost. To prevent that, await
+//!   [`Cluster::wait_replicated`] after `invalidate`.
 //!
 //! # A rate limiter
 //!
@@ -48,9 +60,30 @@
 //!
 //! - **The limit is approximate.** A client can exceed the limit, because other nodes' counts arrive with replication
 //!   lag. For an exact limit, count in a [saved entity](crate::entity) with `Majority`, which costs a call per request.
+//! - **A window's edge lets twice the limit through**: the rest of one window's requests, and all of the next one's.
+//! - **Each client costs about 600 bytes on every node.** With IPv4 addresses as keys, the quota holds about 45,000
+//!   clients.
 //! - **In a network partition**, each side enforces the limit separately, so two sides allow up to twice the limit.
 //!   When the partition heals, both sides' counts are summed.
 //! - **If a node crashes**, the requests that it has replicated still count until their window expires.
+//!
+//! # A client pool
+//!
+//! Each server publishes its address and readiness through [presence](crate::presence), and a
+//! [`tower`](https://docs.rs/tower) balancer follows them. Run `cargo add futures-util tower -F tower/balance`.
+//!
+//! ```rust,ignore
+#![doc = include_str!("../../examples/recipes/client_pool.rs")]
+//! ```
+//!
+//! A server calls `endpoints.track("api", &(address, true))`. A client passes the boxed stream to
+//! `Balance::new(PendingRequestsDiscover::new(stream, CompleteOnResponse::default()))`.
+//!
+//! - **A hung or leaving node keeps its entry**, so `usable` checks the member too. To prefer a zone, read
+//!   [`Member::labels`](crate::Member::labels) there.
+//! - **To route by key**, pass the nodes of `usable` to [`rendezvous_ranking`](crate::role::rendezvous_ranking).
+//!   [`Cluster::rendezvous_ranking`] still includes a leaving node.
+//! - **Requests to a crashed server fail** until its node is Down, so retry those that are idempotent.
 //!
 //! # Table idioms
 //!

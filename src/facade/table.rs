@@ -121,6 +121,7 @@
 //! - **Unless [durable](crate::storage), a table lives only in memory**, and a full-cluster shutdown loses its rows.
 //! - **Writes fail until the node is ready.** Call [`Cluster::wait_ready`] first.
 //! - **[`Table::update`] is atomic only on the local node.** If several nodes increment one number, use a [`Counter`].
+//! - **One node's writes to different keys can arrive out of order.** Keep values that belong together in one row.
 //! - **Multi-row writes do not replicate atomically.** Another node may briefly see only some rows of a
 //!   [`Table::insert_many`].
 //! - **The function passed to [`Table::index`] must be pure (deterministic)**, or the index keeps removed rows.

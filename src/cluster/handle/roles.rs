@@ -230,6 +230,9 @@ impl Cluster {
 
     /// The [active nodes](Self::active_nodes) in their [`rendezvous_ranking`] for a key. Members that see the same
     /// nodes get the same order. Give the key to the first, and its copies to the next ones.
+    ///
+    /// A [leaving](crate::Member::leaving) node keeps its place until it has left. The [client
+    /// pool](crate::recipes#a-client-pool) shows how to skip it.
     #[doc(alias("consistent_hashing", "hash_ring", "owner"))]
     pub fn rendezvous_ranking(&self, key: impl AsRef<[u8]>) -> Vec<NodeId> {
         rendezvous_ranking(key, self.active_nodes())

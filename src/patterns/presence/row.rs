@@ -27,7 +27,8 @@ const MAX_ROWS_IN_FIRST_TABLE: usize = 4_096;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct PresenceId {
-    /// The process that tracks the entry. [`Cluster::members`](crate::Cluster::members) has the name of its node.
+    /// The process that tracks the entry. [`Cluster::members`](crate::Cluster::members) has the name of its node,
+    /// but may no longer list a process that has left.
     pub replica: ReplicaId,
     /// Rises with each entry that this process tracks in the presence.
     pub number: u64,

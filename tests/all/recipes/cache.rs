@@ -1,11 +1,15 @@
+#![cfg(feature = "slow-tests")]
+
 #[allow(unreachable_pub, reason = "it is written for a library")]
 #[path = "../../../examples/recipes/cache.rs"]
 mod recipe;
 
+use std::cell::Cell;
+use std::convert::Infallible;
 use std::time::Duration;
 
-use recipe::{Cache, TTL};
-use unisono::Lww;
+use futures_util::future::join_all;
+use recipe::{Cache, MAX_BYTES, TTL};
 use unisono::member::ReplicateTo;
 
 use super::run_on_all_hosts;
@@ -14,59 +18,43 @@ use crate::workloads::SECOND;
 const DELAY: Duration = Duration::from_millis(50);
 
 async fn read(cache: &Cache, key: &str, in_database: &str) -> String {
-    cache.get_or_load(key, async { in_database.to_owned() }).await
+    cache.get_or_load(key, async { Ok::<_, Infallible>(in_database.into()) }).await.unwrap().to_string()
 }
 
+/// They are more than a watch holds.
 #[test]
-fn an_invalidation_across_a_partition_hides_the_value_and_a_removal_does_not() {
+fn a_burst_of_invalidations_across_a_partition_hides_each_value() {
     run_on_all_hosts(async |cluster, hosts| {
-        let nodes = hosts.start(&cluster).await;
-        let [a, b, _] = &nodes.each_ref().map(|node| Cache::open(node).unwrap());
-        let plain = nodes.each_ref().map(|node| node.table::<String, Lww<u32>>("plain").unwrap());
-        let keys: Vec<_> = (0..500).map(|number| format!("key {number}")).collect();
+        let [a, b, _] = &hosts.start(&cluster).await.map(|node| Cache::open(&node).unwrap());
+        let keys: Vec<_> = (0..5_000).map(|number| format!("key {number}")).collect();
         let partition = cluster.partition(&[&["a"], &["b", "c"]]);
         for key in &keys {
-            b.invalidate(key).unwrap();
-        }
-        cluster.advance(DELAY).await;
-        for key in &keys {
             read(a, key, "old").await;
-            plain[0].insert(key, &1).unwrap();
-        }
-        cluster.advance(DELAY).await;
-        for key in &keys {
             b.invalidate(key).unwrap();
-            plain[1].remove(key).unwrap();
         }
         cluster.advance(5 * SECOND).await;
-        assert_eq!(read(a, &keys[0], "new").await, "old");
+        assert_eq!(read(a, &keys[4_999], "new").await, "old");
         partition.heal();
         cluster.assert_converged().await;
-        assert_eq!(plain[1].len(), 500);
         for key in &keys {
             assert_eq!(read(a, key, "new").await, "new");
         }
     });
 }
 
-#[cfg(feature = "slow-tests")]
 #[test]
 fn no_value_survives_its_invalidation_under_packet_loss() {
     run_on_all_hosts(async |cluster, hosts| {
-        let [a, b, c] = &hosts.start(&cluster).await.map(|node| Cache::open(&node).unwrap());
+        let [_, b, c] = &hosts.start(&cluster).await.map(|node| Cache::open(&node).unwrap());
         let _loss = cluster.network().add(unisono::testkit::NetworkRule::loss(0.1));
-        // Each batch is checked long before its TTL.
-        for batch in 0..10 {
-            let keys: Vec<_> = (0..50).map(|number| format!("key {batch} {number}")).collect();
+        let keys: Vec<_> = (0..50).map(|number| format!("key {number}")).collect();
+        for round in 0..10 {
             for key in &keys {
-                read(a, key, "old").await;
-                cluster.advance(DELAY).await;
+                assert_eq!(read(c, key, &round.to_string()).await, round.to_string());
                 b.invalidate(key).unwrap();
+                cluster.advance(DELAY).await;
             }
-            cluster.settle_within(TTL / 2).await.unwrap();
-            for key in &keys {
-                assert_eq!(read(c, key, "new").await, "new");
-            }
+            cluster.settle_within(TTL).await.unwrap();
         }
     });
 }
@@ -77,7 +65,7 @@ fn a_crash_loses_only_the_invalidation_that_was_not_replicated() {
         let nodes = hosts.start(&cluster).await;
         let [a, b, _] = &nodes.each_ref().map(|node| Cache::open(node).unwrap());
         for key in ["valid", "awaited", "lost"] {
-            read(a, key, "old").await;
+            read(b, key, "old").await;
         }
         a.invalidate("awaited").unwrap();
         nodes[0].wait_replicated(ReplicateTo::All, SECOND).await.unwrap();
@@ -91,19 +79,55 @@ fn a_crash_loses_only_the_invalidation_that_was_not_replicated() {
     });
 }
 
+/// moka reads the real clock, so the old value is still there when twice its TTL has passed in the cluster.
 #[test]
-fn a_racing_fill_stays_stale_until_the_ttl() {
+fn an_invalidation_during_a_load_hides_the_value_for_longer_than_its_ttl() {
     run_on_all_hosts(async |cluster, hosts| {
         let [a, b, _] = &hosts.start(&cluster).await.map(|node| Cache::open(&node).unwrap());
         let slow_load = async {
             b.invalidate("key").unwrap();
             cluster.advance(DELAY).await;
-            "old".to_owned()
+            Ok::<_, Infallible>("old".into())
         };
-        a.get_or_load("key", slow_load).await;
-        cluster.advance(TTL - SECOND).await;
-        assert_eq!(read(b, "key", "new").await, "old");
-        cluster.advance(2 * SECOND).await;
-        assert_eq!(read(b, "key", "new").await, "new");
+        a.get_or_load("key", slow_load).await.unwrap();
+        cluster.advance(2 * TTL).await;
+        assert_eq!(read(a, "key", "new").await, "new");
+    });
+}
+
+#[test]
+fn each_node_loads_a_large_value_once_for_all_its_callers() {
+    run_on_all_hosts(async |cluster, hosts| {
+        let caches = hosts.start(&cluster).await.map(|node| Cache::open(&node).unwrap());
+        let loads = Cell::new(0);
+        let load = async || {
+            loads.set(loads.get() + 1);
+            tokio::time::sleep(SECOND).await;
+            Ok::<_, Infallible>("x".repeat(1 << 20).into())
+        };
+        for _ in 0..2 {
+            join_all(caches.iter().cycle().take(300).map(|cache| cache.get_or_load("key", load()))).await;
+            assert_eq!(loads.get(), 3);
+        }
+    });
+}
+
+#[test]
+fn a_crawler_fills_the_cache_only_to_its_bound_and_invalidations_still_work() {
+    run_on_all_hosts(async |cluster, hosts| {
+        let [a, ..] = &hosts.start(&cluster).await.map(|node| Cache::open(&node).unwrap());
+        let page = "x".repeat(64 << 10);
+        for number in 0..4_000 {
+            read(a, &number.to_string(), &page).await;
+        }
+        let mut kept = 0;
+        for number in 0..4_000 {
+            let hit = a.get_or_load(&number.to_string(), async { Err(()) }).await;
+            kept += hit.map_or(0, |value| value.len() as u64);
+        }
+        // moka evicts in batches.
+        assert!((MAX_BYTES / 2..MAX_BYTES + MAX_BYTES / 8).contains(&kept), "{kept}");
+        a.invalidate("0").unwrap();
+        assert_eq!(read(a, "0", "new").await, "new");
     });
 }

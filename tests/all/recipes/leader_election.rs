@@ -13,6 +13,7 @@ use tokio::sync::Notify;
 use unisono::member::WallTime;
 use unisono::role::{FencingToken, RoleError};
 use unisono::testkit::TestCluster;
+use unisono::{Builder, Cluster, ReplicaId};
 
 use super::{Hosts, run_on_all_hosts};
 use crate::workloads::{MINUTE, SECOND};
@@ -121,4 +122,95 @@ fn a_fenced_leader_does_not_retry_with_its_old_token() {
         assert_eq!(cluster.running("leader").len(), 1);
         assert_eq!(database.audit(cluster.node(&leader).now()).1, 1);
     });
+}
+
+#[test]
+fn a_leader_survives_a_call_that_hangs_and_its_followers_know_it() {
+    run_on_all_hosts(async |cluster, hosts| {
+        let database = FakeDatabase::default();
+        database.start_slow_request(&cluster, hosts, (1_000 * MINUTE, Duration::ZERO)).await;
+        cluster.advance(2 * MINUTE + 10 * SECOND).await;
+        assert_eq!(database.audit(cluster.node("a").now()), (0, 0));
+        for name in ["a", "b", "c"] {
+            assert_eq!(Vec::from_iter(recipe::leader(&cluster.node(name))), cluster.running("leader"));
+        }
+    });
+}
+
+async fn start_cluster(cluster: &TestCluster, name: &'static str, database: &FakeDatabase) -> [Cluster; 2] {
+    let database = database.clone();
+    let set_up = move |builder: Builder| with_leader(builder.name(name), database.clone());
+    cluster.start_all([&*format!("{name}-1"), &format!("{name}-2")], set_up).await.unwrap()
+}
+
+#[test]
+fn two_clusters_on_one_database_take_turns_and_the_survivor_keeps_reporting() {
+    TestCluster::run(1, |cluster| async move {
+        let database = FakeDatabase::default();
+        let blue = start_cluster(&cluster, "blue", &database).await;
+        cluster.advance(2 * MINUTE).await;
+        let green = start_cluster(&cluster, "green", &database).await;
+        let is_blue = || {
+            let token = database.stored.lock().unwrap().token.unwrap();
+            blue.iter().any(|node| node.replica() == token.replica)
+        };
+        let mut writers = Vec::new();
+        while writers.len() < 4 {
+            cluster.advance(MINUTE).await;
+            assert!(cluster.elapsed() < 30 * MINUTE, "{writers:?}");
+            writers.push(is_blue());
+            writers.dedup();
+        }
+        while is_blue() {
+            cluster.advance(MINUTE).await;
+        }
+        drop(green);
+        ["green-1", "green-2"].into_iter().for_each(|name| cluster.crash(name));
+        cluster.advance(7 * MINUTE).await;
+        let reports = || database.stored.lock().unwrap().reports.len();
+        let before = reports();
+        cluster.advance(10 * MINUTE).await;
+        assert_eq!((is_blue(), reports() - before), (true, 10));
+    });
+}
+
+#[test]
+fn killed_voters_that_never_return_count_until_they_are_forgotten() {
+    TestCluster::run(1, |cluster| async move {
+        let set_up = |builder| with_leader(builder, FakeDatabase::default());
+        let [a, ..] = cluster.start_all(["a", "b", "c"], set_up).await.unwrap();
+        for (old, new) in [("b", "d"), ("c", "e"), ("d", "f")] {
+            cluster.crash(old);
+            cluster.start(new, set_up).await.unwrap();
+        }
+        cluster.advance(MINUTE).await;
+        assert_eq!(recipe::leader(&a), None);
+        a.forget(&"b".parse().unwrap()).await.unwrap();
+        cluster.advance(10 * SECOND).await;
+        assert!(recipe::leader(&a).is_some());
+    });
+}
+
+#[test]
+fn a_slot_within_a_full_restart_runs_only_with_data_directories() {
+    run_on_all_hosts(async |cluster, hosts| {
+        let database = FakeDatabase::default();
+        database.start_slow_request(&cluster, hosts, Default::default()).await;
+        cluster.advance(30 * SECOND).await;
+        ["a", "b", "c"].into_iter().for_each(|name| cluster.crash(name));
+        let before = database.stored.lock().unwrap().reports.len();
+        cluster.advance(35 * SECOND).await;
+        futures_util::future::try_join_all(["a", "b", "c"].map(|name| cluster.restart(name))).await.unwrap();
+        cluster.advance(20 * SECOND).await;
+        assert_eq!(database.stored.lock().unwrap().reports.len() - before, usize::from(hosts == Hosts::Mixed));
+    });
+}
+
+#[test]
+fn tokens_sort_like_their_text() {
+    let token =
+        |stamp, replica| FencingToken { stamp: unisono::internal::time::Stamp(stamp), replica: ReplicaId(replica) };
+    let tokens = [token(9, u64::MAX), token(10, 0), token(10, 15), token(16, 0), token(u64::MAX, 0)];
+    assert!(tokens.is_sorted() && tokens.map(|token| token.to_string()).is_sorted());
+    assert!(tokens.iter().all(|token| token.to_string().len() == 32));
 }

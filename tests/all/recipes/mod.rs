@@ -1,6 +1,7 @@
 //! Each claim of the page of recipes, with the code that the page shows.
 
 mod cache;
+mod client_pool;
 mod leader_election;
 mod rate_limiter;
 
