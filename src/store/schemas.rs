@@ -37,6 +37,11 @@ impl Store {
         schemas.1 |= schemas.0.remove(table).is_some();
     }
 
+    #[cfg(feature = "testkit")]
+    pub(crate) fn declared_schemas(&self) -> BTreeMap<String, String> {
+        self.schemas.0.lock().ignore_poison().0.clone()
+    }
+
     /// All declarations, if any changed since the last call.
     #[doc(alias = "take_changed_schemas")]
     pub fn newly_declared(&self) -> Option<BTreeMap<String, String>> {

@@ -216,7 +216,7 @@ const TESTKIT: &[&str] = &[
 /// interface and the driver.
 const WHOLE_NODES: (&str, &[&str]) = (
     "testkit/cluster/",
-    &["cluster", "configuration", "driver", "log_scope", "patterns", "persistence", "start", "suggest"],
+    &["cluster", "configuration", "driver", "log_scope", "operator", "patterns", "persistence", "start", "suggest"],
 );
 
 /// A mention of one layer in a file of another layer.

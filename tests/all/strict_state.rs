@@ -1,11 +1,12 @@
 //! The options of `converged_state`, and the broken parts that only a strict one fails for.
 
 use serde::{Deserialize, Serialize};
-use unisono::entity::{EntitySpec, SavedContext, SavedEntity};
+use unisono::entity::{EntityContext, EntitySpec, SavedContext, SavedEntity};
 use unisono::job::{JobContext, JobOptions, QueueSpec};
-use unisono::role::{Balance, RoleResult};
+use unisono::role::{Balance, PartitionPolicy, RoleProtocol, RoleResult};
 use unisono::server::{ServerConfig, ServerContext, ServerResult};
 use unisono::testkit::{StateError, TestCluster};
+use unisono::timer::Every;
 use unisono::{Builder, Cluster, DistrServer, Lww, RoleContext, RoleSpec};
 
 use crate::workloads::{LONG, SECOND};
@@ -49,11 +50,13 @@ impl SavedEntity for Printer {
 }
 
 const BAD_ADDRESS: u8 = 0;
+const SERVER_DOWN: u8 = 254;
 const ENDLESS: u8 = 255;
 
 async fn send_mail(number: u8, context: JobContext) -> RoleResult {
     match number {
         BAD_ADDRESS => return Err(context.give_up("bad address")),
+        SERVER_DOWN => return Err("the server is down".into()),
         ENDLESS => std::future::pending().await,
         _ => tokio::time::sleep(SECOND / 50).await,
     }
@@ -65,15 +68,39 @@ async fn gate(context: RoleContext) -> RoleResult {
         "listens" => drop(tokio::net::TcpListener::bind("127.0.0.1:0").await),
         "fails" => return Err("no power".into()),
         "hangs" => std::future::pending().await,
+        "drops ticks" | "holds a tick" => {
+            let mut ticks = context.ticks("sweep", Every::new(SECOND))?;
+            while let Some(_tick) = ticks.next().await {
+                if context.arguments() == "holds a tick" {
+                    context.stopped().await;
+                }
+            }
+        }
         _ => context.stopped().await,
     }
     if context.arguments() == "flushes" { Err("disk full".into()) } else { Ok(()) }
+}
+
+enum Door {}
+
+impl RoleProtocol for Door {
+    type Call = ();
+    type Reply = ();
+    type Cast = ();
+}
+
+/// The key 0 fails at its first message, and the others in their clean-up.
+async fn door(context: EntityContext<u8>) -> RoleResult {
+    let mut mailbox = context.mailbox::<Door>();
+    while mailbox.next().await.is_some() && *context.key() > 0 {}
+    Err("jammed".into())
 }
 
 fn set_up(builder: Builder) -> Builder {
     builder
         .role_kind("gate", gate)
         .stop_grace(SECOND / 2)
+        .entity_kind(EntitySpec::new("door").shards(1).idle(SECOND), door)
         .saved_entity::<Printer>(EntitySpec::new("printer").shards(2))
         .job_queue(QueueSpec::new("mail").shards(1), send_mail)
 }
@@ -142,6 +169,80 @@ fn a_test_can_wait_for_the_jobs_that_are_due() {
         mail.resume().unwrap();
         let error = cluster.converged_state().wait_for_jobs().within(SECOND).await.unwrap_err();
         assert!(error.to_string().contains(r#"the queue "mail" has jobs that are due or running"#), "{error}");
+        assert!(error.to_string().contains("attempt 1 of a job is still running on a"), "{error}");
+    });
+}
+
+#[test]
+fn a_wait_for_jobs_names_a_queue_without_a_worker() {
+    TestCluster::run(1, |cluster| async move {
+        let set_up = |builder: Builder| builder.job_queue_without_handler(QueueSpec::new("mail").shards(1));
+        cluster.start("a", set_up).await.unwrap().jobs("mail").unwrap().enqueue(&1_u8).await.unwrap();
+        let error = cluster.converged_state().wait_for_jobs().within(SECOND).await.unwrap_err();
+        assert!(error.to_string().contains("it has no worker"), "{error}");
+    });
+}
+
+async fn assert_only_pedantic_fails(cluster: &TestCluster, name: &str, cause: &str) {
+    cluster.converged_state().strict().await.unwrap();
+    let error = cluster.converged_state().pedantic().strict().await.unwrap_err();
+    assert!(matches!(error, StateError::Broken { .. }) && error.to_string().contains(cause), "{error}");
+    cluster.converged_state().pedantic().allow_failure(name).await.unwrap();
+}
+
+#[test]
+fn a_pedantic_check_fails_for_a_job_that_keeps_failing() {
+    with_node(async |cluster, node| {
+        node.jobs("mail").unwrap().enqueue(&SERVER_DOWN).await.unwrap();
+        cluster.advance(SECOND).await;
+        assert_only_pedantic_fails(cluster, "mail", "will be retried: the server is down").await;
+    });
+}
+
+#[test]
+fn a_pedantic_check_fails_for_a_tick_that_is_never_done() {
+    for (fault, cause) in [("drops ticks", "dropped without `done`"), ("holds a tick", "behind schedule")] {
+        with_node(async |cluster, node| {
+            node.add_role(RoleSpec::new("gate").arguments(fault)).await.unwrap();
+            cluster.advance(13 * SECOND).await;
+            assert_only_pedantic_fails(cluster, "gate", cause).await;
+        });
+    }
+}
+
+#[test]
+fn a_pedantic_check_fails_for_the_clean_up_of_an_entity_and_not_for_its_other_errors() {
+    with_node(async |cluster, node| {
+        node.entity::<Door>("door", &0_u8).unwrap().call(()).await.unwrap_err();
+        cluster.converged_state().pedantic().await.unwrap();
+        node.entity::<Door>("door", &1_u8).unwrap().call(()).await.unwrap_err();
+        cluster.advance(3 * SECOND).await;
+        assert_only_pedantic_fails(cluster, "door", "it failed while it was stopping: jammed").await;
+    });
+}
+
+#[test]
+fn a_pedantic_check_fails_for_a_table_with_two_types() {
+    TestCluster::run(1, |cluster| async move {
+        let [a, b] = cluster.start_all(["a", "b"], |builder| builder).await.unwrap();
+        let _tables = (a.table::<u8, Lww<u8>>("cars").unwrap(), b.table::<u8, Lww<bool>>("cars").unwrap());
+        assert_only_pedantic_fails(&cluster, "cars", "u8 -> Lww<u8> on a, but u8 -> Lww<bool> on b").await;
+    });
+}
+
+#[test]
+fn a_pedantic_check_fails_for_an_error_of_the_doctor_and_not_for_a_crash() {
+    TestCluster::run(1, |cluster| async move {
+        let spec = RoleSpec::new("gate").partition(PartitionPolicy::Majority);
+        let set_up = move |builder: Builder| builder.role_kind("gate", gate).role(spec.clone());
+        cluster.start_all(["a", "b", "c"], set_up).await.unwrap();
+        cluster.crash("c");
+        cluster.converged_state().pedantic().await.unwrap();
+        cluster.crash("b");
+        cluster.advance(LONG).await;
+        cluster.converged_state().strict().await.unwrap();
+        let error = cluster.converged_state().pedantic().await.unwrap_err();
+        assert!(error.to_string().contains("the doctor on a: error ("), "{error}");
     });
 }
 

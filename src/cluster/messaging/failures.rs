@@ -19,6 +19,8 @@ pub(crate) struct FailureLog {
     failures: Arc<Mutex<BTreeMap<TaskName, Failure>>>,
     /// For each task, the first time that it gave up, was aborted, or failed in its clean-up.
     unclean_stops: Arc<Mutex<BTreeMap<TaskName, String>>>,
+    /// For each entity type, the first error of a clean-up.
+    failed_entity_cleanups: Arc<Mutex<BTreeMap<String, String>>>,
 }
 
 /// The first panic of a task, or else its last error.
@@ -58,6 +60,18 @@ impl FailureLog {
         if cfg!(feature = "testkit") && stops.len() < MAX_FAILED_TASKS {
             stops.entry((sort, name.to_owned())).or_insert_with(|| why.to_owned());
         }
+    }
+
+    pub(crate) fn note_failed_entity_cleanup(&self, entity: &str, why: &str) {
+        if cfg!(feature = "testkit") {
+            let mut cleanups = self.failed_entity_cleanups.lock().ignore_poison();
+            cleanups.entry(entity.to_owned()).or_insert_with(|| why.to_owned());
+        }
+    }
+
+    #[cfg(feature = "testkit")]
+    pub(crate) fn failed_entity_cleanups(&self) -> BTreeMap<String, String> {
+        self.failed_entity_cleanups.lock().ignore_poison().clone()
     }
 
     pub(crate) fn note_abort(&self, sort: &'static str, name: &str) {

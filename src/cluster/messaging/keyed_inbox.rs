@@ -243,6 +243,11 @@ impl KeyedInbox {
         Some((receiver, ReceiverSignals { started, ended }))
     }
 
+    /// Whether the present receiver of a key was told that no message follows.
+    pub(crate) fn has_told_to_end(&self, key: &MessageKey) -> bool {
+        self.lock().queues.get(key).is_some_and(|queue| queue.until_ended.is_none())
+    }
+
     /// The receiver of a key is gone. Calls that wait make the key due again, unless this receiver ended by itself
     /// without taking any: the next one would do the same, so the callers get the reason.
     pub(crate) fn finish(&self, key: MessageKey, end: &ReceiverEnd) {

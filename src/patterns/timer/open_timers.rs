@@ -1,5 +1,6 @@
 //! The timers that roles have open on this node.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
@@ -16,6 +17,8 @@ type OwedSlots = [Option<WallTime>; 2];
 pub(crate) struct OpenTimers {
     /// By role and name.
     pub(crate) owed: Mutex<SortedMap<(String, String), OwedSlots>>,
+    /// The timers whose last tick was dropped before it was done.
+    pub(crate) abandoned: Mutex<BTreeSet<(String, String)>>,
     pub(crate) ticks: AtomicU64,
     pub(crate) missed: AtomicU64,
 }
@@ -34,11 +37,21 @@ impl OpenTimers {
     }
 
     pub(crate) fn close(&self, role: &str, name: &str) {
+        self.set_abandoned(role, name, false);
         self.owed.lock().ignore_poison().remove(&(role.to_owned(), name.to_owned()));
     }
 
     pub(crate) fn set_owed_slots(&self, role: &str, name: &str, slots: [Option<WallTime>; 2]) {
         self.owed.lock().ignore_poison().insert((role.to_owned(), name.to_owned()), slots);
+    }
+
+    pub(crate) fn set_abandoned(&self, role: &str, name: &str, is_abandoned: bool) {
+        let mut abandoned = self.abandoned.lock().ignore_poison();
+        if is_abandoned {
+            abandoned.insert((role.to_owned(), name.to_owned()));
+        } else if !abandoned.is_empty() {
+            abandoned.remove(&(role.to_owned(), name.to_owned()));
+        }
     }
 
     /// Counts a finished tick, and the slots that it skipped.

@@ -248,7 +248,9 @@ impl Tick<'_> {
 
 impl Drop for Tick<'_> {
     fn drop(&mut self) {
-        if self.ticks.progress.finished < Some(self.slot) {
+        let is_abandoned = self.ticks.progress.finished < Some(self.slot);
+        OpenTimers::of(self.ticks.node()).set_abandoned(&self.ticks.key.role, &self.ticks.key.name, is_abandoned);
+        if is_abandoned {
             self.ticks.retry_at = self.ticks.node().context.now().instant + TICK_RETRY_PAUSE;
         }
     }

@@ -34,15 +34,22 @@ const POLL_INTERVAL: Duration = Duration::from_millis(13);
 ///
 /// It fails with [`StateError::Broken`] if instances are missing, except those that their partition policy holds back.
 /// It also does if a role, server, handler, entity or job has ever panicked. It does not see tasks of `tokio::spawn`.
-/// Add [`strict`](Self::strict) to fail for every other broken part too.
+/// Add [`pedantic`](Self::pedantic) to fail for every other broken part too.
 #[derive(Debug)]
 #[must_use = "it does nothing until it is awaited"]
 pub struct Convergence {
     nodes: Vec<Cluster>,
     health: Health,
     limit: WaitLimit,
-    is_strict: bool,
+    strictness: Strictness,
     waits_for_jobs: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum Strictness {
+    Plain,
+    Strict,
+    Pedantic,
 }
 
 /// Waits for the converged state of these nodes: [real ones](super::LoopbackCluster), or one side of a simulated split.
@@ -69,7 +76,13 @@ impl TestCluster {
 
 impl Convergence {
     fn new(nodes: Vec<Cluster>, health: Health) -> Self {
-        Self { nodes, health, limit: WaitLimit::extensible(DEFAULT_TIMEOUT), is_strict: false, waits_for_jobs: false }
+        Self {
+            nodes,
+            health,
+            limit: WaitLimit::extensible(DEFAULT_TIMEOUT),
+            strictness: Strictness::Plain,
+            waits_for_jobs: false,
+        }
     }
 
     /// Also fails for these, which are otherwise only printed to stderr:
@@ -82,7 +95,21 @@ impl Convergence {
     /// With [`declarative_roles`](crate::role#deployments), it also waits until the specs that no member declares are
     /// rolled back or removed.
     pub fn strict(mut self) -> Self {
-        self.is_strict = true;
+        self.strictness = self.strictness.max(Strictness::Strict);
+        self
+    }
+
+    /// As [`strict`](Self::strict), and also fails for these, which `strict` only prints:
+    ///
+    /// - a job whose last attempt has failed, even if it will be retried;
+    /// - a timer whose last tick was dropped without `done`, or that is more than a period and 10 s behind;
+    /// - a table that two nodes have opened with different types;
+    /// - an entity that failed while it was stopping.
+    ///
+    /// It also fails for each error of the [doctor](Cluster::doctor), which takes about half a second for each node.
+    /// Later releases may add checks.
+    pub fn pedantic(mut self) -> Self {
+        self.strictness = Strictness::Pedantic;
         self
     }
 
@@ -102,7 +129,7 @@ impl Convergence {
     }
 
     /// Accepts the panics, errors and missing instances of the role, server, handler, entity type or queue with this
-    /// name.
+    /// name, and the differing types of such a table.
     #[doc(alias = "expect_failure")]
     pub fn allow_failure(mut self, name: impl Into<String>) -> Self {
         self.health.allowed.insert(name.into());
@@ -171,24 +198,30 @@ impl Convergence {
         if after[0].digest != before[0].digest || after[0].status != *status {
             return Err(self.unsettled(vec!["the nodes keep writing".to_owned()]));
         }
-        self.check_strictly()?;
+        self.check_application().await?;
         Ok(state)
     }
 
     #[expect(clippy::print_stderr, reason = "the output of the test")]
-    fn check_strictly(&self) -> Result<(), StateError> {
-        let problems = self.health.strict_problems(&self.nodes);
-        if self.is_strict && !problems.is_empty() {
-            return Err(StateError::Broken { problems });
+    async fn check_application(&self) -> Result<(), StateError> {
+        let mut problems = self.health.strict_problems(&self.nodes);
+        let (option, printed) = match self.strictness {
+            Strictness::Plain => ("strict", std::mem::take(&mut problems)),
+            Strictness::Strict => ("pedantic", self.health.pedantic_problems(&self.nodes)),
+            Strictness::Pedantic => {
+                problems.extend(self.health.pedantic_problems(&self.nodes));
+                problems.extend(self.health.doctor_errors(&self.nodes).await);
+                ("", Vec::new())
+            }
+        };
+        for problem in printed {
+            eprintln!("unisono: the cluster has converged, but `.{option}()` would fail: {}", Escaped(problem));
         }
-        for problem in problems {
-            eprintln!("unisono: the cluster has converged, but `.strict()` would fail: {}", Escaped(problem));
-        }
-        Ok(())
+        if problems.is_empty() { Ok(()) } else { Err(StateError::Broken { problems }) }
     }
 
     async fn pending_rollbacks(&self) -> Vec<String> {
-        if !self.is_strict {
+        if self.strictness == Strictness::Plain {
             return Vec::new();
         }
         for node in &self.nodes {

@@ -1,6 +1,6 @@
 //! What is wrong with the application on some nodes: tasks that have failed, and instances that are missing.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::cluster::Cluster;
@@ -8,10 +8,13 @@ use crate::cluster::messaging::{Failure, FailureLog};
 use crate::cluster::table::pending_effects_index::WorkKind;
 use crate::engine::{RoleStatus, Status};
 use crate::id::NodeId;
+use crate::operator::doctor::{Check, Severity, overdue_timer_finding};
 use crate::patterns::entity::saved::SavedTypes;
 use crate::patterns::job::HostedQueues;
+use crate::patterns::timer::OpenTimers;
 use crate::roles::{ClaimState, PartitionPolicy, QUEUE_PREFIX, ShardName};
 use crate::time::WallTime;
+use crate::util::sync::IgnorePoison as _;
 
 /// A role that has failed within this time may only be between two failures.
 const PROBATION: Duration = Duration::from_secs(10);
@@ -70,6 +73,56 @@ impl Health {
         problems.into_iter().collect()
     }
 
+    /// What a strict check prints, and a pedantic one fails for.
+    pub(super) fn pedantic_problems(&self, nodes: &[Cluster]) -> Vec<String> {
+        let mut problems = BTreeSet::new();
+        let mut add = |name: &str, problem: String| {
+            if !self.is_allowed(name) {
+                problems.insert(problem);
+            }
+        };
+        for (node, log) in &self.logs {
+            for (name, why) in log.failed_entity_cleanups() {
+                add(&name, format!("entity {name:?} on {node}: it failed while it was stopping: {why}"));
+            }
+        }
+        let mut first_schemas = BTreeMap::new();
+        for node in nodes {
+            for queue in HostedQueues::of(&node.node).all() {
+                if let Some(why) = queue.describe_failing_job() {
+                    add(queue.name(), format!("queue {:?}: {why}", queue.name()));
+                }
+            }
+            for (role, timer, why) in stuck_timers(node) {
+                add(&role, format!("role {role:?} on {}: its timer {timer:?} {why}", node.node()));
+            }
+            for (table, schema) in node.node.context.store.declared_schemas() {
+                let (first, expected) = first_schemas.entry(table.clone()).or_insert((node.node(), schema.clone()));
+                if *expected != schema {
+                    add(&table, format!("table {table:?} is {expected} on {first}, but {schema} on {}", node.node()));
+                }
+            }
+        }
+        problems.into_iter().collect()
+    }
+
+    /// The doctor's errors, except those that the other checks judge with what the test has allowed.
+    pub(super) async fn doctor_errors(&self, nodes: &[Cluster]) -> Vec<String> {
+        let may_be_unplaced = !self.allowed.is_empty() || !self.allowed_shortfalls.is_empty();
+        let mut errors = Vec::new();
+        for node in nodes {
+            // A node that is gone fails another check.
+            for finding in node.doctor().await.unwrap_or_default() {
+                let is_judged =
+                    finding.check == Check::SchemaDiffers || (finding.check == Check::RoleUnplaced && may_be_unplaced);
+                if finding.severity == Severity::Error && !is_judged {
+                    errors.push(format!("the doctor on {}: {finding}", node.node()));
+                }
+            }
+        }
+        errors
+    }
+
     pub(super) fn panics(&self) -> Vec<String> {
         self.failures(|failure| failure.is_panic)
     }
@@ -105,6 +158,22 @@ impl Health {
     }
 }
 
+/// The role and the name of each timer whose tick is not finished, and how that shows.
+fn stuck_timers(node: &Cluster) -> Vec<(String, String, &'static str)> {
+    let timers = OpenTimers::of(&node.node);
+    let abandoned = timers.abandoned.lock().ignore_poison().clone();
+    let mut stuck = Vec::new();
+    for (timer, owed) in timers.owed.lock().ignore_poison().iter() {
+        let (role, name) = timer.clone();
+        if abandoned.contains(timer) {
+            stuck.push((role, name, "has a tick that was dropped without `done`"));
+        } else if overdue_timer_finding(timer, *owed, node.now()).is_some() {
+            stuck.push((role, name, "is more than a period behind schedule"));
+        }
+    }
+    stuck
+}
+
 /// The name of a role, or of the entity type or queue of a shard.
 fn name_in_tests(role: &str) -> &str {
     let entity = ShardName::parse(role).map_or(role, |shard| shard.entity);
@@ -123,8 +192,9 @@ fn socket_hint(why: &str) -> &'static str {
 /// The queues with jobs that are due or running, and the entity types that are yet to enqueue some.
 pub(super) fn unfinished_jobs(node: &Cluster) -> Vec<String> {
     let mut lags = Vec::new();
-    for queue in HostedQueues::of(&node.node).all().iter().filter(|queue| queue.has_work(node.now())) {
-        lags.push(format!("the queue {:?} has jobs that are due or running", queue.name()));
+    for queue in HostedQueues::of(&node.node).all() {
+        let describe = |why| format!("the queue {:?} has jobs that are due or running: {why}", queue.name());
+        lags.extend(queue.describe_unfinished_job(node).map(describe));
     }
     for saved in SavedTypes::of(&node.node).all() {
         let next = saved.states.with_pending_effects(|pending_effects| {
