@@ -11,6 +11,7 @@ x-node: &node
     UNISONO_FOUNDING_MIN_NODES: "2"
     UNISONO_STORAGE_DATA_DIR: /data
     UNISONO_KEYS: ${UNISONO_KEYS:?set it in .env}
+    UNISONO_KEY_MODE: require
     UNISONO_TOKEN: ${UNISONO_TOKEN:?set it in .env}
   restart: unless-stopped
   stop_grace_period: 30s

@@ -78,16 +78,24 @@ fn the_unit_is_valid_and_runs_a_cluster() {
         assert!(!remarks.contains("lot.service"), "{remarks}");
         let mut services = Vec::new();
         for (host, name) in (1..=3).zip(NODES) {
-            let unit = UNIT.replace("%S", "%d/%H").replace("%H", name).replace("%d", files.to_str().unwrap());
+            let unit = UNIT.replace("%S", "/run/credentials/%n/%H").replace("%H", name);
+            let unit = unit.replace("/run/credentials/%n", files.to_str().unwrap());
+            assert!(!unit.contains('%'), "systemd 247 may not know a specifier of {unit}");
             let values = |key: &'static str| unit.lines().filter_map(move |line| line.strip_prefix(key));
             let arguments = values("ExecStart=").next().unwrap().strip_prefix(program).unwrap();
             let mut service = node(&lab, host, arguments.trim());
             service.envs(values("Environment=").filter_map(|it| it.split_once('='))).env("UNISONO_TOKEN", TOKEN);
+            let mut keyless = node(&lab, host, arguments.trim());
+            keyless.envs(values("Environment=").filter_map(|it| it.split_once('='))).env_remove("UNISONO_KEY_FILE");
+            assert!(output_of(keyless.stderr(Stdio::piped()), 1).await.contains("`require`"));
+            // A dump of an earlier run lies in the data directory.
+            fs::create_dir_all(files.join(name).join("parking-lot")).unwrap();
+            fs::write(files.join(name).join("parking-lot/unisono-old-0.story"), "").unwrap();
             services.push(service);
         }
         operate(&lab, "10.20.0.0/24", services).await
     });
-    assert!(files.join("anna/parking-lot").is_dir());
+    assert!(fs::read_dir(files.join("anna/parking-lot")).unwrap().count() > 1);
 }
 
 #[test]
