@@ -8,9 +8,9 @@
 //! ```
 //!
 //! sysinfo does not read CPU quotas, and reads only some memory limits. Version 2 is read as the kernel documents it
-//! (`admin-guide/cgroup-v2`). Of version 1, memory is read, and CPU if `cpu` and `cpuacct` are mounted together, as
-//! they usually are. A file that cannot be read sets no limit. Limits are read again each time, since they can change
-//! while a process runs.
+//! (`admin-guide/cgroup-v2`). Of version 1, memory is read, and CPU if the process has the same path in `cpu` and
+//! `cpuacct`. A file that cannot be read sets no limit. Limits are read again each time, since they can change while a
+//! process runs.
 
 use std::fs;
 use std::path::{Component, Path, PathBuf};
@@ -28,6 +28,8 @@ pub(super) struct Cgroups {
 #[derive(Clone, Debug)]
 struct Cgroup {
     directory: PathBuf,
+    /// Where its CPU time is. Version 1 may mount that apart from the quota.
+    accounting: PathBuf,
     version: CgroupVersion,
     /// When the CPU time was last read, and how much had been used.
     used: Option<(Instant, Duration)>,
@@ -57,9 +59,12 @@ impl Cgroups {
         let mut found = Self::default();
         let read = |path: &str| fs::read_to_string(root.join(path)).unwrap_or_default();
         let mounts = read("proc/self/mountinfo");
-        for line in read("proc/self/cgroup").lines() {
-            let mut fields = line.splitn(3, ':').skip(1);
-            let (Some(controllers), Some(path)) = (fields.next(), fields.next()) else { continue };
+        let memberships = read("proc/self/cgroup");
+        let memberships = memberships.lines().filter_map(|line| line.split_once(':')?.1.split_once(':'));
+        for (controllers, path) in memberships.clone() {
+            // The time of another cgroup would say nothing about this quota.
+            let is_accounted_here =
+                memberships.clone().any(|(other, at)| at == path && other.split(',').any(|it| it == "cpuacct"));
             let groups = |version, controllers: &[&str]| {
                 let mount = mounts.lines().find_map(|line| parse_mountinfo_line(line, version, controllers));
                 mount.map_or_else(Vec::new, |(top, point)| cgroup_ancestors(root, top, point, path, version))
@@ -72,8 +77,10 @@ impl Cgroups {
                     found.memory.extend(groups);
                 }
                 some if some.contains(&"memory") => found.memory.extend(groups(CgroupVersion::One, &["memory"])),
-                some if some.contains(&"cpu") && some.contains(&"cpuacct") => {
-                    found.cpu.extend(groups(CgroupVersion::One, &["cpu", "cpuacct"]));
+                some if some.contains(&"cpu") && is_accounted_here => {
+                    let pairs =
+                        groups(CgroupVersion::One, &["cpu"]).into_iter().zip(groups(CgroupVersion::One, &["cpuacct"]));
+                    found.cpu.extend(pairs.map(|(quota, time)| Cgroup { accounting: time.directory, ..quota }));
                 }
                 _ => {}
             }
@@ -142,7 +149,10 @@ impl Cgroup {
     fn cpu_time_used(&self) -> Option<Duration> {
         match self.version {
             CgroupVersion::Two => self.read_stat_field("cpu.stat", "usage_usec").map(Duration::from_micros),
-            CgroupVersion::One => self.read_number("cpuacct.usage").map(Duration::from_nanos),
+            CgroupVersion::One => {
+                let nanos = fs::read_to_string(self.accounting.join("cpuacct.usage")).ok()?;
+                nanos.trim().parse().ok().map(Duration::from_nanos)
+            }
         }
     }
 
@@ -154,6 +164,8 @@ impl Cgroup {
         };
         // Above `memory.high`, which only version 2 has, the kernel slows the process down until it is of no use.
         let limits = [limit, "memory.high"].into_iter().filter_map(|file| self.read_number(file));
+        // In version 1, this shows the limit of a parent that a container cannot see.
+        let limits = limits.chain(self.read_stat_field("memory.stat", "hierarchical_memory_limit"));
         let limit = limits.min().filter(|limit| *limit < CGROUP_NO_MEMORY_LIMIT_BYTES)?;
         let cached = self.read_stat_field("memory.stat", cached).unwrap_or_default();
         Some((self.read_number(used)?.saturating_sub(cached), limit))
@@ -200,7 +212,8 @@ fn cgroup_ancestors(root: &Path, top: &str, point: &str, path: &str, version: Cg
     let within = |path: &'_ Path| path.components().all(|part| matches!(part, Component::Normal(_)));
     let below = Path::new(path).strip_prefix(top).ok().filter(|below| within(below)).unwrap_or(Path::new(""));
     let point = root.join(point.trim_start_matches('/'));
-    let group = |below: &Path| Cgroup { directory: point.join(below), version, used: None };
+    let group =
+        |below: &Path| Cgroup { directory: point.join(below), accounting: point.join(below), version, used: None };
     // The last of the ancestors is the empty path.
     below.ancestors().take(MAX_CGROUP_DEPTH).map(group).collect()
 }
@@ -348,6 +361,38 @@ pub(super) mod tests {
         assert_eq!(cgroups.cpu_percent(at_second(8)), None, "no quota any more");
         files.write("sys/fs/cgroup/memory/larry/memory.limit_in_bytes", "9223372036854771712\n");
         assert_eq!(cgroups.memory_percent(), None, "no limit any more");
+    }
+
+    /// As on Fargate.
+    #[test]
+    fn the_limit_of_a_hidden_parent_binds() {
+        let files = FakeRootDir::new("parent");
+        files.write("proc/self/cgroup", "4:memory:/ecs/task/app\n");
+        files.write("proc/self/mountinfo", "40 30 0:30 /ecs/task/app /memory ro - cgroup cgroup rw,memory\n");
+        files.write("memory/memory.stat", "hierarchical_memory_limit 1000\ntotal_inactive_file 30\n");
+        files.write("memory/memory.limit_in_bytes", "9223372036854771712\n");
+        files.write("memory/memory.usage_in_bytes", "980\n");
+        let cgroups = Cgroups::find(files.root());
+        assert!(is_close(cgroups.memory_percent(), 95.0), "{:?}", cgroups.memory_percent());
+        assert_eq!(cgroups.free_memory_bytes(), Some(50));
+    }
+
+    #[test]
+    fn the_quota_and_the_time_may_be_mounted_apart() {
+        let files = FakeRootDir::new("apart");
+        let mounts =
+            "40 30 0:30 / /cpuacct rw - cgroup cgroup rw,cpuacct\n41 30 0:31 / /cpu rw - cgroup cgroup rw,cpu\n";
+        files.write("proc/self/mountinfo", mounts);
+        files.write_files("cpu/app", &[("cpu.cfs_quota_us", "50000\n"), ("cpu.cfs_period_us", "100000\n")]);
+        for (accounted_at, expected) in [("/app", Some(100.0)), ("/", None)] {
+            files.write("proc/self/cgroup", &format!("3:cpuacct:{accounted_at}\n2:cpu:/app\n"));
+            let mut cgroups = Cgroups::find(files.root());
+            let readings = [0, 4].map(|second| {
+                files.write(&format!("cpuacct{accounted_at}/cpuacct.usage"), &(second * 500_000_000).to_string());
+                cgroups.cpu_percent(at_second(second))
+            });
+            assert_eq!(readings, [None, expected]);
+        }
     }
 
     #[test]

@@ -43,15 +43,8 @@ impl HostUsageSampler {
         if self.system.cpus().is_empty() {
             return self.cpu_time.percent(now, Path::new("/"), &self.cgroups).unwrap_or_default();
         }
-        let number = |name: &str| name.strip_prefix("cpu").and_then(|number| number.parse::<usize>().ok());
-        let counts = |name: &str| match (&self.cores, number(name)) {
-            (Some(cores), Some(number)) => cores.contains(&number),
-            _ => true,
-        };
-        let cores = self.system.cpus().iter().filter(|core| counts(core.name()));
-        let (sum, count) =
-            cores.fold((0.0, 0_u32), |(sum, count), core| (sum + f64::from(core.cpu_usage()), count + 1));
-        sum / f64::from(count.max(1))
+        let cores: Vec<_> = self.system.cpus().iter().map(|core| (core.name(), core.cpu_usage())).collect();
+        mean_usage(&cores, self.cores.as_ref())
     }
 
     fn memory_percent(&self) -> f64 {
@@ -76,6 +69,19 @@ impl CpuAndMemoryUsageSource for HostUsageSampler {
         let most = |host: f64, limited: Option<f64>| host.max(limited.unwrap_or_default()).clamp(0.0, 100.0);
         Some((most(of_host, of_quota), most(self.memory_percent(), self.cgroups.memory_percent())))
     }
+}
+
+/// The mean usage of the allowed ones among the cores that `/proc/stat` shows.
+fn mean_usage(cores: &[(&str, f32)], allowed: Option<&BTreeSet<usize>>) -> f64 {
+    let mean = |allowed: Option<&BTreeSet<usize>>| {
+        let number = |name: &str| name.strip_prefix("cpu")?.parse::<usize>().ok();
+        let counts = |name| allowed.zip(number(name)).is_none_or(|(allowed, number)| allowed.contains(&number));
+        let usages = cores.iter().filter(|(name, _)| counts(name)).map(|(_, usage)| f64::from(*usage));
+        let (sum, count) = usages.fold((0.0, 0_u32), |(sum, count), usage| (sum + usage, count + 1));
+        (count > 0).then(|| sum / f64::from(count))
+    };
+    // lxcfs shows only a container's cores, and numbers them from 0. The allowed ones keep the numbers of the host.
+    mean(allowed.filter(|allowed| allowed.len() < cores.len())).or_else(|| mean(None)).unwrap_or_default()
 }
 
 /// The cores that this process may run on. A cpuset or an affinity can restrict them; the usage of the other cores does
@@ -109,6 +115,15 @@ mod tests {
         assert_eq!(allowed_cores(files.root()).map(|cores| cores.len()), Some(MAX_CPU_CORES + 1));
         files.write("proc/self/status", "Cpus_allowed_list:\tall\n");
         assert_eq!(allowed_cores(files.root()), None);
+    }
+
+    #[test]
+    fn renumbered_cores_all_count() {
+        let usage = |allowed: &[usize]| {
+            mean_usage(&[("cpu0", 100.0), ("cpu1", 80.0)], Some(&allowed.iter().copied().collect()))
+        };
+        assert_eq!([usage(&[4, 5]), usage(&[1, 5]), usage(&[5]), usage(&[0, 1])], [90.0; 4]);
+        assert_eq!(usage(&[1]), 80.0);
     }
 
     #[test]
