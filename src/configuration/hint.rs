@@ -9,20 +9,26 @@ pub(super) fn toml_error_hint(key: &str, message: &str) -> String {
     if let Some((_, names)) = message.split_once("unknown field `") {
         // The message names the unknown field first, then the known ones.
         let mut names = names.split('`').step_by(2);
-        let is_top_level = message.contains("`cluster`");
+        let unknown = names.next();
+        let mut known: Vec<_> = names.collect();
+        let is_top_level = known.contains(&"cluster");
         if is_top_level && ["data_dir", "adopt_stale", "detach", "commit_interval"].contains(&key) {
             return "\nmove this key into the `[storage]` table".to_owned();
         }
-        let unknown = names.next();
-        let mut known: Vec<_> = names.collect();
         // The parser knows only the keys of `Config`.
         let settings = serde_json::to_value(Settings::default()).unwrap_or_default();
-        known.extend(settings.as_object().filter(|_| is_top_level).into_iter().flatten().map(|(key, _)| key.as_str()));
+        let mut top_level_keys = settings.as_object().into_iter().flatten().map(|(key, _)| key.as_str());
+        if is_top_level {
+            known.extend(top_level_keys);
+        } else if let Some(setting) = top_level_keys.find(|setting| Some(*setting) == unknown) {
+            return format!("\n`{setting}` is a top-level key; move it up, above the first table");
+        }
         let meant = unknown.and_then(|unknown| closest_name(unknown, known));
         return meant.map_or_else(String::new, |meant| format!("\ndid you mean `{meant}`?"));
     }
     match key {
         "roles" if message.contains("expected a sequence") => "\nwrite `[[roles]]` above each role",
+        "discovery" if message.contains("expected a sequence") => "\nwrite `[[discovery]]` above each strategy",
         "partition" if message.contains("variant") => "\nvalid values are \"overlap\", \"majority\" and { quorum = 3 }",
         _ if is_quoted_scalar(message) => "\nwrite the value without quotes",
         _ => "",

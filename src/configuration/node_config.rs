@@ -20,7 +20,7 @@ use super::security::SecurityConfig;
 use super::timing::TimingConfig;
 use crate::discovery::{LocalAddress, Lookup, Nets, StaticList, Strategy};
 use crate::encryption::KeySet;
-use crate::engine::Timing;
+use crate::engine::{Event, Timing};
 use crate::id::NodeId;
 use crate::recording::RecorderConfig;
 use crate::roles::{Balance, RoleSpec};
@@ -182,6 +182,14 @@ impl Preset {
 }
 
 impl Config {
+    /// A warning for each setting that is unset while a label has its name.
+    pub(crate) fn misplaced_settings(&self) -> Vec<Event> {
+        let unset = Self::default();
+        let settings = [("cluster", self.cluster == unset.cluster), ("net", self.net == unset.net)];
+        let misplaced = settings.into_iter().filter(|(name, is_unset)| *is_unset && self.labels.contains_key(*name));
+        misplaced.map(|(name, _)| Event::SettingAsLabel { setting: name.to_owned() }).collect()
+    }
+
     /// Maximum length of a cluster name, in bytes.
     pub const MAX_CLUSTER_NAME: usize = error::MAX_CLUSTER_NAME_BYTES;
     /// The default of [`Config::port`].

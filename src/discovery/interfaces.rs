@@ -2,6 +2,7 @@
 
 mod routes;
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
@@ -142,8 +143,30 @@ pub struct NoInterface {
     pub(crate) may_be_behind_nat: bool,
 }
 
+impl NoInterface {
+    /// The name that was asked for, if no subnet would help.
+    fn unknown_interface(&self) -> Option<&str> {
+        self.name.as_deref().filter(|name| self.found.iter().all(|(found, _)| found != name))
+    }
+
+    /// The setting that is wrong.
+    pub(crate) fn field(&self) -> &'static str {
+        if self.unknown_interface().is_some() { "bind" } else { "net" }
+    }
+}
+
 impl fmt::Display for NoInterface {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(name) = self.unknown_interface() {
+            let names: BTreeSet<_> = self.found.iter().map(|(name, _)| name.as_str()).collect();
+            return write!(
+                f,
+                "no network interface named {} on this host has an address; set `bind` to an IP address, not a host \
+                 name, or to one of these interfaces: {}",
+                Escaped(name),
+                Escaped(Vec::from_iter(names).join(", "))
+            );
+        }
         match &self.name {
             None => write!(f, "no network interface on this host has an address in {}", self.nets)?,
             Some(name) => {

@@ -41,7 +41,7 @@ use crate::recording::EventLogBuffer;
 use crate::util::deferred_log;
 use crate::util::log::log;
 use crate::util::log_scope::LogScope;
-use crate::util::text::Escaped;
+use crate::util::text::{Escaped, log_excerpt};
 
 /// Minimum time between two reports of dropped casts.
 const DROPPED_CASTS_REPORT_INTERVAL: Duration = Duration::from_secs(1);
@@ -287,7 +287,7 @@ fn log_event(log: &LogScope, address: Option<SocketAddr>, story: &EventLogBuffer
                 cause = down_cause(event),
                 differences = spec_differences(event),
                 "{}",
-                Escaped(&line)
+                Escaped(log_excerpt(&line))
             )
         };
     }

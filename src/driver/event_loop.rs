@@ -65,7 +65,8 @@ pub(super) struct EventLoop<M> {
     /// Strategies, the acceptor and the watcher of the host's addresses.
     pub(super) tasks: JoinSet<()>,
     pub(super) address: AddressChangeListeners,
-    pub(super) has_reported_loopback: bool,
+    /// Whether this node has warned that it cannot reach what discovery finds.
+    pub(super) has_reported_unreachable: bool,
 }
 
 /// Everything that must be updated when the node moves to another address.
@@ -87,12 +88,25 @@ impl<M: StateMachine> EventLoop<M> {
     }
 
     pub(super) fn on_discovered(&mut self, address: SocketAddr) {
-        let leaves_loopback = self.address.own.ip().is_loopback() && !address.ip().is_loopback();
-        if leaves_loopback && !self.has_reported_loopback && !is_address_of_this_host(address.ip()) {
-            self.has_reported_loopback = true;
-            self.channels.emit_event(Event::LoopbackOnly { peer: address });
+        if !self.has_reported_unreachable
+            && let Some(warning) = self.warning_if_unreachable(address)
+            && !is_address_of_this_host(address.ip())
+        {
+            self.has_reported_unreachable = true;
+            self.channels.emit_event(warning);
         }
         self.on_input(Input::Discovered { address });
+    }
+
+    fn warning_if_unreachable(&self, peer: SocketAddr) -> Option<Event> {
+        let own = self.address.own;
+        if own.ip().is_loopback() && !peer.ip().is_loopback() {
+            return Some(Event::LoopbackOnly { peer });
+        }
+        // A name with both kinds of records is no problem.
+        let is_reachable = |address: &SocketAddr| address.ip().to_canonical().is_ipv4() == own.is_ipv4();
+        let has_found_any = || self.discovery.statuses().iter().flat_map(|status| &status.found).any(is_reachable);
+        (!is_reachable(&peer) && !has_found_any()).then_some(Event::OtherIpVersion { own, peer })
     }
 
     pub(super) fn on_request(&mut self, request: QueuedEngineRequest) {

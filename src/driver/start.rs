@@ -84,7 +84,7 @@ impl BoundSockets {
             broadcast_task: search.broadcast_task,
             tasks,
             address,
-            has_reported_loopback: false,
+            has_reported_unreachable: false,
         };
         let sources = InputSources {
             woken: WokenSources::new(&*run.store),

@@ -55,6 +55,8 @@
 //! | Discovery did not respond at startup, so this node may have missed a running cluster (`Unconfirmed`). | Fix the discovery lookup. Stop no other node until this node's `/ready` returns 200. | `unconfirmed` |
 //! | Discovery found no node (`FoundedAfterEmptyLookup`). | Unless this is the first node, correct the DNS name or selector. Test it with `unisono discover --config FILE`. | `empty_lookup` |
 //! | The node listens on loopback, but its peers do not (`LoopbackOnly`). | Set `net` to the peers' subnet. | `subnet` |
+//! | Discovery finds only addresses of the other IP version (`OtherIpVersion`). | Set `net` to a subnet of that version alone. | `unreachable` |
+//! | `cluster` or `net` has become a label (`SettingAsLabel`). | Move its line above `[labels]`. | `config` |
 //! | Two processes share a node name (`NameTaken`). | Give each a unique `node` setting. | `duplicate_name` |
 //! | A process uses a different cluster key (`NotAuthentic`, `KeyRefused`). | If it belongs to this cluster, give it this cluster's key. | `other_key` |
 //! | The cluster key file is invalid (`KeyFileIgnored`). | Fix it before the next restart. | `key_file` |

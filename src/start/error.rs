@@ -62,7 +62,7 @@ impl From<BindError> for StartError {
 /// The field that caused an error of the driver, which does not know the names of the fields.
 fn config_field_for_bind_error(error: &BindError) -> &'static str {
     match error {
-        BindError::NoInterface(_) => "net",
+        BindError::NoInterface(why) => why.field(),
         BindError::NoFreePort { .. } => "port",
         BindError::Occupied { .. } | BindError::ClusterPort { .. } => "own_port",
         BindError::AdvertiseOutside { .. }

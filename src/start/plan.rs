@@ -26,7 +26,7 @@ use crate::cluster::table::TableContext;
 use crate::configuration::{Config, MonitorConfig, Settings, ValidatedConfig};
 use crate::driver::{BindConfig, Clock, Driver, RoleRunner, WatchSender};
 use crate::encryption::KeySet;
-use crate::engine::{EngineConfig, EngineSettings, LookupProgress};
+use crate::engine::{EngineConfig, EngineSettings, Event, LookupProgress};
 use crate::id::NodeId;
 use crate::membership::Identity;
 use crate::recording::{RecorderConfig, RecordingWriter, file};
@@ -62,6 +62,7 @@ pub(crate) struct ClusterHandleParts {
     has_data_dir: bool,
     pub(crate) keys: watch::Sender<KeySet>,
     key_file: Option<PathBuf>,
+    warnings: Vec<Event>,
     recorder: RecorderConfig,
     pub(crate) recording_writer: Option<Arc<RecordingWriter>>,
     cluster_sender: WatchSender<Option<Cluster>>,
@@ -128,6 +129,7 @@ impl NodeStartupPlan {
                 has_data_dir,
                 keys,
                 key_file,
+                warnings: config.misplaced_settings(),
                 recorder: config.recorder.clone(),
                 recording_writer: None,
                 cluster_sender: made,
@@ -191,6 +193,7 @@ impl ClusterHandleParts {
             recording_writer: self.recording_writer,
         };
         let cluster = Cluster::new_owning_handle(Arc::new(Node::new(parts, driver)));
+        self.warnings.into_iter().for_each(|warning| cluster.node.emit_event(warning));
         crate::patterns::topic::install_topic_hub(&cluster);
         for hook in &self.on_start {
             hook(&cluster, self.has_data_dir);

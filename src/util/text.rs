@@ -96,6 +96,11 @@ pub(crate) fn strip_quotes(text: &str) -> &str {
     within('"').or_else(|| within('\'')).unwrap_or(text)
 }
 
+/// A line of the log, or an application's error within one, shortened to 4 KiB. Its end, often a remedy, stays.
+pub(crate) fn log_excerpt(text: &str) -> String {
+    elide_middle(text, 4 << 10)
+}
+
 /// A value for a message, with at most [`MAX_EXCERPT_BYTES`].
 pub(crate) fn excerpt(value: &(impl ToString + ?Sized)) -> String {
     elide_middle(&value.to_string(), MAX_EXCERPT_BYTES)

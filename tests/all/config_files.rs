@@ -331,3 +331,40 @@ fn a_wrong_setting_of_storage_is_named() {
         assert!(error.field() == "storage.data_dir" && error.to_string().contains(text), "{error}");
     }
 }
+
+#[test]
+fn a_misplaced_key_or_table_gets_a_hint() {
+    let tables =
+        ["[timing]", "[founding]", "[storage]", "[security]", "[[roles]]\nname = 'a'", "[[discovery]]\nkind = 'local'"];
+    for (table, key) in tables.into_iter().flat_map(|table| [(table, "cluster"), (table, "net")]) {
+        let error = Settings::from_toml_str(&format!("{table}\n{key} = 'a'")).unwrap_err().to_string();
+        assert!(error.contains(&format!("`{key}` is a top-level key; move it up")), "{error}");
+    }
+    let error = Settings::from_toml_str("[discovery]\nkind = 'local'").unwrap_err().to_string();
+    assert!(error.contains("write `[[discovery]]`"), "{error}");
+}
+
+#[test]
+fn a_setting_below_the_labels_is_reported_while_it_is_unset() {
+    for (above, expected) in [("", &["cluster", "net"][..]), ("cluster = 'a'\nnet = '10.0.0.0/8'", &[])] {
+        unisono::testkit::TestCluster::run(1, |cluster| async move {
+            let settings = Settings::from_toml_str(&format!("{above}\n[labels]\ncluster = 'b'\nnet = 'c'")).unwrap();
+            let node = cluster.start("a", move |builder| builder.settings(settings.clone())).await.unwrap();
+            let mut findings = node.doctor().await.unwrap();
+            findings.retain(|finding| finding.check == unisono::doctor::Check::Config);
+            assert_eq!(findings.len(), expected.len(), "{findings:?}");
+            for (finding, setting) in findings.iter().zip(expected) {
+                let problem = format!("the setting `{setting}` is unset");
+                assert!(finding.problem.contains(&problem) && node.story().to_string().contains(&problem));
+                assert_eq!(finding.severity, unisono::doctor::Severity::Note);
+            }
+        });
+    }
+}
+
+#[tokio::test]
+async fn a_host_name_in_bind_is_blamed_on_bind() {
+    let error = unisono::Cluster::builder().port(0).bind("localhost").start().await.unwrap_err();
+    assert_eq!(error.field(), "bind");
+    assert!(error.to_string().contains("not a host name") && !error.to_string().contains("`net`"), "{error}");
+}

@@ -259,3 +259,20 @@ fn an_option_that_is_stored_as_none_has_one_warning_with_its_path() {
     let warnings: Vec<_> = log.lines().filter(|line| line.contains("changes in a serialization round trip")).collect();
     assert!(matches!(warnings[..], [one, other] if one.contains("`[].limit`") && other.contains("`[].note`")), "{log}");
 }
+
+#[test]
+fn a_huge_error_gives_a_short_line_that_keeps_its_remedy() {
+    let warnings = warnings_of(|| {
+        TestCluster::run(1, |cluster| async move {
+            let gate = async |context: unisono::RoleContext| {
+                context.stopped().await;
+                Err("x".repeat(1 << 20).into())
+            };
+            let set_up = move |builder: unisono::Builder| builder.role_kind("gate", gate).role(RoleSpec::new("gate"));
+            let node = cluster.start("larry", set_up).await.unwrap();
+            node.converged().await.unwrap();
+            node.leave().await.unwrap();
+        });
+    });
+    assert!(warnings.len() < 5_000 && warnings.contains("check the role's last writes"), "{}", warnings.len());
+}

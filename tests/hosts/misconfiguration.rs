@@ -17,6 +17,42 @@ fn a_node_on_loopback_names_net_if_its_peer_is_elsewhere() {
 }
 
 #[test]
+fn a_node_names_net_if_all_its_peers_have_the_other_ip_version() {
+    run_plain_and_keyed(async |hosts| {
+        let net = "0.0.0.0/0, ::/0";
+        hosts.start("bela", net, &[("UNISONO_PEERS", "10.77.0.1:4871,[fd00:77::1]:4871")])?;
+        hosts.stage.wait_settled("bela runs", TIMEOUT, &["bela"], 1).await?;
+        hosts.start("anna", net, &[("UNISONO_PEERS", "[fd00:77::2]:4871"), ("UNISONO_BROADCAST", "false")])?;
+        hosts.assert_warns("anna", "finds only IPv6 addresses, such as [fd00:77::2]:4871; set `net`").await?;
+        assert!(!hosts.logs.contains_text("bela", "finds only"));
+        Ok(())
+    });
+}
+
+#[test]
+fn discover_names_a_wrong_key_and_works_with_the_advertised_address_of_a_running_node() {
+    run_plain_and_keyed(async |hosts| {
+        let advertise = ("UNISONO_ADVERTISE", "10.77.0.2:4871");
+        hosts.start("anna", NET, &[])?;
+        hosts.start("bela", NET, &[advertise])?;
+        hosts.stage.wait_settled("they meet", TIMEOUT, &["anna", "bela"], 1).await?;
+        let discover = || unisono(&hosts.lab, 2, &format!("discover broadcast --for 1s --cluster parking --net {NET}"));
+        let key = hosts.key.iter().map(|key| ("UNISONO_KEYS", key));
+        let found = output_of(discover().envs(key).envs([advertise]), 0).await;
+        assert!(found.contains("10.77.0.1:4871") && found.contains("10.77.0.2:4871"), "{found}");
+        let other_key = unisono::security::Key::generate().unwrap().expose_base64();
+        let mut wrong = vec![output_of(discover().env("UNISONO_KEYS", other_key), 1).await];
+        if hosts.key.is_some() {
+            wrong.push(output_of(&mut discover(), 1).await);
+        }
+        for error in wrong {
+            assert!(error.contains("key") && !error.contains("search longer"), "{error}");
+        }
+        Ok(())
+    });
+}
+
+#[test]
 fn a_lone_node_returns_from_a_vpn_when_its_lease_is_back() {
     run_plain_and_keyed(async |hosts| {
         for change in ["link add vpn up type veth peer name far", "link set far up", "address add 10.99.0.2/24 dev vpn"]

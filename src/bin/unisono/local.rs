@@ -98,7 +98,9 @@ async fn run_discover(config: &Config, span: Duration, out: CliOutputPrinter) ->
     let results = strategies.iter().map(|it| json!({ "strategy": it.name, "found": it.found, "error": it.error }));
     out.print(&results.collect(), |results| TextTable::from_json_fields(["strategy", "found", "error"], results))?;
     let has_found = strategies.iter().any(|strategy| !strategy.found.is_empty());
-    if has_found { Ok(()) } else { Err("no address was found; check the settings, or search longer with --for".into()) }
+    let remedy = strategies.iter().find_map(|strategy| strategy.error.as_deref());
+    let remedy = remedy.unwrap_or("check the settings and the cluster key, or search longer with --for");
+    if has_found { Ok(()) } else { Err(format!("no address was found; {remedy}").into()) }
 }
 
 fn run_replay(file: &Path, steps: bool, out: CliOutputPrinter) -> CliResult {

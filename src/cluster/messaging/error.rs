@@ -82,10 +82,8 @@ pub enum MessageError {
         /// The receiver.
         to: String,
     },
-    /// The message is larger than a frame holds. Not begun.
-    #[error(
-        "the message has {bytes} bytes, which exceeds the limit of {limit}; send it in parts, or store it in a table"
-    )]
+    /// The message is larger than a frame holds, or an entity key is too long. Not begun.
+    #[error("{}", describe_too_large(*.bytes, *.limit))]
     TooLarge {
         /// Its size in bytes.
         bytes: usize,
@@ -296,4 +294,14 @@ fn describe_missing_instance(role: &str, after: Duration) -> String {
 
 pub(super) fn answer_not_understood(why: &str) -> MessageError {
     MessageError::Refused { why: format!("failed to deserialize the reply: {why}") }
+}
+
+/// Programs match on one variant for both, so only the limit tells a key from a message.
+fn describe_too_large(bytes: usize, limit: usize) -> String {
+    let (what, remedy) = if limit <= crate::store::MAX_KEY {
+        ("entity key", "use a shorter key, such as a hash")
+    } else {
+        ("message", "send it in parts, or store it in a table")
+    };
+    format!("the {what} has {bytes} bytes, which exceeds the limit of {limit}; {remedy}")
 }

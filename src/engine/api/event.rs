@@ -769,4 +769,18 @@ pub enum Event {
         /// The address that discovery has found.
         peer: SocketAddr,
     },
+    /// Discovery finds only addresses of the other IP version, which this node cannot reach. It reports only the first.
+    #[non_exhaustive]
+    OtherIpVersion {
+        /// The address at which this node listens.
+        own: SocketAddr,
+        /// The address that discovery has found.
+        peer: SocketAddr,
+    },
+    /// A label has the name of a setting that is unset. In TOML, every key below `[labels]` is a label.
+    #[non_exhaustive]
+    SettingAsLabel {
+        /// `cluster` or `net`.
+        setting: String,
+    },
 }

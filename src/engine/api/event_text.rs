@@ -575,6 +575,18 @@ impl Event {
                 EventDescription::new(WARN, format!("this node listens on loopback, so it cannot reach {peer}"))
                     .with_remedy(remedy)
             }
+            Self::OtherIpVersion { own, peer } => {
+                let (version, subnet) = if own.is_ipv4() { ("IPv6", "::/0") } else { ("IPv4", "0.0.0.0/0") };
+                let problem =
+                    format!("this node listens at {own}, but discovery finds only {version} addresses, such as {peer}");
+                EventDescription::new(WARN, problem)
+                    .with_remedy(format!("set `net` to an {version} subnet alone, such as \"{subnet}\""))
+            }
+            Self::SettingAsLabel { setting } => {
+                let problem = format!("this node has a label named `{setting}`, but the setting `{setting}` is unset");
+                EventDescription::new(WARN, problem)
+                    .with_remedy("if you meant the setting, move its line above `[labels]` and all other tables")
+            }
             Self::AddressLost { address } => {
                 let problem = format!("this host lost the address {address}, on which this node listens");
                 EventDescription::new(WARN, problem)

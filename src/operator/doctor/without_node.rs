@@ -10,7 +10,7 @@ use crate::configuration::{Config, ConfigError, Settings};
 use crate::discovery::StrategyStatus;
 use crate::driver::{self, BindError, Clock, Driver, DriverConfig};
 use crate::encryption::KeySet;
-use crate::engine::{Command, DoctorOnlyEngine, Engine, ProbeReport, Reply};
+use crate::engine::{Command, DoctorOnlyEngine, Engine, Event, ProbeReport, Reply};
 use crate::membership::Identity;
 use crate::operator::doctor;
 use crate::operator::doctor::running_node::send_doctor_beacons_during;
@@ -21,6 +21,14 @@ use crate::start::entropy;
 use crate::start::entropy::StartupRandomSeeds;
 use crate::start::host_name::default_node_name;
 use crate::store::{Store, StoreConfig};
+
+/// The port at which a probe listens, and which it advertises.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ProbePort {
+    Configured,
+    /// The node may run already, and have the configured one.
+    Free,
+}
 
 impl Config {
     /// Checks whether a node with these settings could start here and reach the others. Returns the problems, the most
@@ -47,7 +55,7 @@ impl Config {
     /// ```
     #[doc(alias = "preflight_check")]
     pub async fn doctor(&self) -> Vec<Finding> {
-        let (driver, own, keys, ambiguity) = match self.start_probe_only_node().await {
+        let (driver, own, keys, ambiguity) = match self.start_probe_only_node(ProbePort::Configured).await {
             Ok(started) => started,
             Err(error) => return vec![start_error_to_doctor_finding(&error)],
         };
@@ -69,36 +77,48 @@ impl Config {
         findings.extend(doctor::diagnose_discovery(&driver.discovery_tasks().statuses(), 1));
         findings.extend(doctor::diagnose_encryption(&keys, &[]));
         findings.extend(ambiguity);
+        findings.extend(self.misplaced_settings().iter().filter_map(doctor::problem_finding));
         doctor::sort_by_severity(findings)
     }
 
     /// Tries broadcast, as [`discover`](Self::discover) tries the other strategies. It returns the nodes of this
     /// cluster that answer a beacon, and joins none. It takes rounds of 4 s, until a node answers or `span` is over.
+    /// If nodes are there but hold other keys, the status has that as its error.
     ///
     /// # Errors
     ///
     /// [`StartError`], if a setting is wrong. Cancel safe.
     pub async fn discover_by_broadcast(&self, span: Duration) -> Result<StrategyStatus, StartError> {
-        // The node may run already, and have its port.
-        let config = Self { broadcast: true, own_port: None, peers: Vec::new(), discovery: Vec::new(), ..self.clone() };
-        let (driver, ..) = config.start_probe_only_node().await?;
+        let config = Self { broadcast: true, peers: Vec::new(), discovery: Vec::new(), ..self.clone() };
+        let (driver, ..) = config.start_probe_only_node(ProbePort::Free).await?;
         let began = tokio::time::Instant::now();
-        let mut found = Vec::new();
+        let (mut found, mut key_problem) = (Vec::new(), None);
         while let Some(probe_report) = examine(&driver, true).await {
             let answered = probe_report.paths.iter().filter(|(_, seen)| seen.replica.is_some() && !seen.is_alias);
             found.extend(answered.map(|(address, _)| *address));
+            let is_about_keys = |event: &&Event| matches!(event, Event::NotAuthentic { .. } | Event::KeyRefused { .. });
+            key_problem = probe_report.refusals.iter().find(is_about_keys).map(ToString::to_string);
             if !found.is_empty() || began.elapsed() >= span {
                 break;
             }
         }
         let status = driver.discovery_tasks().statuses().pop().unwrap_or_default();
-        Ok(StrategyStatus { name: "broadcast".to_owned(), found, ..status })
+        let error = status.error.clone().or(key_problem.filter(|_| found.is_empty()));
+        Ok(StrategyStatus { name: "broadcast".to_owned(), found, error, ..status })
     }
 
-    async fn start_probe_only_node(&self) -> Result<(Driver, DoctorLocalNode, KeySet, Option<Finding>), StartError> {
+    async fn start_probe_only_node(
+        &self,
+        port: ProbePort,
+    ) -> Result<(Driver, DoctorLocalNode, KeySet, Option<Finding>), StartError> {
         let settings = self.to_validated()?;
         let StartupRandomSeeds { replica, seed, hash_seed } = StartupRandomSeeds::new()?;
-        let bound = driver::bind_node_sockets(&settings.bind_config(self)).await?;
+        let mut bind = settings.bind_config(self);
+        if port == ProbePort::Free {
+            bind.port = (self.port == 0).then_some(0);
+            bind.advertise = bind.advertise.map(|(address, _)| (address, 0));
+        }
+        let bound = driver::bind_node_sockets(&bind).await?;
         let (strategies, address, clock) = (self.strategies()?, bound.advertised_address(), Clock::start());
         let own = DoctorLocalNode {
             cluster: self.cluster.clone(),

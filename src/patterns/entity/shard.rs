@@ -21,7 +21,7 @@ use crate::cluster::role::{RoleContext, RoleResult, format_error_chain};
 use crate::driver::panic_guard::catch_future_panic;
 use crate::roles::ShardName;
 use crate::util::log::log;
-use crate::util::text::Escaped;
+use crate::util::text::{Escaped, log_excerpt};
 
 /// The number of sweeps for idle entities within the idle time.
 const SWEEPS_PER_IDLE_TIME: u32 = 4;
@@ -203,6 +203,7 @@ impl RunningShard {
         let entity = self.spec.name.as_str();
         let role = self.context.role();
         self.context.cluster().node.router.failures.note_if_panic("entity", entity, why);
+        let why = log_excerpt(why);
         if self.hosted.failure_reports.is_due() {
             log!(warn, target: "unisono", role, "an entity of type {} failed: {}", Escaped(entity), Escaped(why));
         } else {

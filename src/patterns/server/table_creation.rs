@@ -40,7 +40,7 @@ use crate::engine::{Phase, Status};
 use crate::id::ReplicaId;
 use crate::store::TableCreationRecord;
 use crate::util::log::log;
-use crate::util::text::Escaped;
+use crate::util::text::{Escaped, log_excerpt};
 
 /// How often to check whether the initial rows have arrived, which were written before the creation record. Deltas
 /// arrive in any order, so the rest arrives within moments, or with the next repair.
@@ -114,7 +114,7 @@ pub(super) async fn acquire_table_creation_lock(
             converged = cluster.wait_tables(cluster.node.timeouts.converge) => match converged {
                 Err(WaitError::Stopped { .. }) => return Err(NODE_STOPPED_ERROR_TEXT.to_owned()),
                 Err(error) => log!(info,
-                    table, error = %Escaped(error),
+                    table, error = %Escaped(log_excerpt(&error.to_string())),
                     "creating a server's table before all members have converged"
                 ),
                 Ok(()) => {}

@@ -138,6 +138,7 @@ fn keys_and_calls_of_other_types_are_not_understood() {
             assert!(answers.iter().all(|it| matches!(it, Err(MessageError::NotUnderstood { .. }))), "{answers:?}");
             let long = node.entity::<Count>("count", &"x".repeat(1_023)).unwrap_err();
             assert_eq!(long, MessageError::TooLarge { bytes: 1_025, limit: 1_024 });
+            assert!(long.to_string().contains("use a shorter key"), "{long}");
         }
         let seen = counters.seen();
         assert_eq!((seen.starts.len(), seen.additions), (1, 0));
