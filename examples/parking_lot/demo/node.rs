@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::sync::mpsc;
-use unisono::{Cluster, Config, Event, config::Settings, error::LeaveError, role::Balance, table::Change};
+use unisono::error::{LeaveError, WaitError};
+use unisono::{Cluster, Config, Event, config::Settings, role::Balance, table::Change};
 
 use crate::demo::clock::now_us;
 use crate::demo::command::Command;
@@ -83,7 +84,7 @@ pub(crate) async fn run(name: &str, options: &Options) -> Result<(), Box<dyn Err
         }
     });
 
-    let ready = cluster.wait_ready(Duration::from_secs(30));
+    let ready = wait_until_ready(cluster, options.reads_stdin);
     tokio::pin!(ready, interrupted);
     let mut is_ready = false;
     loop {
@@ -150,6 +151,16 @@ pub(crate) async fn run(name: &str, options: &Options) -> Result<(), Box<dyn Err
     ended.map_err(|why| format!("this node has ended, because {why}").into())
 }
 
+/// A person gets an error after 30 s. A service keeps waiting, since a restart would not bring its peers sooner.
+async fn wait_until_ready(cluster: &Cluster, is_interactive: bool) -> Result<(), WaitError> {
+    loop {
+        match cluster.wait_ready(Duration::from_secs(30)).await {
+            Err(WaitError::Timeout { blocker, .. }) if !is_interactive => tracing::warn!("not ready yet: {blocker}"),
+            result => return result,
+        }
+    }
+}
+
 /// Leaves, and returns what happened to the cars.
 async fn leave(cluster: &Cluster) -> String {
     let others =
@@ -178,5 +189,28 @@ fn change_to_line(change: Change<String, Car>) -> Line {
             seen_us: now_us(),
         },
         None => Line::Exited { plate: change.key },
+    }
+}
+
+#[cfg(all(test, feature = "testkit"))]
+mod tests {
+    use unisono::config::FoundingConfig;
+    use unisono::testkit::TestCluster;
+
+    use super::*;
+
+    #[test]
+    fn a_service_waits_for_a_slow_peer_and_a_person_does_not() {
+        TestCluster::run(1, |cluster| async move {
+            let mut founding = FoundingConfig::default();
+            founding.min_nodes = 2;
+            let first = cluster.builder("first").founding(founding.clone()).start().await.unwrap();
+            assert!(matches!(wait_until_ready(&first, true).await, Err(WaitError::Timeout { .. })));
+            let slow_peer = async {
+                cluster.advance(Duration::from_secs(100)).await;
+                cluster.builder("second").founding(founding).start().await.unwrap()
+            };
+            tokio::join!(wait_until_ready(&first, false), slow_peer).0.unwrap();
+        });
     }
 }
