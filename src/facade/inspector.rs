@@ -25,7 +25,7 @@
 //! | read `/metrics` | the [metrics token](Inspector::metrics_token) or the main token | |
 //! | read members, roles, events, findings and the event log, which may contain personal data (see [`show_rows`](Inspector::show_rows)) | the [main token](Inspector::token) | |
 //! | read rows, entity states and jobs, list entities, `export` | the main token | [`show_rows`](Inspector::show_rows) |
-//! | `set`, `remove`, `import`, `restore`, `drain`, `forget`, `retry`, `discard`, `pause`, `resume`, `end-entity`, `reset-role`, `remove-entity-type` | the main token | [`allow_changes`](Inspector::allow_changes) |
+//! | `set`, `remove`, `import`, `restore`, `cordon`, `uncordon`, `drain`, `forget`, `retry`, `discard`, `pause`, `resume`, `end-entity`, `remove-role`, `reset-role`, `remove-entity-type` | the main token | [`allow_changes`](Inspector::allow_changes) |
 //!
 //! Without a token, every program on the host can use all enabled endpoints. A token is required to listen on a
 //! non-loopback address, or to mount the [router](Inspector::router) in your own web server.

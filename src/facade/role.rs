@@ -200,7 +200,7 @@
 //! ## Rename a role
 //!
 //! A renamed role is a new role, and would run alongside the old one. To rename a singleton, stop the old role first,
-//! which causes downtime until the first upgraded node is ready.
+//! which causes downtime until the first upgraded node is ready. The commands need an inspector with `allow_changes`.
 //!
 //! | Step | From `biller` to `billing` | Rollback |
 //! |---|---|---|

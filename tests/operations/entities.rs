@@ -35,13 +35,20 @@ async fn an_entity_type_is_one_line() {
 
     assert_output(server.at(), "remove-entity-type cart", 1, "read-only").await;
     assert_output(server.at(), "reset-role biller", 1, "read-only").await;
+    assert_output(server.at(), "remove-role gate", 1, "read-only").await;
     let server = serve(Inspector::new(&larry).allow_changes());
+    assert_output(server.at(), "remove-role entity:cart/0", 1, "is a shard").await;
     assert_output(server.at(), "remove-entity-type cart", 0, "was removed").await;
     assert_output(server.at(), "remove-entity-type cart", 1, "has no entity type").await;
     larry.wait_until(|status| status.roles.len() == 1, TIMEOUT).await.unwrap();
     larry.add_role(unisono::RoleSpec::new("biller")).await.unwrap();
     assert_output(server.at(), "reset-role biller", 0, "follows the members' configurations").await;
     assert_output(server.at(), "reset-role biller", 1, "has no role").await;
+    assert_output(server.at(), "remove-role biller", 1, "has no role").await;
+    assert_output(server.at(), "remove-role gate", 0, "was removed").await;
+    assert!(larry.roles().is_empty());
+    assert_output(server.at(), "reset-role gate", 0, "follows the members' configurations").await;
+    larry.wait_until(|status| status.roles.len() == 1, TIMEOUT).await.unwrap();
 }
 
 #[derive(Default, serde::Serialize, serde::Deserialize)]

@@ -5,6 +5,7 @@
 mod access;
 mod backup;
 mod command;
+mod documented_commands;
 mod edits;
 mod entities;
 mod entity_inspection;

@@ -152,6 +152,13 @@ pub(crate) enum InspectorCliCommand {
         /// The entity type; for a job queue, use jobs:QUEUE
         name: String,
     },
+    /// Remove a role, and stop its instances; requires `Inspector::allow_changes`
+    ///
+    /// The removal overrides the members' configurations, until `reset-role` or a higher revision undoes it.
+    RemoveRole {
+        /// The role name
+        name: String,
+    },
     /// Reset a role to the spec that the current members' configurations declare; requires `Inspector::allow_changes`
     ///
     /// The role stops if no member's configuration declares it. A reset also undoes runtime changes to the role.

@@ -62,6 +62,7 @@ pub(crate) async fn run_inspector_command(
         InspectorCliCommand::Discard(job) => {
             change(job.route("discard-job", "discard-failed-jobs"), &job.query()).await
         }
+        InspectorCliCommand::RemoveRole { name } => change("remove-role", &[("role", &name)]).await,
         InspectorCliCommand::ResetRole { name } => change("reset-role", &[("role", &name)]).await,
         InspectorCliCommand::RemoveEntityType { name } => change("remove-entity-type", &[("type", &name)]).await,
         InspectorCliCommand::Events { follow: false } => list("events", views::events_table).await,

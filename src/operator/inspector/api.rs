@@ -16,7 +16,7 @@ use super::{access, backup, entities, jobs, page, rows, sse};
 use crate::cluster::handle::{Cluster, LeaveError};
 use crate::driver::Ended;
 use crate::id::NodeId;
-use crate::roles::{NewNode, WhatIf};
+use crate::roles::{NewNode, ShardName, WhatIf};
 use crate::util::sync::IgnorePoison as _;
 
 type JsonResult = Result<Json<Value>, InspectorApiError>;
@@ -84,6 +84,7 @@ pub(super) fn inspector_api_router(shared: Arc<InspectorState>) -> Router {
         .route("/api/entity-type", get(entities::get_entity_type))
         .route("/api/entity", get(entities::get_entity))
         .route("/api/end-entity", post(entities::post_end_entity))
+        .route("/api/remove-role", post(post_remove_role))
         .route("/api/reset-role", post(post_reset_role))
         .route("/api/remove-entity-type", post(post_remove_entity_type))
         .route("/api/drain", post(post_drain_node))
@@ -221,6 +222,19 @@ async fn post_forget_node(shared: InspectorStateExtractor, parameters: UrlQueryP
     let node = parse_node_id(required_query_parameter(&parameters, "node")?)?;
     shared.cluster.forget(&node).await.map_err(InspectorApiError::bad_request)?;
     Ok(Json(json!({ "text": format!("{node} is forgotten") })))
+}
+
+async fn post_remove_role(shared: InspectorStateExtractor, parameters: UrlQueryPairs) -> JsonResult {
+    let role = required_query_parameter(&parameters, "role")?;
+    if ShardName::parse(role).is_some() {
+        return Err(InspectorApiError::bad_request(format!("{role:?} is a shard; use `unisono remove-entity-type`")));
+    }
+    // The removal of a mistyped name would be remembered, and would override a later configuration.
+    if shared.cluster.status().role(role).is_none() {
+        return Err(InspectorApiError(StatusCode::NOT_FOUND, format!("the cluster has no role {role:?} to remove")));
+    }
+    shared.cluster.remove_role(role).await.map_err(InspectorApiError::bad_request)?;
+    Ok(Json(json!({ "text": format!("the role {role:?} was removed, and its instances are stopping") })))
 }
 
 async fn post_reset_role(shared: InspectorStateExtractor, parameters: UrlQueryPairs) -> JsonResult {

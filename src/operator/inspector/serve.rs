@@ -56,6 +56,7 @@ const HTTP_REQUEST_READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// | `/api/watch?table=NAME&key=KEY`, `/api/watch?table=NAME&readable=true` | server-sent events: `change`, with key and value in `entry` |
 /// | `/api/rows?table=NAME&limit=100`, `/api/watch?table=NAME` | the rows of the store and their changes, as escaped bytes |
 /// | `POST /api/set?table=NAME&key=KEY`, `POST /api/remove?table=NAME&key=KEY` | the value is the body |
+/// | `POST /api/remove-role?role=NAME` | [removes](crate::Cluster::remove_role) a role |
 /// | `POST /api/cordon`, `POST /api/uncordon` | [cordons](crate::Cluster::cordon) this node; ends its cordon |
 /// | `POST /api/drain`, `POST /api/forget?node=NODE` | lets this node [leave](crate::Cluster::leave); [forgets](crate::Cluster::forget) another one |
 /// | `/api/failed-jobs?queue=NAME&limit=100` | the jobs that have failed for good |
@@ -173,8 +174,8 @@ impl Inspector {
     }
 
     /// Allows [all changes](crate::inspector#who-can-do-what): the commands `set`, `remove`, `import`, `restore`,
-    /// `cordon`, `uncordon`, `drain`, `forget`, `retry`, `discard`, `pause`, `resume`, `end-entity`, `reset-role` and
-    /// `remove-entity-type`.
+    /// `cordon`, `uncordon`, `drain`, `forget`, `retry`, `discard`, `pause`, `resume`, `end-entity`, `remove-role`,
+    /// `reset-role` and `remove-entity-type`.
     ///
     /// `import` and `restore` store the backup in the temporary directory while they read it.
     pub fn allow_changes(mut self) -> Self {
