@@ -199,8 +199,18 @@ pub struct Claim {
     /// Whether the role must not be moved for balance: it was moved here a short time ago, or its task has pinned it.
     pub pinned: bool,
     /// The data that the task hands over to its successor, in [`ClaimState::Stopped`]. While the instance is starting:
-    /// its `StartAge`.
+    /// its `StartAge`. While it is running: whether its task has pinned it.
     pub handed: Option<Bytes>,
+}
+
+impl Claim {
+    /// The value of [`Self::handed`]. A claim cannot grow, and all releases ignore that field without a successor.
+    pub(super) const PINNED_BY_TASK: Bytes = Bytes::from_static(&[1]);
+
+    /// Unlike the pin after a move, this one may never end.
+    pub(super) fn is_pinned_by_task(&self) -> bool {
+        self.state == ClaimState::Running && self.handed == Some(Self::PINNED_BY_TASK)
+    }
 }
 
 #[cfg(test)]

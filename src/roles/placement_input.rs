@@ -25,6 +25,8 @@ pub struct Candidate {
     /// Whether it counts for a majority or a quorum, and may host what needs a majority.
     pub is_voter: bool,
     /// Whether it gets an instance only if no other candidate can take it, and is left out of moves for balance.
+    /// Recordings hash the other fields by position.
+    #[serde(skip)]
     pub is_cordoned: bool,
 }
 

@@ -281,7 +281,7 @@ impl OwnedPlacementInput {
         ReplicaId((0..).find(|id| !taken.contains(id)).unwrap_or_default())
     }
 
-    /// Changes the claims as if all nodes had carried out the assignment and all pins were over.
+    /// Changes the claims as if all nodes had carried out the assignment and all pins but those of tasks were over.
     fn apply_assignment(&mut self, assignment: &Assignment) {
         let newest = self.holdings.iter().map(|holding| holding.claim.started.stamp.0).max().unwrap_or_default();
         let stamp = Stamp(newest.saturating_add(1));
@@ -291,11 +291,18 @@ impl OwnedPlacementInput {
             for host in assignment.hosts(role).iter().chain(assignment.awaited(role)) {
                 let stays =
                     |h: &&ClaimWithHolder| h.role == *role && h.holder == *host && h.claim.intends_to_keep_role();
-                let started = self.as_input().claims_on_role(role).iter().find(stays).map(|h| h.claim.started);
-                let started = started.unwrap_or(InstanceId { stamp, replica: *host });
+                let held = self.as_input().claims_on_role(role).iter().find(stays).map(|holding| &holding.claim);
+                let started = held.map_or(InstanceId { stamp, replica: *host }, |claim| claim.started);
+                let pinned = held.is_some_and(Claim::is_pinned_by_task);
                 // The assignment does not read the token.
                 let token = FencingToken { stamp, replica: *host };
-                let claim = Claim { started, token, state: ClaimState::Running, pinned: false, handed: None };
+                let claim = Claim {
+                    started,
+                    token,
+                    state: ClaimState::Running,
+                    pinned,
+                    handed: pinned.then_some(Claim::PINNED_BY_TASK),
+                };
                 after.push(ClaimWithHolder { role: role.clone(), holder: *host, claim });
             }
         }

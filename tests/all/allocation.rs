@@ -8,6 +8,7 @@ use crate::workloads::SECOND;
 fn guards_and_recent_failures_count_against_their_node() {
     TestCluster::run(1, |cluster| async move {
         let [a, _] = cluster.start_all(["a", "b"], |builder| builder).await.unwrap();
+        cluster.settle().await.unwrap();
         let choose = || a.allocate_least_requests().unwrap();
         let share_of = |node| (0..200).filter(|_| choose().node == node).count();
         let held = choose();
@@ -51,6 +52,7 @@ mod latency {
             let mut nodes = Vec::new();
             for (index, count) in workers.iter().enumerate() {
                 let node = cluster.start(&format!("n{index}"), |builder| builder).await.unwrap();
+                cluster.settle().await.unwrap();
                 let free = Arc::new(Semaphore::new(*count as usize));
                 let work = move |(): (), _| {
                     let free = Arc::clone(&free);

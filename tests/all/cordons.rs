@@ -32,7 +32,9 @@ fn a_node_that_starts_cordoned_gets_roles_only_if_no_other_can() {
         TestCluster::run(1, |cluster| async move {
             let set_up = move |builder| set_up(builder).balance(balance);
             let [a, _] = cluster.start_all(["a", "b"], set_up).await.unwrap();
+            cluster.settle().await.unwrap();
             let c = cluster.start("c", move |builder| set_up(builder).cordoned(true)).await.unwrap();
+            cluster.settle().await.unwrap();
             cluster.crash("b");
             cluster.converged_state().pedantic().await.unwrap();
             assert_eq!((roles_on(&c), cordoned(&a)), (["agent".to_owned()].into(), vec!["c".to_owned()]));
@@ -54,6 +56,7 @@ fn a_cordoned_node_keeps_its_roles_until_the_cordon_ends() {
         a.cordon().await.unwrap();
         assert!(statuses.next().await.unwrap().members[0].is_cordoned());
         let b = cluster.start("b", set_up).await.unwrap();
+        cluster.settle().await.unwrap();
         a.add_role(RoleSpec::new("new").kind("gate")).await.unwrap();
         cluster.advance(MINUTE).await;
         assert_eq!((roles_on(&a).len(), roles_on(&b).len()), (7, 2));
@@ -68,6 +71,7 @@ fn placement_obeys_a_cordon_once_the_released_node_has_left() {
     TestCluster::run(1, |cluster| async move {
         cluster.set_engine_options("old", NodeOptions::named("old").features(Features::RELEASE_0_1_5));
         let [_, old] = cluster.start_all(["a", "old"], set_up).await.unwrap();
+        cluster.settle().await.unwrap();
         let c = cluster.start("c", |builder| set_up(builder).cordoned(true)).await.unwrap();
         cluster.converged_state().pedantic().await.unwrap();
         assert_eq!(roles_on(&c).len(), 3);
@@ -86,6 +90,7 @@ fn placement_obeys_a_cordon_once_the_released_node_has_left() {
 fn a_cordon_survives_an_eviction_and_not_a_restart() {
     TestCluster::run(1, |cluster| async move {
         let [a, _, c] = cluster.start_all(["a", "b", "c"], |builder| builder).await.unwrap();
+        cluster.settle().await.unwrap();
         let partition = cluster.partition(&[&["a", "b"], &["c"]]);
         c.cordon().await.unwrap();
         cluster.advance(10 * SECOND).await;
@@ -108,6 +113,7 @@ fn a_cordon_before_the_node_is_ready_applies_and_its_worker_runs_jobs() {
             Ok(context.cluster().table::<u8, Lww<()>>("sent")?.insert(&number, &())?)
         };
         let a = cluster.start("a", move |builder| builder.job_queue_without_handler(queue())).await.unwrap();
+        cluster.settle().await.unwrap();
         let b = cluster.builder("b").job_queue(queue(), send).start().await.unwrap();
         assert!(!b.is_ready());
         b.cordon().await.unwrap();
@@ -122,6 +128,7 @@ fn a_cordon_before_the_node_is_ready_applies_and_its_worker_runs_jobs() {
 fn each_allocation_prefers_an_open_node_and_then_a_cordoned_one_to_a_hung_one() {
     TestCluster::run(1, |cluster| async move {
         let [a, b, ..] = cluster.start_all(["a", "b", "c", "d"], |builder| builder).await.unwrap();
+        cluster.settle().await.unwrap();
         let chosen = || {
             let held: Vec<_> = (0..50).filter_map(|_| a.allocate_least_requests()).collect();
             let spread = (0..50).filter_map(|_| a.allocate_spread());
@@ -142,7 +149,9 @@ fn each_allocation_prefers_an_open_node_and_then_a_cordoned_one_to_a_hung_one() 
 fn members_show_their_labels_and_serialize_as_before() {
     TestCluster::run(1, |cluster| async move {
         let a = cluster.start("a", |builder| builder.label("zone", "east")).await.unwrap();
+        cluster.settle().await.unwrap();
         cluster.start("b", |builder| builder.label("zone", "west")).await.unwrap();
+        cluster.settle().await.unwrap();
         cluster.crash("b");
         cluster.advance(5 * SECOND).await;
         let members = a.members();

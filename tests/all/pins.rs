@@ -44,6 +44,7 @@ fn rebalancing_moves_other_roles_and_a_leave_still_moves_pinned_ones() {
     for features in [Features::OURS, Features::RELEASE_0_1_5] {
         TestCluster::run(1, |cluster| async move {
             let a = cluster.start("a", set_up).await.unwrap();
+            cluster.settle().await.unwrap();
             add_roles(&a, "session", 6, 3_600).await;
             add_roles(&a, "idle", 2, 0).await;
             cluster.set_engine_options("b", NodeOptions::named("b").features(features));
@@ -62,6 +63,7 @@ fn rebalancing_moves_other_roles_and_a_leave_still_moves_pinned_ones() {
 fn a_pin_ends_some_seconds_after_its_last_guard() {
     TestCluster::run(1, |cluster| async move {
         let a = cluster.start("a", set_up).await.unwrap();
+        cluster.settle().await.unwrap();
         add_roles(&a, "session", 2, 20).await;
         let began = cluster.elapsed();
         let b = cluster.start("b", set_up).await.unwrap();
@@ -75,8 +77,10 @@ fn a_pin_ends_some_seconds_after_its_last_guard() {
 fn a_constraint_and_a_removal_stop_a_pinned_instance() {
     TestCluster::run(1, |cluster| async move {
         let a = cluster.start("a", set_up).await.unwrap();
+        cluster.settle().await.unwrap();
         add_roles(&a, "session", 2, 3_600).await;
         let b = cluster.start("b", |builder| set_up(builder).label("disk", "ssd")).await.unwrap();
+        cluster.settle().await.unwrap();
         a.add_role(a.status().role("session-0").unwrap().spec.clone().only_on("disk", "ssd")).await.unwrap();
         a.remove_role("session-1").await.unwrap();
         cluster.converged_state().pedantic().await.unwrap();
@@ -101,6 +105,7 @@ fn the_guard_of_an_ended_task_does_not_pin_the_next_one() {
             }
         };
         let a = cluster.start("a", move |builder| builder.role_kind("gate", leaks_and_fails.clone())).await.unwrap();
+        cluster.settle().await.unwrap();
         add_roles(&a, "gate", 1, 0).await;
         for _ in 0..2 {
             cluster.advance(SECOND).await;
@@ -137,6 +142,7 @@ fn no_task_is_stopped_for_balance_while_it_holds_a_guard() {
         async move {
             let set_up = move |builder: Builder| builder.role_kind("task", task.clone());
             let a = cluster.start("a", set_up.clone()).await.unwrap();
+            cluster.settle().await.unwrap();
             for number in 0..12 {
                 let spec = RoleSpec::new(format!("task-{number}")).kind("task").arguments(number.to_string());
                 let spec = if number % 2 == 0 { spec.handover(Handover::MakeBeforeBreak) } else { spec };
@@ -174,6 +180,7 @@ fn restarts_of_300_sessions(is_pinned: bool) -> usize {
             builder.role_kind("session", session.clone()).entity_kind(unisono::entity::EntitySpec::new("cart"), entity)
         };
         let [a, ..] = cluster.start_all(["a", "b", "c"], set_up).await.unwrap();
+        cluster.settle().await.unwrap();
         for number in 0..300 {
             let seconds = (60 + number * 7_919 % 541).to_string();
             a.add_role(RoleSpec::new(format!("session-{number}")).kind("session").arguments(seconds)).await.unwrap();

@@ -60,6 +60,8 @@ impl NetworkDoctor {
                 self.responder.remove_stream(io, stream);
             }
             Input::Discovered { address } => self.on_address_found(io, address, ExaminedAddressOrigin::Discovered),
+            // The last beacon of a member may arrive after its goodbye.
+            Input::Beacon { replica, .. } if io.members.leavers.contains_key(&replica) => {}
             Input::Beacon { address, .. } => self.on_address_found(io, address, ExaminedAddressOrigin::Advertised),
             Input::ForeignBeacon { address, .. } => {
                 self.on_address_found(io, address, ExaminedAddressOrigin::ReportedByPeer);

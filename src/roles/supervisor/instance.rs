@@ -48,10 +48,12 @@ pub(super) struct RoleInstance {
     pub(super) task: InstanceId,
     pub(super) token: FencingToken,
     pub(super) phase: RoleInstancePhase,
-    /// Until when the instance stays here after a move, or after its last pin.
+    /// Until when the instance stays here after a move.
     pub(super) pinned_until: Option<Instant>,
     /// The number of [pins](super::pins) that its task holds.
     pub(super) pins: usize,
+    /// Until when it counts as pinned by its task, after the last pin.
+    pub(super) pin_lingers_until: Option<Instant>,
     /// While the instance starts: the data from the previous instance. When it has stopped: the data for the successor.
     pub(super) handed: Option<Bytes>,
     pub(super) failures: FailureHistory,
@@ -75,6 +77,7 @@ impl RoleInstance {
             phase: RoleInstancePhase::Starting,
             pinned_until: None,
             pins: 0,
+            pin_lingers_until: None,
             handed: None,
             failures: FailureHistory::default(),
             launched_at: Instant::ZERO,
@@ -98,12 +101,14 @@ impl RoleInstance {
                 ClaimState::Failed { why: why.clone(), until: *shown }
             }
         };
+        let is_pinned_by_task = state == ClaimState::Running && (self.pins > 0 || self.pin_lingers_until.is_some());
         let handed = match state {
+            _ if is_pinned_by_task => Some(Claim::PINNED_BY_TASK),
             ClaimState::Stopped { .. } => self.handed.clone(),
             ClaimState::Starting | ClaimState::Backoff => self.start_age.encode(),
             _ => None,
         };
-        let pinned = self.pinned_until.is_some() || (self.pins > 0 && state == ClaimState::Running);
+        let pinned = self.pinned_until.is_some() || is_pinned_by_task;
         Claim { started: self.started, token: self.token, state, pinned, handed }
     }
 
@@ -113,7 +118,7 @@ impl RoleInstance {
             RoleInstancePhase::Backoff { until } | RoleInstancePhase::Excluded { until, .. } => Some(until),
             _ => None,
         };
-        phase.into_iter().chain(self.pinned_until).chain(self.start_ages_at()).min()
+        phase.into_iter().chain(self.pinned_until).chain(self.pin_lingers_until).chain(self.start_ages_at()).min()
     }
 
     /// When the start reaches its next [`StartAge`], if other instances wait for it.

@@ -232,6 +232,7 @@ impl RoleSupervisor {
             if instance.pinned_until.is_some_and(|until| until <= now.instant) {
                 instance.pinned_until = None;
             }
+            instance.pin_lingers_until.take_if(|until| *until <= now.instant);
             instance.advance_start_age(now.instant);
             match instance.phase {
                 RoleInstancePhase::Backoff { until } if until <= now.instant => {
@@ -396,7 +397,7 @@ impl RoleSupervisor {
         let Some(instance) = self.instances.get_mut(role) else { return };
         (instance.started, instance.task, instance.token) = (started, started, token);
         instance.phase = RoleInstancePhase::Starting;
-        instance.pins = 0;
+        (instance.pins, instance.pin_lingers_until) = (0, None);
         instance.launched_at = now.instant;
         instance.starting_since.get_or_insert(now.instant);
         let (spec, handed) = (Arc::clone(&instance.spec), instance.handed.take());

@@ -35,8 +35,8 @@ impl RoleSupervisor {
         let Some((role, task)) = self.pins.remove(&pin) else { return };
         let Some(instance) = self.instances.get_mut(&role).filter(|instance| instance.task == task) else { return };
         instance.pins -= 1;
-        if instance.pins == 0 && instance.phase == RoleInstancePhase::Running {
-            instance.pinned_until = instance.pinned_until.max(Some(now.instant + PIN_LINGER));
+        if instance.pins == 0 {
+            instance.pin_lingers_until = Some(now.instant + PIN_LINGER);
         }
         self.publish_claim(&role);
     }

@@ -63,6 +63,7 @@ async fn await_servers(pool: &mut impl Service<(), Response = String, Error = to
 #[tokio::test]
 async fn a_balancer_follows_real_http_servers() {
     let [a, b, c, client] = LoopbackCluster::new().start_all(["a", "b", "c", "client"], |it| it).await.unwrap();
+    unisono::testkit::converged_state([&a, &b, &c, &client]).await.unwrap();
     let mut servers = Vec::new();
     for (node, is_ready) in [(&a, true), (&b, true), (&c, false)] {
         let address = start_http_server(node).await;

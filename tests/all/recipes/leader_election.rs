@@ -180,6 +180,7 @@ fn killed_voters_that_never_return_count_until_they_are_forgotten() {
         let set_up = |builder| with_leader(builder, FakeDatabase::default());
         let [a, ..] = cluster.start_all(["a", "b", "c"], set_up).await.unwrap();
         for (old, new) in [("b", "d"), ("c", "e"), ("d", "f")] {
+            cluster.settle().await.unwrap();
             cluster.crash(old);
             cluster.start(new, set_up).await.unwrap();
         }
@@ -193,17 +194,25 @@ fn killed_voters_that_never_return_count_until_they_are_forgotten() {
 
 #[test]
 fn a_slot_within_a_full_restart_runs_only_with_data_directories() {
-    run_on_all_hosts(async |cluster, hosts| {
-        let database = FakeDatabase::default();
-        database.start_slow_request(&cluster, hosts, Default::default()).await;
-        cluster.advance(30 * SECOND).await;
-        ["a", "b", "c"].into_iter().for_each(|name| cluster.crash(name));
-        let before = database.stored.lock().unwrap().reports.len();
-        cluster.advance(35 * SECOND).await;
-        futures_util::future::try_join_all(["a", "b", "c"].map(|name| cluster.restart(name))).await.unwrap();
-        cluster.advance(20 * SECOND).await;
-        assert_eq!(database.stored.lock().unwrap().reports.len() - before, usize::from(hosts == Hosts::Mixed));
-    });
+    for has_disks in [false, true] {
+        TestCluster::run(1, |cluster| async move {
+            let database = FakeDatabase::default();
+            let shared = database.clone();
+            let set_up =
+                move |it: Builder| with_leader(if has_disks { it.data_dir("/data") } else { it }, shared.clone());
+            cluster.start_all(["a", "b", "c"], set_up).await.unwrap();
+            database.request_sent.notified().await;
+            cluster.advance(30 * SECOND).await;
+            ["a", "b", "c"].into_iter().for_each(|name| cluster.crash(name));
+            cluster.advance(35 * SECOND).await;
+            for name in ["a", "b", "c"] {
+                cluster.restart(name).await.unwrap();
+            }
+            cluster.advance(20 * SECOND).await;
+            assert_eq!(cluster.running("leader").len(), 1);
+            assert_eq!(database.stored.lock().unwrap().reports.len(), 1 + usize::from(has_disks));
+        });
+    }
 }
 
 #[test]

@@ -64,6 +64,7 @@ fn the_edge_of_a_window_lets_nearly_twice_the_limit_through() {
 fn a_crawler_fills_the_table_only_to_its_quota() {
     unisono::testkit::TestCluster::run(1, |cluster| async move {
         let limiter = RateLimiter::open(&cluster.start("a", |builder| builder).await.unwrap()).unwrap();
+        cluster.settle().await.unwrap();
         assert_eq!(send(&limiter, 1), 1);
         let address = |number: u32| std::net::Ipv4Addr::from(number.wrapping_mul(2_654_435_761)).to_string();
         let clients = (0..100_000).take_while(|number| limiter.allow(&address(*number)).is_ok()).count();
