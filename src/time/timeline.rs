@@ -49,7 +49,7 @@ impl TimeGap {
 }
 
 /// All known gaps.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub struct Timeline {
     /// Ordered by their ends.
     gaps: Vec<TimeGap>,

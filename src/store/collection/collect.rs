@@ -12,6 +12,7 @@ use crate::store::rows::changes::Origin;
 use crate::store::rows::row::{self, TableName};
 use crate::store::state::core::{HashedTableKey, StoreState, TimeIndexEntry};
 use crate::store::state::stability::StabilityReport;
+use crate::store::state::write_lock::ROWS_PER_HOLD;
 use crate::time::{Now, Stamp};
 
 #[doc(hidden)]
@@ -79,6 +80,19 @@ impl Store {
     /// Collects tombstones; returns how many. Does nothing while a [`TombstoneGcGuard`](crate::store::TombstoneGcGuard) lives.
     #[doc(alias("gc", "collect_tombstones"))]
     pub fn collect(&self, now: Now) -> usize {
+        let mut collected = 0;
+        loop {
+            let batch = self.collect_batch(now);
+            collected += batch;
+            if batch < ROWS_PER_HOLD {
+                return collected;
+            }
+            self.let_waiters_in();
+        }
+    }
+
+    /// Collects the oldest tombstones, so that `gc_floor` is true after each batch.
+    pub(in crate::store) fn collect_batch(&self, now: Now) -> usize {
         let mut core = self.lock();
         if self.gc_guards.load(Ordering::Acquire) > 0 {
             return 0;
@@ -139,7 +153,7 @@ impl Store {
             let meta = HashedTableKey::new(&self.table(table), key).meta();
             meta.is_some_and(|meta| core.roster.iter().all(|member| knows(member, meta.dot)))
         };
-        core.tombstones.iter().filter(seen_by_all).cloned().collect()
+        core.tombstones.iter().filter(seen_by_all).take(ROWS_PER_HOLD).cloned().collect()
     }
 
     /// Gives a store that breaks [`Rule::DotGc`] the context of a member.
@@ -214,6 +228,6 @@ impl StoreState {
     }
 
     fn tombstones_up_to_stamp(&self, stable: Stamp) -> Vec<TimeIndexEntry> {
-        self.tombstones.iter().take_while(|(stamp, ..)| *stamp <= stable).cloned().collect()
+        self.tombstones.iter().take_while(|(stamp, ..)| *stamp <= stable).take(ROWS_PER_HOLD).cloned().collect()
     }
 }

@@ -12,6 +12,7 @@
 //! A replica whose time is ahead, such as one of another island, expires rows too early. Its tombstone does not replace
 //! the row on other replicas, and the row replaces the tombstone once its time is corrected.
 
+use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -20,11 +21,9 @@ use crate::crdt::{EntryMeta, Record};
 use crate::store::Store;
 use crate::store::rows::changes::Origin;
 use crate::store::rows::row::Row;
-use crate::store::state::core::{HashedTableKey, StoreState};
+use crate::store::state::core::{HashedTableKey, StoreState, TimeIndexEntry};
+use crate::store::state::write_lock::ROWS_PER_HOLD;
 use crate::time::{Instant, Now, Stamp};
-
-/// How many rows expire at a time; the lock is released in between.
-const ROW_EXPIRY_BATCH: usize = 4_096;
 
 #[doc(hidden)]
 impl Store {
@@ -35,11 +34,13 @@ impl Store {
         if self.earliest_expiry.load(Ordering::Relaxed) == u64::MAX {
             return of_unsent;
         }
+        while self.reindex_expiries() == ROWS_PER_HOLD {
+            self.let_waiters_in();
+        }
         let mut core = self.lock();
-        self.reindex_expiries(&mut core);
         let until = core.clock.estimated_cluster_time(now);
         let due: Vec<_> =
-            core.expiring.iter().take_while(|(end, ..)| *end <= until).take(ROW_EXPIRY_BATCH).cloned().collect();
+            core.expiring.iter().take_while(|(end, ..)| *end <= until).take(ROWS_PER_HOLD).cloned().collect();
         for (_, table, key) in &due {
             let table = self.table(table);
             let slot = HashedTableKey::new(&table, key);
@@ -50,41 +51,69 @@ impl Store {
             core.set_record(slot, ended, Origin::Expired);
         }
         self.update_earliest_expiry(&core);
+        drop(core);
+        if due.len() == ROWS_PER_HOLD {
+            self.let_waiters_in();
+        }
         of_unsent + due.len()
     }
 
-    /// Orders the index by the present timeline. A new gap only extends rows, so this can wait until one seems due.
-    fn reindex_expiries(&self, core: &mut StoreState) {
-        if Arc::ptr_eq(&core.gaps.indexed, &core.gaps.timeline) {
-            return;
+    /// Orders a batch of the index by the present timeline, and returns its size. A new gap only extends rows, so this
+    /// can wait until one seems due.
+    fn reindex_expiries(&self) -> usize {
+        let core = &mut *self.lock();
+        if core.unmigrated.is_none() && core.gaps.indexed != core.gaps.timeline {
+            let former = std::mem::replace(&mut core.gaps.indexed, Arc::clone(&core.gaps.timeline));
+            core.unmigrated = Some((former, std::mem::take(&mut core.expiring)));
         }
-        core.gaps.indexed = Arc::clone(&core.gaps.timeline);
-        for (_, table, key) in std::mem::take(&mut core.expiring) {
+        let Some((_, unmigrated)) = &mut core.unmigrated else { return 0 };
+        let mut moved = 0;
+        for (_, table, key) in std::iter::from_fn(|| unmigrated.pop_first()).take(ROWS_PER_HOLD) {
             if let Some(end) = self.table(&table).expiry_of(&key, &core.gaps.indexed) {
                 core.expiring.insert((end, table, key));
             }
+            moved += 1;
+        }
+        if moved < ROWS_PER_HOLD {
+            core.unmigrated = None;
+        }
+        moved
+    }
+
+    /// The first rows that gaps have extended, up to one batch. It searches in batches too.
+    fn find_extended_rows(&self) -> Vec<TimeIndexEntry> {
+        let (mut extended, mut after) = (Vec::new(), Bound::Unbounded);
+        loop {
+            let core = self.lock();
+            let batch = core.expiring.range((after, Bound::Unbounded)).take(ROWS_PER_HOLD);
+            let Some(last) = batch.clone().last() else { return extended };
+            after = Bound::Excluded(last.clone());
+            let found = batch.filter(|entry| self.record_if_extended(&core, entry).is_some());
+            extended.extend(found.take(ROWS_PER_HOLD - extended.len()).cloned());
+            if extended.len() == ROWS_PER_HOLD {
+                return extended;
+            }
+            drop(core);
+            self.let_waiters_in();
         }
     }
 
-    /// Writes some of the rows that gaps have extended again, with that expiry. Returns how many. For the engine.
+    fn record_if_extended(&self, core: &StoreState, (_, table, key): &TimeIndexEntry) -> Option<Record> {
+        let record = self.table(table).record(key)?;
+        (record.meta().expiry(&core.gaps.timeline) != record.meta().expires).then_some(record)
+    }
+
+    /// Writes some of the rows that gaps have extended again, with that expiry. Returns how many it has found. For the
+    /// engine.
     pub(crate) fn store_extended_expiries(&self, now: Now) -> usize {
-        let mut core = self.lock();
         // A gap that lies ahead would extend the new row too.
-        if !core.gaps.timeline.gaps_after(core.clock.estimated_cluster_time(now).as_millis()).is_empty() {
+        if !self.timeline().gaps_after(self.estimated(now).as_millis()).is_empty() {
             return 0;
         }
-        let mut extended = Vec::new();
-        for (_, table, key) in &core.expiring {
-            let table = self.table(table);
-            let Some(record) = table.record(key) else { continue };
-            if record.meta().expiry(&core.gaps.timeline) != record.meta().expires {
-                extended.push((table, record));
-            }
-            if extended.len() == ROW_EXPIRY_BATCH {
-                break;
-            }
-        }
-        for (table, record) in &extended {
+        let extended = self.find_extended_rows();
+        let mut core = self.lock();
+        for entry in &extended {
+            let Some(record) = self.record_if_extended(&core, entry) else { continue };
             // Just above the tombstone that the row has become on a member that knows no gaps.
             let mut meta = record.meta();
             if meta.creation_time().is_some() {
@@ -93,7 +122,7 @@ impl Store {
                 meta.rank_time = meta.rank_time.next().min(Row::MAX_RANK);
             }
             let raised = Record::new(record.key(), meta, record.value().unwrap_or_default());
-            core.rewrite_with_own_dot(now, HashedTableKey::new(table, record.key()), &raised);
+            core.rewrite_with_own_dot(now, HashedTableKey::new(&self.table(&entry.1), record.key()), &raised);
         }
         extended.len()
     }
@@ -172,10 +201,13 @@ impl StoreState {
     ) {
         let place = (end, slot.table.name().clone(), record.key_handle());
         if present {
-            self.expiring.insert(place)
-        } else {
-            self.expiring.remove(&place)
-        };
+            self.expiring.insert(place);
+        } else if !self.expiring.remove(&place)
+            && let Some((former, unmigrated)) = &mut self.unmigrated
+            && let Some(end) = record.meta().expiry(former)
+        {
+            unmigrated.remove(&(end, place.1, place.2));
+        }
     }
 }
 

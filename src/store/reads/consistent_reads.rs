@@ -1,10 +1,7 @@
-//! Snapshots that never show half of a transaction, and watchers that start at an exact moment.
-
-use std::sync::Arc;
+//! Snapshots that never show half of a transaction.
 
 use crate::store::Store;
 use crate::store::rows::batch_lock::thread_holds_store_lock;
-use crate::store::rows::changes::{ChangeSink, Origin, RowChange};
 use crate::store::rows::table::{RowsSnapshot, StoredTable};
 
 #[doc(hidden)]
@@ -24,17 +21,5 @@ impl Store {
     pub fn with_locked_snapshot<R>(&self, table: &StoredTable, read: impl FnOnce(RowsSnapshot) -> R) -> R {
         let _core = self.lock();
         read(table.snapshot())
-    }
-
-    /// Sends `sink` every existing row as if it were put now, and then every change. Blocks writes
-    /// until the existing rows are sent.
-    pub fn watch_with_existing_rows(&self, table: &StoredTable, sink: Arc<dyn ChangeSink>) {
-        let _core = self.lock();
-        for (key, value) in table.snapshot().iter() {
-            if !sink.on_change(&RowChange { key, old: None, new: Some(value), origin: Origin::Local }) {
-                return;
-            }
-        }
-        table.watch(sink);
     }
 }

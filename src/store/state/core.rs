@@ -1,6 +1,7 @@
 //! The state that changes under the store's one lock: clock, counter, context, sums, outbox, promises.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::buckets::{Digest, RowHashSums};
@@ -21,7 +22,7 @@ use crate::sabotage::{Rule, is_broken};
 use crate::store::rows::row::TableName;
 use crate::store::rows::table::StoredTable;
 use crate::store::{StoreConfig, StoreStats, StoreWriteError};
-use crate::time::{HybridClock, Now, Stamp};
+use crate::time::{HybridClock, Now, Stamp, Timeline};
 
 /// A table and a key, with the hash of the key, which chooses shard and bucket.
 #[derive(Clone, Copy)]
@@ -89,6 +90,8 @@ pub(in crate::store) struct StoreState {
     pub(in crate::store) tombstones: BTreeSet<TimeIndexEntry>,
     /// The rows that expire, ordered by time.
     pub(in crate::store) expiring: BTreeSet<TimeIndexEntry>,
+    /// While `expiring` is rebuilt for a new timeline: the former timeline, and the rows that it still orders.
+    pub(in crate::store) unmigrated: Option<(Arc<Timeline>, BTreeSet<TimeIndexEntry>)>,
     /// Whether local writes are sent to other replicas.
     pub(in crate::store) is_replicated: bool,
     /// Whether there are no other members to send to at present.
@@ -157,6 +160,7 @@ impl StoreState {
             sums: RowHashSums::default(),
             tombstones: BTreeSet::new(),
             expiring: BTreeSet::new(),
+            unmigrated: None,
             is_replicated: config.sends,
             is_alone: false,
             stats: StoreStats::default(),

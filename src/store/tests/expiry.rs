@@ -226,3 +226,90 @@ fn a_row_that_expired_too_early_on_one_replica_stays_and_returns() {
     right.expire(at_ms(101));
     assert_eq!((repair(at_ms(101), &right, &ahead), repair(at_ms(101), &ahead, &right)), (0, 0));
 }
+
+mod large_tables {
+    use std::sync::OnceLock;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use super::*;
+    use crate::store::state::clock_jump_table::TIME_GAPS;
+    use crate::store::state::write_lock::ROWS_PER_HOLD;
+    use crate::store::{RowKey, thread_holds_store_lock};
+    use crate::time::TimeGap;
+    use crate::values::{ReplicaShareIndex, SortedView};
+
+    const ROWS: usize = 2 * ROWS_PER_HOLD + 100;
+
+    fn put(store: &Store, now: Now, number: usize, ttl: Option<Duration>) {
+        store.put_in_table(now, &store.table(&cars_table()), &number.to_be_bytes(), b"in", ttl).unwrap();
+    }
+
+    fn full_store() -> Arc<Store> {
+        let store = new_store(1);
+        store.set_roster(&[ReplicaId(1)].into(), 1);
+        (0..ROWS).for_each(|number| put(&store, at_ms(0), number, Some(TTL)));
+        store
+    }
+
+    #[test]
+    fn rows_expire_and_their_tombstones_are_collected_in_batches() {
+        let store = full_store();
+        let counters = Arc::new(ReplicaShareIndex::new(<crate::Counter as crate::values::TableValue>::SHARES.unwrap()));
+        store.watch_with_existing_rows(&store.table(&cars_table()), counters);
+        assert_eq!(store.reindex_expiries(), 0, "the timeline is the same as at the start");
+        assert_eq!([(); 3].map(|()| store.expire(at_ms(200))), [ROWS_PER_HOLD, ROWS_PER_HOLD, 100]);
+        store.report(at_ms(300));
+        assert_eq!(store.collect_batch(at_ms(300)), ROWS_PER_HOLD);
+        let session = store.snapshot_for_repair(&Default::default());
+        assert_eq!(store.collect(at_ms(300)), 0, "a session has begun between two batches");
+        drop(session);
+        assert_eq!(store.collect(at_ms(300)), ROWS_PER_HOLD + 100);
+    }
+
+    #[test]
+    fn a_new_timeline_is_indexed_in_batches_beside_writes() {
+        let store = full_store();
+        let gap =
+            TimeGap { start_ms: at_ms(50).wall_ms, end_ms: at_ms(1_050).wall_ms, is_outage: false, lead_ms: None };
+        store.put(at_ms(50), &TableName::system(TIME_GAPS), b"gap", &postcard::to_stdvec(&gap).unwrap()).unwrap();
+        assert_eq!(store.reindex_expiries(), ROWS_PER_HOLD);
+        // One row has been migrated, and the other two have not.
+        put(&store, at_ms(1_060), 0, None);
+        put(&store, at_ms(1_060), ROWS - 1, None);
+        put(&store, at_ms(1_060), ROWS - 2, Some(100 * TTL));
+        assert_eq!([(); 3].map(|()| store.reindex_expiries()), [ROWS_PER_HOLD, 98, 0]);
+        assert_eq!(store.expire(at_ms(1_070)), 0, "the gap extends all rows");
+        while store.expire(at_ms(1_200)) > 0 {}
+        assert_eq!(store.table(&cars_table()).len(), 3);
+    }
+
+    /// The index function writes through another thread, which would deadlock if the store were locked.
+    #[test]
+    fn a_view_is_built_without_the_lock_and_misses_no_write() {
+        let store = full_store();
+        let table = store.table(&cars_table());
+        let (calls, builder) = (AtomicUsize::new(0), OnceLock::new());
+        let writer = Arc::clone(&store);
+        let sort_key = move |key: &RowKey, _: &crate::crdt::Value| {
+            assert!(thread_holds_store_lock(), "a write from here must fail");
+            let is_builder = *builder.get_or_init(|| std::thread::current().id()) == std::thread::current().id();
+            // During the snapshot, and then during the first round.
+            let first = [ROWS - 1, ROWS + ROWS_PER_HOLD].contains(&calls.fetch_add(1, Ordering::Relaxed));
+            if first && is_builder {
+                let began = writer.table(&cars_table()).len();
+                let write = || {
+                    (began..began + ROWS_PER_HOLD + 10).for_each(|number| put(&writer, at_ms(1), number + 2, None));
+                    writer.remove(at_ms(1), &cars_table(), &(began % 7).to_be_bytes()).unwrap();
+                };
+                std::thread::scope(|scope| scope.spawn(write).join().unwrap());
+            }
+            Some(key.to_vec())
+        };
+        let view = Arc::new(SortedView::new(table.batch_lock(), sort_key));
+        store.watch_with_existing_rows(&table, Arc::clone(&view) as _);
+        put(&store, at_ms(2), usize::MAX, None);
+        assert!(table.len() > ROWS + 2 * ROWS_PER_HOLD);
+        assert_eq!(view.distinct_sort_keys(), Vec::from_iter(table.snapshot().iter().map(|(key, _)| key.to_vec())));
+        assert_eq!(table.watcher_count(), 1);
+    }
+}
