@@ -20,6 +20,9 @@ use crate::store::{ChunkedRows, CpuPrefetch, RowIter, prefetch_rows};
 /// copies of the list slower.
 const MAX_PAGE_ROWS: usize = 256;
 
+/// A full page grows by at most this many rows. Doubling would leave half of each page unused.
+const PAGE_GROWTH_ROWS: usize = 32;
+
 type SortedMapPage<K, V> = Arc<Vec<(K, V)>>;
 
 /// Rows in the order of their keys.
@@ -120,12 +123,16 @@ impl<K: Clone, V: Clone + CpuPrefetch> CowSortedMap<K, V> {
             return SortedMapPosition { page: number + 1, row: 0 };
         }
         let page = make_page_mut(&mut pages[number]);
+        if page.len() == page.capacity() {
+            page.reserve_exact(page.len().clamp(1, PAGE_GROWTH_ROWS));
+        }
         page.insert(place, row);
         self.len += 1;
         if page.len() <= MAX_PAGE_ROWS {
             return SortedMapPosition { page: number, row: place };
         }
         let rest = page.split_off(MAX_PAGE_ROWS / 2);
+        page.shrink_to_fit();
         pages.insert(number + 1, Arc::new(rest));
         match place.checked_sub(MAX_PAGE_ROWS / 2) {
             Some(row) => SortedMapPosition { page: number + 1, row },

@@ -118,7 +118,7 @@ impl<K: Serialize + DeserializeOwned> Table<K, Counter> {
             }
             let count = encode_value(&count.checked_add(amount).ok_or(WriteError::Overflow)?)?;
             let row = replica_share_row_key(key, &[], own.replica)?;
-            let expires = if live.contains_key(&*row) {
+            let expires = if live.contains_key(&row) {
                 writer.expiry_of(table, &row)
             } else if live.is_empty() {
                 ttl.map(|ttl| writer.expiry_for_ttl(ttl))

@@ -83,7 +83,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
                 shares.record_removal::<WriteError>(key, (self.stored_table(), &mut *writer))?;
             }
             let lineage = shares.lineage_for_new_share(key, (self.stored_table(), &mut *writer), |_| true);
-            let of = |author| replica_share_row_key(key, &[], author).is_ok_and(|row| shares.live.contains_key(&*row));
+            let of = |author| replica_share_row_key(key, &[], author).is_ok_and(|row| shares.live.contains_key(&row));
             // A concurrent fold would bring back a share of another replica that only a tombstone removes.
             let may_be_folded = T::SHARES == Counter::SHARES && !of(writer.replica());
             let is_one_row = shares.live.len() == 1 && shares.obsolete.is_empty() && !may_be_folded;

@@ -176,7 +176,7 @@ fn base_may_contain(folded: &ReplicaSharesOfKey, other: &ReplicaSharesOfKey) -> 
     let is_set = |horizon: &Stamp| *horizon != Stamp::default();
     let Some(horizon) = folded.folds.rows().map(|row| row.fold.horizon).max().filter(is_set) else { return false };
     // A share that both sides hold is not in the base.
-    let own = other.live.iter().filter(|(key, _)| !other.folds.contains(key) && !folded.live.contains_key(*key));
+    let own = other.live.iter().filter(|(key, _)| !other.folds.contains(key) && !folded.live.contains_key(key));
     for (key, value) in own.clone() {
         if decode_replica_share(key, value).is_ok_and(|share| share.author.node == RESTORED_NODE_HASH) {
             return true;

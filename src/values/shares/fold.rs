@@ -149,7 +149,7 @@ mod tests {
         let value = fold.encode(ReplicaId(9), Stamp(stamp)).unwrap();
         assert!(value.len() + 100 * 30 <= MAX_VALUE, "{} bytes leave no room for other folds", value.len());
         assert_eq!(Fold::decode(&key, &value), Some((ReplicaId(9), Stamp(stamp), fold)));
-        let rows = [(RowKey::from(&key[..]), value[..].into())].into();
+        let rows = [(RowKey::from(&key[..]), value[..].into())].into_iter().collect();
         assert_eq!(merge_replica_shares::<Counter>(&rows), Ok(Some(7)));
     }
 

@@ -285,7 +285,7 @@ impl ReplicaSharesOfKey {
         former.iter().flat_map(|(.., lineage)| &lineage.replaced).for_each(|(author, said)| add(*author, *said));
         let mut add_new = |author, up_to| add(author, ReplacedReplicaShares { up_to, since: version });
         for (row, author, lineage) in others {
-            if (self.live.contains_key(*row) || self.folds.contains(row)) && replaces(*author) {
+            if (self.live.contains_key(row) || self.folds.contains(row)) && replaces(*author) {
                 add_new(*author, lineage.version);
                 lineage.replaced.iter().for_each(|(author, said)| add_new(*author, said.up_to));
             }
@@ -356,7 +356,7 @@ impl ReplicaSharesOfKey {
         up_to: Stamp,
     ) -> bool {
         let Ok(row) = replica_share_row_key(key, &[], author) else { return true };
-        let ordinary = || decode_replica_share_lineage(&row, self.live.get(&*row).or(self.obsolete.get(&*row))?);
+        let ordinary = || decode_replica_share_lineage(&row, self.live.get(&row).or(self.obsolete.get(&row))?);
         let fold = self.folds.rows().find(|fold| fold.author == author);
         match fold.map(|fold| fold.version).or_else(|| Some(ordinary()?.1.version)) {
             Some(version) => version > up_to && is_version_seen_by_all(version, writer),

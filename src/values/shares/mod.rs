@@ -9,4 +9,5 @@ mod removal_record;
 pub(crate) mod restored_shares;
 pub(super) mod share;
 pub(super) mod share_index;
+mod share_rows;
 pub(super) mod shares_snapshot;

@@ -42,7 +42,7 @@ impl ReplicaSharesOfKey {
         }
         let replica = ReplicaId(writer.replica().0 ^ RECORD_AUTHOR_BIT);
         let (row, version) = (replica_share_row_key(key, &[], replica)?, writer.next_stamp());
-        let former = self.removal_records.get(&*row).and_then(|value| decode_replica_share_lineage(&row, value));
+        let former = self.removal_records.get(&row).and_then(|value| decode_replica_share_lineage(&row, value));
         let mut replaced: Vec<_> = removed.into_iter().map(|(author, up_to)| (author, up_to, version)).collect();
         replaced.extend(former.iter().flat_map(|(_, lineage)| lineage.replacements()));
         replaced.retain(|(.., since)| *since > writer.start_of_grace(version));

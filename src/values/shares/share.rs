@@ -9,15 +9,13 @@
 //! a [restore](super::restored_shares) put those of others. Every replica may remove the shares that it has seen. The
 //! value of a key is computed from its shares when it is read.
 
-use std::collections::BTreeMap;
-
 use serde::Serialize;
 
-use crate::crdt::Value;
 use crate::id::{NodeId, ReplicaId};
-use crate::store::{MAX_KEY, RowKey};
+use crate::store::MAX_KEY;
 use crate::time::Stamp;
 
+pub use super::share_rows::ReplicaShareRows;
 use crate::values::codec::encoded_bytes::EncodedBytes;
 use crate::values::codec::row_codec::{RowError, encode_key_inline};
 
@@ -63,9 +61,6 @@ pub struct ReplicaShareLayout {
     /// How many bytes it adds to the key that the application gives.
     pub extra_key_bytes: usize,
 }
-
-/// The rows of one key, in order.
-pub type ReplicaShareRows = BTreeMap<RowKey, Value>;
 
 /// A share, decoded from its row.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -53,8 +53,8 @@ struct ReplicaShareIndexState {
     keys_to_compact: BTreeSet<Box<[u8]>>,
     /// The last of these keys that was checked.
     compaction_cursor: Box<[u8]>,
-    /// The keys that the present pass of folding has not checked yet.
-    keys_to_fold: Vec<Arc<[u8]>>,
+    /// The present pass of folding has yet to check the keys below this one. It goes downwards.
+    fold_cursor: Option<Arc<[u8]>>,
     secondary: Option<Box<dyn SecondaryIndex>>,
     actors: BTreeMap<Box<[u8]>, ActorOfShare>,
 }
@@ -298,16 +298,18 @@ impl Compactor for ReplicaShareIndex {
         }
         let (keys, has_more) = {
             let mut state = self.state.write().ignore_poison();
-            if is_new_pass {
-                let live = state.snapshot.live_entries().map(|(key, _)| key);
-                state.keys_to_fold = live.chain(state.keys_to_compact.iter().map(|key| Arc::from(&**key))).collect();
-                state.keys_to_fold.sort_unstable();
-                state.keys_to_fold.dedup();
+            let below = match (state.fold_cursor.take(), is_new_pass) {
+                (_, true) => None,
+                (None, false) => return Ok(false),
+                (cursor, false) => cursor,
+            };
+            let mut keys = Vec::from_iter(state.snapshot.keys_below(below.as_deref()).take(KEYS_PER_FOLD_BATCH + 1));
+            if keys.len() > KEYS_PER_FOLD_BATCH {
+                keys.pop();
+                state.fold_cursor = keys.last().cloned();
             }
-            let rest = state.keys_to_fold.len().saturating_sub(KEYS_PER_FOLD_BATCH);
-            let keys =
-                if rest == 0 { std::mem::take(&mut state.keys_to_fold) } else { state.keys_to_fold.split_off(rest) };
-            (keys, rest > 0)
+            keys.reverse();
+            (keys, state.fold_cursor.is_some())
         };
         for key in keys {
             fold_shares_of_key(&key, &self.all_crdt_shares_of_key(&key), (table, writer), ended)?;

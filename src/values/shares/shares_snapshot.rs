@@ -51,6 +51,16 @@ impl ReplicaShareSnapshot {
         self.shares.iter_range(from, to, |row| (!row.1.live.is_empty()).then(|| row.clone()))
     }
 
+    /// The keys with live or obsolete shares, the highest first; with `end`, only those below it.
+    pub(super) fn keys_below(&self, end: Option<&[u8]>) -> impl Iterator<Item = Arc<[u8]>> + use<> {
+        let to = self.shares.partition_point(|key| end.is_none_or(|end| **key < *end));
+        let has_shares = |shares: &ReplicaSharesOfKey| !shares.live.is_empty() || !shares.obsolete.is_empty();
+        let keys = self.shares.iter_range(self.shares.first_position(), to, move |(key, shares)| {
+            has_shares(shares).then(|| Arc::clone(key))
+        });
+        keys.rev()
+    }
+
     /// Changes the shares of a key. `change` also gets the bytes of the key that this holds.
     pub(super) fn modify_crdt_shares_of_key<R>(
         &mut self,

@@ -153,7 +153,7 @@ fn share<T: TableValue>(name: &str, part: &[u8], payload: &[u8]) -> ([Sample; 2]
     let author = ReplicaShareAuthor::new(LARRY, &node("larry"));
     let key = values::replica_share_row_key(&wire::encode("B-AB 123"), part, LARRY).unwrap();
     let row = values::replica_share_row_value(author, payload);
-    let group = BTreeMap::from([(RowKey::from(&key[..]), Value::from(&row[..]))]);
+    let group = values::ReplicaShareRows::from_iter([(RowKey::from(&key[..]), Value::from(&row[..]))]);
     let value = values::merge_replica_shares::<T>(&group).unwrap().unwrap();
     ([Sample::new(format!("key.{name}"), key), Sample::new(format!("row.{name}"), row)], value)
 }
