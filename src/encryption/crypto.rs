@@ -3,6 +3,7 @@
 
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use ring::hkdf;
+use snow::resolvers::{DefaultResolver, FallbackResolver, RingResolver};
 use zeroize::Zeroizing;
 
 const HKDF_SALT: &[u8] = b"unisono seal 1";
@@ -70,8 +71,10 @@ pub(super) struct NoiseHandshake(Box<snow::HandshakeState>);
 
 impl NoiseHandshake {
     pub(super) fn new(psk: &DerivedKey, prologue: &[u8], writes_first: bool) -> Option<Self> {
-        let builder =
-            snow::Builder::new(NOISE_PATTERN.parse().ok()?).psk(0, psk.bytes()).ok()?.prologue(prologue).ok()?;
+        // ring has all but Curve25519. snow's own feature for this pair also builds BLAKE2, which no pattern here uses.
+        let resolver = FallbackResolver::new(Box::new(RingResolver), Box::new(DefaultResolver));
+        let builder = snow::Builder::with_resolver(NOISE_PATTERN.parse().ok()?, Box::new(resolver));
+        let builder = builder.psk(0, psk.bytes()).ok()?.prologue(prologue).ok()?;
         #[cfg(test)]
         let builder = if FIXED_EPHEMERALS.get() {
             builder.fixed_ephemeral_key_for_testing_only(if writes_first { &[1; 32] } else { &[2; 32] })

@@ -3,9 +3,11 @@
 //! A span belongs to the subscriber that made it, and another subscriber may panic at its id. So the two travel
 //! together.
 
-use std::future::poll_fn;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 
+use futures_util::future::BoxFuture;
 use tracing::{Dispatch, Span, dispatcher};
 
 use crate::util::log::GuardedSpan;
@@ -43,10 +45,23 @@ impl LogScope {
     }
 
     /// Polls a future within this scope.
-    pub(crate) fn attach<F: Future>(&self, future: F) -> impl Future<Output = F::Output> + use<F> {
-        let scope = self.clone();
-        let mut future = Box::pin(future);
-        poll_fn(move |context| scope.in_scope(|| future.as_mut().poll(context)))
+    pub(crate) fn attach<T>(&self, future: impl Future<Output = T> + Send + 'static) -> ScopedFuture<T> {
+        ScopedFuture { scope: self.clone(), future: Box::pin(future) }
+    }
+}
+
+/// A future in a [`LogScope`]. It hides the future's type, since tokio compiles 170 functions for each type of task.
+pub(crate) struct ScopedFuture<T> {
+    scope: LogScope,
+    future: BoxFuture<'static, T>,
+}
+
+impl<T> Future for ScopedFuture<T> {
+    type Output = T;
+
+    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<T> {
+        let Self { scope, future } = self.get_mut();
+        scope.in_scope(|| future.as_mut().poll(context))
     }
 }
 

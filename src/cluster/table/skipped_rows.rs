@@ -27,21 +27,19 @@ impl SkippedRowCounters {
 
     /// Returns the decoded item. Counts a failure and returns `None` for it.
     pub(crate) fn ok_or_count_decode_error<T>(&self, decoded: Result<T, RowError>) -> Option<T> {
-        match decoded {
-            Ok(item) => Some(item),
-            Err(error) => {
-                if self.rows.fetch_add(1, Ordering::Relaxed) == 0 {
-                    let table = Arc::clone(&self.table);
-                    self.spawner.spawn(async move {
-                        log!(warn,
-                            table = &*table, error = %Escaped(&error),
-                            "a row that failed to deserialize was skipped; further skipped rows are counted but not \
-                             logged"
-                        );
-                    });
-                }
-                None
-            }
+        decoded.map_err(|error| self.count_decode_error(error)).ok()
+    }
+
+    /// Not generic, so that an application does not compile a task for each of its table types.
+    fn count_decode_error(&self, error: RowError) {
+        if self.rows.fetch_add(1, Ordering::Relaxed) == 0 {
+            let table = Arc::clone(&self.table);
+            self.spawner.spawn(async move {
+                log!(warn,
+                    table = &*table, error = %Escaped(&error),
+                    "a row that failed to deserialize was skipped; further skipped rows are counted but not logged"
+                );
+            });
         }
     }
 

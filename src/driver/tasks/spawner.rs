@@ -5,7 +5,7 @@ use std::sync::Weak;
 
 use tokio::runtime::Handle;
 
-use crate::util::log_scope::LogScope;
+use crate::util::log_scope::{LogScope, ScopedFuture};
 
 /// Keeps neither the node nor its runtime. After the end of the node, and by default, it drops its tasks.
 #[derive(Clone, Debug, Default)]
@@ -40,7 +40,7 @@ impl NodeSpawner {
     }
 
     /// A task that belongs to this node, for a runtime of the application.
-    pub(crate) fn attach<F: Future>(&self, task: F) -> impl Future<Output = F::Output> + use<F> {
+    pub(crate) fn attach<F: Future + Send + 'static>(&self, task: F) -> ScopedFuture<F::Output> {
         self.log_scope().attach(self.freezable(task))
     }
 

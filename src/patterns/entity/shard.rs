@@ -114,7 +114,7 @@ impl RunningShard {
     }
 
     /// Makes a future a task of this shard: the role has not ended before it is dropped.
-    pub(super) fn task<T: Future<Output = R>, R>(
+    pub(super) fn task<T: Future<Output = R> + Send + 'static, R>(
         &self,
         key: Option<MessageKey>,
         task: T,
