@@ -61,7 +61,7 @@
 //! - **The limit is approximate.** A client can exceed the limit, because other nodes' counts arrive with replication
 //!   lag. For an exact limit, count in a [saved entity](crate::entity) with `Majority`, which costs a call per request.
 //! - **A window's edge lets twice the limit through**: the rest of one window's requests, and all of the next one's.
-//! - **Each client costs about 600 bytes on every node.** With IPv4 addresses as keys, the quota holds about 45,000
+//! - **Each client costs about 360 bytes on every node.** With IPv4 addresses as keys, the quota holds about 45,000
 //!   clients.
 //! - **In a network partition**, each side enforces the limit separately, so two sides allow up to twice the limit.
 //!   When the partition heals, both sides' counts are summed.

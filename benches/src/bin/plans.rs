@@ -78,7 +78,15 @@ fn main() -> Result<(), unisono::error::NodeIdError> {
     for number in 0..NODES {
         let (node, replica) = (NodeId::new(format!("node-{number:02}"))?, ReplicaId(number as u64));
         let kinds = ["k".to_owned()].into();
-        candidates.push(Candidate { node, replica, kinds, labels: [].into(), load: 0, is_voter: true, is_cordoned: false });
+        candidates.push(Candidate {
+            node,
+            replica,
+            kinds,
+            labels: [].into(),
+            load: 0,
+            is_voter: true,
+            is_cordoned: false,
+        });
     }
     for (case, roles) in [("all fit", all_fit()), ("one blocker", blocked_by_one()), ("groups", groups_too_large())] {
         let empty = PlacementInput {

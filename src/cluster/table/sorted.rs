@@ -24,8 +24,9 @@ where
 {
     /// The table with its rows in the order of their keys, for ranges and for the first and last row.
     ///
-    /// Every write updates the order from now on. Setting it up sorts all n rows, which costs n log n and blocks writes
-    /// meanwhile, so do it once, at the start. The order takes about 30 bytes per row, in addition to the key.
+    /// Every write updates the order from now on. Setting it up sorts all n rows, which costs n log n, so do it
+    /// once, at the start. Other threads can write meanwhile. The order takes about 30 bytes per row, in addition to
+    /// the key.
     ///
     /// A key whose `Ord` panics is in the table, but not in this order. The first such panic is logged.
     ///

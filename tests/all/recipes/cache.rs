@@ -21,7 +21,6 @@ async fn read(cache: &Cache, key: &str, in_database: &str) -> String {
     cache.get_or_load(key, async { Ok::<_, Infallible>(in_database.into()) }).await.unwrap().to_string()
 }
 
-/// They are more than a watch holds.
 #[test]
 fn a_burst_of_invalidations_across_a_partition_hides_each_value() {
     run_on_all_hosts(async |cluster, hosts| {

@@ -25,7 +25,7 @@ fn changes(suite: &mut Suite) {
         lab.run_roles(n, "echo").await;
         awaited(lab.join("gary")).await;
     });
-    suite.case("leave", 20).documented("Cluster::leave").run(async |lab, n| {
+    suite.case("leave", 20).run(async |lab, n| {
         lab.run_roles(n, "echo").await;
         awaited(lab.leave()).await.unwrap();
     });

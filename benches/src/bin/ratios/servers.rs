@@ -56,10 +56,10 @@ pub fn cases(suite: &mut Suite) {
         })
         .await;
     });
-    suite.case("start as roles", 20).documented("Cluster::add_role").run(async |lab, n| {
+    suite.case("start as roles", 20).run(async |lab, n| {
         awaited(lab.run_roles(n, "server")).await;
     });
-    suite.case("Cluster::server", 20).documented("Cluster::server").run(async |lab, n| {
+    suite.case("Cluster::server", 20).run(async |lab, n| {
         lab.run_roles(n, "server").await;
         each(n, |i| lab.server::<Echo>(&name(i)).unwrap());
     });

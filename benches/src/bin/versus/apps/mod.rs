@@ -17,6 +17,7 @@ mod presence;
 mod roles;
 mod saved;
 mod simulated;
+mod stalls;
 mod stream;
 mod table;
 mod topics;
@@ -115,6 +116,8 @@ async fn serve(app: String, side: Side) -> Result<()> {
         ("saved", Side::Valkey) => saved::serve_valkey(commands).await,
         ("saved", _) => saved::serve(commands).await,
         ("simulated", _) => simulated::serve(commands).await,
+        ("stalls", Side::Valkey) => stalls::serve_valkey(commands).await,
+        ("stalls", _) => stalls::serve(commands).await,
         ("topics", _) => topics::serve(side, commands).await,
         // These three differ only in the gossip interval of chitchat.
         ("table" | "bulk" | "members", Side::Floor) => table::serve::<Floor>(side, commands).await,

@@ -11,6 +11,7 @@ mod ordinary;
 mod patterns;
 mod roles;
 mod saved;
+mod stalls;
 mod topics;
 mod writes;
 
@@ -23,6 +24,7 @@ pub fn all() -> Vec<Scenario> {
     let parts = [
         calls::all,
         writes::all,
+        stalls::all,
         members::all,
         ordinary::all,
         fleet::all,

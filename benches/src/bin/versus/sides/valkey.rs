@@ -1,5 +1,7 @@
 //! A client of Valkey or Redis. A single write is `SET` and `PUBLISH`; a copy of the rows is a replica of the server.
 
+use std::time::Duration;
+
 use anyhow::{Context, Result, ensure};
 use tokio::io::AsyncWriteExt;
 use tokio::net::tcp::OwnedWriteHalf;
@@ -38,6 +40,12 @@ impl Pipeline {
         let (Connection { inbox, output }, (count, replied)) = (Connection::open(port).await?, watch::channel(0));
         tokio::spawn(count_replies(inbox, count));
         Ok(Self { output, buffer: Vec::new(), sent: 0, replied })
+    }
+
+    /// Sets a key, and waits for the reply.
+    pub async fn set(&mut self, key: Key, value: Value) -> Result<()> {
+        self.push(&[b"SET", &key.0, &value.0]);
+        self.flush().await
     }
 
     fn push(&mut self, words: &[&[u8]]) {
@@ -142,6 +150,14 @@ pub struct Valkey {
     port: u16,
     writes: Pipeline,
     reads: Connection,
+}
+
+impl Valkey {
+    /// As [`Writer::write_buffered`], for a key that expires.
+    pub async fn write_expiring(&mut self, key: Key, value: Value, ttl: Duration) -> Result<()> {
+        self.writes.push(&[b"SET", &key.0, &value.0, b"PX", ttl.as_millis().to_string().as_bytes()]);
+        self.writes.send_from(BATCH_BYTES).await
+    }
 }
 
 impl Writer for Valkey {
