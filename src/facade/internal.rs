@@ -11,6 +11,10 @@ pub mod configuration {
     pub use crate::configuration::variables_by_toml_key;
 }
 
+pub mod example {
+    pub use crate::start::example::*;
+}
+
 pub mod signals {
     pub use crate::signals::*;
 }

@@ -5,6 +5,7 @@ mod builder;
 mod discovery_dry_run;
 pub(crate) mod entropy;
 mod error;
+pub(crate) mod example;
 pub(crate) mod host_name;
 mod key_file;
 mod plan;
