@@ -82,9 +82,9 @@ async fn main() -> Result<(), Box<dyn Error>> {
         boiler.call(reading).await?;
         tokio::time::sleep(SILENCE / 4).await;
     }
-    println!("delivered: {}", delivered.recv().await.ok_or("the node has ended")?);
+    println!("delivered: {}", delivered.recv().await.ok_or("the node has stopped")?);
     boiler.call(20.0).await?;
-    println!("delivered: {}", delivered.recv().await.ok_or("the node has ended")?);
+    println!("delivered: {}", delivered.recv().await.ok_or("the node has stopped")?);
     cluster.leave().await?;
     Ok(())
 }

@@ -47,7 +47,7 @@ impl Plumbing for TcpConnector {
     fn tried(&self, address: SocketAddr, took: Duration, outcome: Result<(), LookupError>) {
         match outcome {
             Ok(()) => println!("{address}  accepts connections, after {took:.0?}"),
-            Err(why) => println!("{address}  was found, but does not answer: {why}"),
+            Err(why) => println!("{address}  was found, but is not responding: {why}"),
         }
     }
 }

@@ -67,7 +67,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     println!("called on gary without a name: {error}");
     at_gary.wait_until(|state| *state == unisono::server::ServerState::Running, TIMEOUT).await?;
     let passed = at_gary.call("gate-1".into()).await?;
-    println!("called on gary, after the restart of the server: {passed} cars");
+    println!("called on gary, after the server restarted: {passed} cars");
     expect_count(passed, 103)?;
 
     gary.leave().await?;

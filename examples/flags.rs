@@ -70,12 +70,12 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let (_, mut changes) = at_harry.watch_key(&search);
     at_larry.wait_exists(&search, TIMEOUT).await?;
     at_larry.update(&search, |flag| flag.map(|flag| older::Flag { percent: flag.percent * 5 }))?;
-    let change = timeout(TIMEOUT, changes.next()).await?.ok_or("harry has ended")??;
+    let change = timeout(TIMEOUT, changes.next()).await?.ok_or("harry has stopped")??;
     let flag = change.new.ok_or("the flag was removed")?;
     println!("larry runs the older version and sets {} %; harry sees {flag:?}", flag.percent);
     expect(flag.percent == 50 && flag.testers.contains("user-7"), "an update keeps fields that it does not know")?;
     let half = enabled(&at_harry);
-    println!("50 %: {} users, also all that had it at 10 %", half.len());
+    println!("50 %: {} users, including all who had the feature at 10 %", half.len());
     expect((4_800..5_200).contains(&half.len()) && half.is_superset(&first), "users keep the feature")?;
 
     // An update is atomic on its own node only. Of two concurrent updates, the later one wins with its whole row.
@@ -87,7 +87,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         at_gary.get(&search).map(|flag| flag.percent),
         at_harry.get(&search).map(|flag| flag.percent),
     ];
-    println!("larry writes 60 % and gary 70 % at the same time; all three nodes end with {everywhere:?}");
+    println!("larry writes 60 % and gary 70 % at the same time; all three nodes converge on {everywhere:?}");
     expect(everywhere == [Some(60); 3] || everywhere == [Some(70); 3], "all nodes keep the same value")
 }
 

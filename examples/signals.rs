@@ -56,7 +56,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         let node = harry.allocate_spread().ok_or("no node is ready")?.node;
         *given.entry(node).or_default() += 1;
     }
-    println!("1000 pieces of work went to {given:?}\n");
+    println!("1000 work items went to {given:?}\n");
 
     drop(requests);
     poll_until(|| harry.allocation_list().last().is_some_and(|load| load.node.as_str() != "larry")).await?;

@@ -22,7 +22,7 @@ type Stay = (u32, String);
 async fn main() -> Result<(), Box<dyn Error>> {
     let [larry, gary, harry] = start(["larry", "gary", "harry"]).await?;
 
-    println!("\n-- rows: the later write wins; they can be read in order, or by an index");
+    println!("\n-- rows: the last write wins; rows can be read in key order, or by an index");
     let cars = larry.table::<String, Lww<Stay>>("cars")?;
     let (by_plate, by_level) = (cars.ordered(), cars.index(|_, (space, _)| space / 100));
     let (_, mut changes) = gary.table::<String, Lww<Stay>>("cars")?.watch_key("XYZ 789");
@@ -45,13 +45,13 @@ async fn main() -> Result<(), Box<dyn Error>> {
     println!("passages: {:?}", gary.table::<String, Counter>("passages")?.get("gate-1"));
     println!("open gates: {:?}", gary.table::<String, Set<String>>("gates")?.get("open"));
 
-    println!("\n-- rows that end by themselves, and a table of one node");
+    println!("\n-- rows that expire (TTL), and a node-local table");
     let tickets: Table<u32, Lww<String>> = larry.table(TableConfig::new("tickets").ttl(Duration::from_millis(300)))?;
     tickets.insert(&1, &"ABC 123".into())?;
     let there: Table<u32, Lww<String>> = gary.table("tickets")?;
     println!("gary sees the ticket of {:?}", there.wait_exists(&1, TIMEOUT).await?);
     there.wait_until(|rows| rows.is_empty(), TIMEOUT).await?;
-    println!("the ticket has ended");
+    println!("the ticket has expired");
     let scratch: Table<u32, Lww<String>> = larry.table(TableConfig::new("scratch").local().quota(1_000))?;
     scratch.insert_many((0..3).map(|line| (line, format!("note {line}"))))?;
     if let Err(refused) = scratch.insert(&3, &"x".repeat(2_000)) {

@@ -39,7 +39,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
             number => jobs = number.parse()?,
         }
     }
-    log(&format!("{jobs} jobs; --seed {seed} repeats the faults"));
+    log(&format!("{jobs} jobs; --seed {seed} reproduces the faults"));
     let results = std::env::temp_dir().join(format!("job-results-{}", std::process::id()));
     std::fs::File::create_new(&results)?;
     let outcome = Runner { results: results.clone(), nodes: Vec::new(), started: 0, seed }.run(jobs);
@@ -86,13 +86,13 @@ impl Runner {
                 0 if !cfg!(unix) => 1,
                 fault => fault,
             };
-            log(&format!("{} {}", victim.name, ["is paused", "is killed", "leaves"][fault]));
+            log(&format!("{} {}", victim.name, ["is frozen", "is killed", "leaves"][fault]));
             match fault {
                 0 => victim.process.signal("-STOP")?,
                 1 => victim.process.child.kill()?,
                 // `wait` ends its input.
                 _ if victim.process.child.wait()?.success() => {}
-                _ => return Err(format!("{} has not left cleanly", victim.name).into()),
+                _ => return Err(format!("{} did not shut down gracefully", victim.name).into()),
             }
             self.nodes[0].ask(&submit)?;
             if fault == 0 {
@@ -112,7 +112,7 @@ impl Runner {
         self.started += 1;
         let name = format!("node-{}", self.started);
         let cluster = format!("jobs-{}", std::process::id());
-        let mut args = vec!["node", &name, &cluster, self.results.to_str().ok_or("the path is no text")?];
+        let mut args = vec!["node", &name, &cluster, self.results.to_str().ok_or("the path is not UTF-8")?];
         args.extend(self.nodes.iter().map(|node| node.address.as_str()));
         let mut process = Process::spawn_piped(Command::new(std::env::current_exe()?).args(args))?;
         let address = process.read_line()?.ok_or_else(|| format!("{name} has not joined"))?;
@@ -131,7 +131,7 @@ impl NodeProcess {
     /// Sends a line, and waits until the node has carried it out.
     fn ask(&mut self, line: &str) -> Result<(), Box<dyn Error>> {
         self.process.send_line(line)?;
-        self.process.read_line()?.ok_or_else(|| format!("{} has ended", self.name))?;
+        self.process.read_line()?.ok_or_else(|| format!("{} has exited", self.name))?;
         Ok(())
     }
 }

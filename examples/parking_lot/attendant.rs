@@ -123,7 +123,7 @@ async fn confirm_batch(lot: &Lot, batch: Vec<Admission>) {
         let answer = match &written {
             Ok(()) if is_inside => Ok(()),
             // The car was let out meanwhile, or withdrawn in an earlier batch because the call came twice.
-            Ok(()) => Err(unconfirmed("it was taken out again")),
+            Ok(()) => Err(unconfirmed("its entry was removed again")),
             Err(BatchError::Unconfirmed(why)) => Err(unconfirmed(&why.to_string())),
             Err(BatchError::Refused(why)) => Err(why.clone()),
         };

@@ -80,23 +80,23 @@ impl Car {
 /// Why a car is not let in or out.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error, Serialize, Deserialize)]
 pub(crate) enum Refusal {
-    #[error("gate {gate}: there is no such gate; there are 1 to {gates}")]
+    #[error("gate {gate}: there is no such gate; the gates are 1 to {gates}")]
     NoSuchGate { gate: u32, gates: u32 },
     #[error("{plate} is already inside")]
     AlreadyInside { plate: String },
     #[error("{plate} is not inside")]
     NotInside { plate: String },
-    #[error("the lot is full: {cars} cars on {spaces} spaces")]
+    #[error("the lot is full: {cars} cars for {spaces} spaces")]
     Full { cars: usize, spaces: usize },
-    #[error("this node sees at most half of the nodes, and only the larger side of a split admits cars")]
+    #[error("this node sees at most half of the nodes, and only the majority side of a partition admits cars")]
     Minority,
-    #[error("the network was split, and both sides still have an attendant; try again in a moment")]
+    #[error("the network was partitioned, and both sides still have an attendant; try again in a moment")]
     TwoAttendants,
     #[error("{plate} stays outside, because not all nodes confirmed it: {why}; try again")]
     Unconfirmed { plate: String, why: String },
-    #[error("the gate does not open: {why}; try again")]
+    #[error("the gate did not open: {why}; try again")]
     Closed { why: String },
-    #[error("not written: {why}")]
+    #[error("the write failed: {why}")]
     Write { why: String },
     /// Ask again with the same [`Car`], or look at the table.
     #[error("it is unknown whether the gate opened: {why}; look at `lot`")]

@@ -46,7 +46,7 @@ impl Fleet {
         let mut args = vec!["node", &cluster, name, data_dir.to_str().ok_or("TMPDIR is not UTF-8")?, &port];
         args.extend(peers.iter().map(String::as_str));
         let started = Process::spawn_piped(Command::new(&self.program).args(args));
-        let mut process = started.map_err(|why| format!("{} does not start: {why}", self.program.display()))?;
+        let mut process = started.map_err(|why| format!("{} failed to start: {why}", self.program.display()))?;
         let line = process.read_line()?.ok_or_else(|| format!("{name} has not started"))?;
         let mut addresses = line.split(' ').map(|address| address.trim_start_matches("http://").parse());
         let mut next = || addresses.next().and_then(Result::ok).ok_or_else(|| format!("{name} printed {line:?}"));
@@ -70,8 +70,8 @@ impl Fleet {
     pub(crate) async fn stop(&mut self, name: &str) -> Result {
         let (_, mut process) = self.running.remove(self.index_of(name)?);
         drop(process.child.stdin.take());
-        let status = until(async || Ok(process.child.try_wait()?.ok_or(format!("{name} still runs"))?)).await?;
-        if status.success() { Ok(()) } else { Err(format!("{name} has not left cleanly: {status}").into()) }
+        let status = until(async || Ok(process.child.try_wait()?.ok_or(format!("{name} is still running"))?)).await?;
+        if status.success() { Ok(()) } else { Err(format!("{name} did not shut down gracefully: {status}").into()) }
     }
 
     /// Removes a node whose process has ended.
@@ -81,6 +81,10 @@ impl Fleet {
     }
 
     fn index_of(&self, name: &str) -> Result<usize> {
-        Ok(self.running.iter().position(|(node, _)| node.name == name).ok_or_else(|| format!("{name} does not run"))?)
+        Ok(self
+            .running
+            .iter()
+            .position(|(node, _)| node.name == name)
+            .ok_or_else(|| format!("{name} is not running"))?)
     }
 }

@@ -77,7 +77,7 @@ async fn main() -> ExitCode {
     };
     let result = match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         _ if cfg!(not(all(feature = "inspector", feature = "storage"))) => {
-            Err("give cargo `--features inspector,storage`".into())
+            Err("build with `--features inspector,storage`".into())
         }
         [] => unless_interrupted(script::run()).await,
         ["upgrade", old, rebuilt] => unless_interrupted(upgrade::run(old.as_ref(), rebuilt.as_ref())).await,
@@ -115,7 +115,7 @@ fn init_tracing(args: &[String]) -> Result<Box<dyn FnOnce()>> {
     #[cfg(not(feature = "example-otlp"))]
     {
         if args.first().is_none_or(|command| command != "node") {
-            eprintln!("This build sends no traces: give cargo `--features example-otlp`.");
+            eprintln!("This build sends no traces: build with `--features example-otlp`.");
         }
         logging::init_logging();
         Ok(Box::new(|| {}))
@@ -153,14 +153,14 @@ async fn keep_running() -> Result {
     for name in fleet::NAMES {
         println!("    {name:5}  http://{}/", fleet.start(name, 0)?.web);
     }
-    println!("\nThe page shows their process ids. Kill one; it starts again after {RESTART_DELAY:?}. Ctrl-C ends all.");
+    println!("\nThe page shows their process ids. Kill one; it restarts after {RESTART_DELAY:?}. Ctrl-C stops all.");
     loop {
         tokio::time::sleep(Duration::from_millis(100)).await;
         if let Some(node) = fleet.take_ended() {
-            println!("{} has ended", node.name);
+            println!("{} exited", node.name);
             tokio::time::sleep(RESTART_DELAY).await;
             fleet.start(node.name, node.web.port())?;
-            println!("{} runs again", node.name);
+            println!("{} restarted", node.name);
         }
     }
 }

@@ -31,11 +31,11 @@ pub(crate) async fn run() -> Result {
     if cfg!(unix) {
         script.pause_one().await?;
     } else {
-        script.step("no node is paused: this system has no signal for that");
+        script.step("no process is frozen: this system has no signal for that");
     }
     let counts = script.replace_all().await?;
     script.stop_all(&settings, &counts).await?;
-    println!("all promises hold");
+    println!("all checks passed");
     Ok(())
 }
 
@@ -64,10 +64,10 @@ impl Script {
         self.step("all three users talk at once; then ann sends a burst");
         let elsewhere = Visitor::join("dan", "kitchen", self.fleet.nodes()[0]).await?;
         self.talk(3, 100).await?;
-        self.passed("chat: each user has the 100 lines of each user, in order");
+        self.passed("chat: every user received all 100 messages from each user, in order");
         self.talk(1, BURST).await?;
-        self.passed(&format!("chat: each user has all {BURST} lines of the burst, in order"));
-        ensure!(elsewhere.received.borrow().lines.is_empty(), "lines reached another room");
+        self.passed(&format!("chat: every user received all {BURST} messages of the burst, in order"));
+        ensure!(elsewhere.received.borrow().lines.is_empty(), "messages reached another room");
         Ok(())
     }
 
@@ -91,7 +91,7 @@ impl Script {
             })
             .await?;
         }
-        self.passed("rate limit: a user who was refused is allowed when the window has ended");
+        self.passed("rate limit: a user who was refused is allowed again once the window expires");
         Ok(())
     }
 
@@ -113,7 +113,7 @@ impl Script {
         self.passed(&format!("carts: all {CARTS} answer again, and none has lost its apple"));
         self.check_reports(survivor).await?;
 
-        self.step(&format!("{} starts again, and its user returns", victim.name));
+        self.step(&format!("{} restarts, and its user reconnects", victim.name));
         self.fleet.start(victim.name, 0)?;
         self.check_directory().await?;
         self.join_missing_users().await
@@ -122,7 +122,7 @@ impl Script {
     async fn pause_one(&mut self) -> Result {
         let victim = self.report_host().await?;
         let others: Vec<_> = self.fleet.nodes().into_iter().filter(|node| node.name != victim.name).collect();
-        self.step(&format!("{}, which runs the report, is paused until it is Down", victim.name));
+        self.step(&format!("{}, which runs the report, is frozen until it is declared Down", victim.name));
         self.fleet.signal(victim.name, "-STOP")?;
         until(async || expect_view(&others).await).await?;
         self.check_online(Some(victim.name)).await?;
@@ -150,13 +150,13 @@ impl Script {
         let counts = self.stop_shoppers(shoppers).await?;
         self.check_directory().await?;
         self.talk(3, 100).await?;
-        self.passed("chat: on the new nodes, each user has the 100 lines of each user, in order");
+        self.passed("chat: on the new nodes, every user received all 100 messages from each user, in order");
         self.check_reports(self.fleet.nodes()[0]).await?;
         Ok(counts)
     }
 
     pub(crate) async fn stop_all(&mut self, settings: &Value, counts: &[u64]) -> Result {
-        self.step("all nodes stop, stay off for two slots of the report, and start again");
+        self.step("full-cluster restart: all nodes stay down for two report intervals");
         self.visitors.clear();
         let stopped = self.fleet.nodes();
         for node in &stopped {
@@ -173,19 +173,19 @@ impl Script {
         for node in &nodes {
             wait_for_settings(*node, settings).await?;
         }
-        self.passed("settings: each node has those that were saved before the first fault");
+        self.passed("settings: every node has the settings saved before the first fault");
         for (cart, added) in counts.iter().enumerate() {
             let apples = count_apples(nodes[0], &shopper(cart)).await?;
             ensure!(apples == *added, "cart {cart} has {apples} of {added} apples");
         }
-        self.passed("carts: each has all its items");
+        self.passed("carts: every cart has all its items");
 
         let reports = self.check_reports(nodes[0]).await?;
         let (last, _) = reports.range(..outage).next_back().ok_or("the earlier reports are lost")?;
         let (first, missed) = reports.range(outage..).next().ok_or("there is no later report")?;
         let skipped = (first - last) / period_millis()? - 1;
-        ensure!(skipped > 0 && *missed == skipped, "the stop skipped {skipped} slots; the report counts {missed}");
-        self.passed(&format!("report: the last slot was kept; the next report counts the {missed} missed since"));
+        ensure!(skipped > 0 && *missed == skipped, "the outage skipped {skipped} slots; the report counts {missed}");
+        self.passed(&format!("report: the last slot was persisted; the next report counts the {missed} missed since"));
         self.join_missing_users().await
     }
 }
@@ -256,13 +256,13 @@ impl Script {
             let lines = until(async || {
                 let received = received.borrow();
                 let (lines, sent, gaps) = (&received.lines[before..], speakers * count, received.gaps);
-                ensure!(lines.len() == sent, "{user} has {} of {sent} lines, and {gaps} reported gaps", lines.len());
+                ensure!(lines.len() == sent, "{user} has {} of {sent} messages, and {gaps} reported gaps", lines.len());
                 Ok(lines.to_vec())
             })
             .await?;
             for speaker in &USERS[..speakers] {
                 let texts = lines.iter().filter(|(author, _)| author == speaker).map(|(_, text)| text.clone());
-                ensure!(texts.eq(numbers()), "{user} has the lines of {speaker} out of order");
+                ensure!(texts.eq(numbers()), "{user} has the messages from {speaker} out of order");
             }
         }
         Ok(())
@@ -321,7 +321,7 @@ impl Script {
         })
         .await?;
         let (made, missed) = (reports.len(), reports.values().sum::<u64>());
-        self.passed(&format!("report: no slot is lost uncounted ({made} made, {missed} counted as missed)"));
+        self.passed(&format!("report: every slot is accounted for ({made} reported, {missed} counted as missed)"));
         Ok(reports)
     }
 }

@@ -42,7 +42,7 @@ pub(crate) async fn run(other: &Path, rebuilt: &Path) -> Result {
     if get(script.fleet.nodes()[0].inspector, "/api/state").await?["version"] == "0.1.0" {
         introduce_saved_carts(&mut script).await?;
     }
-    println!("all promises hold");
+    println!("all checks passed");
     Ok(())
 }
 
@@ -58,9 +58,9 @@ async fn introduce_saved_carts(script: &mut Script) -> Result {
     script.fleet.stop(NAMES[1]).await?;
     script.fleet.start(NAMES[1], 0)?;
     if add_apple(first, "ann").await? != 1 {
-        return Err("the saved cart has another number of apples than one".into());
+        return Err("the saved cart does not have exactly one apple".into());
     }
-    script.passed("carts: the first upgraded node waits for the second, and then answers beside a released one");
+    script.passed("carts: the first upgraded node waits for the second, then answers while an old node still runs");
     Ok(())
 }
 
@@ -73,7 +73,7 @@ async fn restart(script: &mut Script, name: &'static str, shoppers: &mut Shopper
     shoppers.wait_for_calls().await?;
     script.join_missing_users().await?;
     script.talk(3, 100).await?;
-    script.passed("chat: each user has the 100 lines of each user, in order");
+    script.passed("chat: every user received all 100 messages from each user, in order");
     script.check_reports(restarted).await?;
     Ok(())
 }

@@ -27,25 +27,25 @@ cargo run --release -F testkit --example simulate -- --nodes 25 --broadcast PER_
   --threads   the number of trials that run at a time; by default the number of cores
   --failures  stops after this number of failed trials
   --trace     records the first trial into a file
-  --replay    repeats a recorded trial step by step, without the simulated network
+  --replay    replays a recorded trial step by step, without the simulated network
   --story     a scenario that must succeed with every seed:
-                split       two halves both run a role, and meet again
+                split       both sides of a network partition run a role, then the partition heals
                 loss, leave a node crashes or leaves, and only its own roles move
   --idle      runs a cluster without faults for this number of virtual seconds, and compares that with real time;
               --writes adds writes
   --measure   a figure in virtual time; --loss is in percent, --roles is the number of roles, and --cost the
               microseconds that each datagram takes in a queue that all hosts share:
                 crash, kill until all members know of it
-                heal        until a cut of --span seconds is healed; also counts false Downs
-                return      the same for one node that was cut off from all others
-                join        until all members know a newcomer
+                heal        until a partition of --span seconds has healed; also counts false Downs
+                return      like heal, for one node that was isolated from all others
+                join        until all members know a joining node
                 series      until they know the last of many that join one after the other
                 many        until nodes that start at once have converged
                 false-down  how often a live member is declared Down in --span seconds
-                restarts    what members keep of --span processes that ran one after the other
-                cycle       a start, a write, a kill and a cut of --span seconds in one cluster, each with its traffic
+                restarts    the state that members retain after --span successive restarts
+                cycle       a start, a write, a kill and a partition of --span seconds, each with its traffic
   --broadcast this number of writes per second over links of 100 ms, with the preset wan: the time until each is on all
-              nodes, and the datagrams for each; --cut adds a cut of ten seconds through the middle
+              nodes, and the datagrams for each; --cut partitions the cluster in half for ten seconds
   --account   what all nodes send because of one event, by kind of message: idle, kill, join, write, role, or claim
               (the task of a role fails)";
 
@@ -141,14 +141,14 @@ const PRESETS: [(&str, Preset); 3] = [("local", Preset::Local), ("lan", Preset::
 
 fn parse_choice<T: Copy>(names: &[(&str, T)], wanted: &str) -> Result<T, String> {
     let found = names.iter().find(|(name, _)| *name == wanted).map(|(_, value)| *value);
-    found.ok_or_else(|| format!("there is no {wanted:?} here\n\n{USAGE}"))
+    found.ok_or_else(|| format!("{wanted:?} is not a valid choice\n\n{USAGE}"))
 }
 
 fn parse_number<T: TryFrom<u64>>(name: &str, value: &str, least: u64) -> Result<T, String> {
     let number = value.parse::<u64>().ok().filter(|number| *number >= least);
     number
         .and_then(|number| T::try_from(number).ok())
-        .ok_or_else(|| format!("{name} takes a number of at least {least}, and {value:?} is none\n\n{USAGE}"))
+        .ok_or_else(|| format!("{name} takes a number of at least {least}, but got {value:?}\n\n{USAGE}"))
 }
 
 #[cfg(test)]

@@ -25,6 +25,6 @@ pub(crate) fn run(file: &str) -> Result<(), String> {
         out.flush().map_err(|error| error.to_string())?;
     }
     outcome.map_err(|diverged| diverged.to_string())?;
-    eprintln!("{} steps of seed {} repeated, each with the same outcome", trace.records.len(), trace.seed);
+    eprintln!("{} steps of seed {} replayed, each with the same outcome", trace.records.len(), trace.seed);
     Ok(())
 }

@@ -64,7 +64,7 @@ impl Scenario {
         })?;
         progress.end();
         println!("{}", progress.summary(done));
-        println!("all was well at the latest after {slowest:?}");
+        println!("the slowest recovery took {slowest:?}");
         Ok(())
     }
 
@@ -90,7 +90,7 @@ impl Scenario {
         let well = |simulation: &Simulation| {
             simulation.all_converged() && names.iter().all(|name| simulation.running(name).len() == 1)
         };
-        simulation.run_until(30 * SECOND, well).map_err(|timeout| format!("does not begin: {timeout}"))?;
+        simulation.run_until(30 * SECOND, well).map_err(|timeout| format!("did not start: {timeout}"))?;
         simulation.run_for(Duration::from_millis(rng.between(0, 2_000) as u64));
         let took = if self == Self::Split {
             split_and_heal(&mut simulation, &mut rng, &nodes, well)?
@@ -119,7 +119,7 @@ fn split_and_heal(
     simulation.run_for(Duration::from_millis(rng.between(1, 15_000) as u64));
     cut.heal();
     let healed = simulation.run_until(30 * SECOND, Simulation::all_converged);
-    let healed = healed.map_err(|timeout| format!("does not heal: {timeout}"))?;
+    let healed = healed.map_err(|timeout| format!("did not heal: {timeout}"))?;
     let settled = simulation
         .run_until(2 * SECOND, well)
         .map_err(|_| format!("{:?} run it after all have converged", simulation.running("one")))?;
@@ -145,7 +145,7 @@ fn remove_node(
         let gone = simulation.alive() == others && simulation.converged(&others);
         gone && names.iter().all(|name| simulation.running(name).len() == 1)
     };
-    let took = simulation.run_until(30 * SECOND, well).map_err(|timeout| format!("is not well again: {timeout}"))?;
+    let took = simulation.run_until(30 * SECOND, well).map_err(|timeout| format!("did not recover: {timeout}"))?;
     for (name, before) in names.iter().zip(before) {
         let now = simulation.running(name);
         if !before.contains(&lost) && now != before {

@@ -78,7 +78,7 @@ pub(crate) fn run(options: &Options, threads: usize, failures: usize, trace: Opt
                     sum.done.seeds += 1;
                     sum.done.failed += 1;
                     progress.end();
-                    eprintln!("seed {seed}: {story}\nrepeat it: {}", repro_command(options, seed));
+                    eprintln!("seed {seed}: {story}\nto reproduce: {}", repro_command(options, seed));
                     failed.push(Failure { seed, report: story });
                 }
             }
@@ -93,9 +93,9 @@ pub(crate) fn run(options: &Options, threads: usize, failures: usize, trace: Opt
     println!("{}", sum.tally);
     println!("{}", progress.summary(sum.done));
     println!(
-        "{} steps, {} writes, {} removed rows collected, {} came back where parts had evicted each other, \
-         healed at the latest after {:?}, \
-         {} times looked at what the loss of a member moved and {} times at what nothing did, trace hash {:016x}",
+        "{} steps, {} writes, {} tombstones collected, {} rows reappeared after both sides evicted each other, \
+         slowest recovery {:?}, \
+         role moves checked {} times after a member was lost and {} times without a fault, trace hash {:016x}",
         sum.steps,
         sum.writes,
         sum.collected,

@@ -73,7 +73,7 @@ impl SavedEntity for Account {
                 is_yes = match self.answered_credits.get(&id) {
                     Some(answer) => *answer,
                     None if self.tickets.remove(&id) == Some(ticket) => self.accept(amount),
-                    None => return Err("the ticket has ended".into()),
+                    None => return Err("the ticket has expired".into()),
                 };
                 self.answered_credits.insert(id, is_yes);
             }

@@ -114,7 +114,7 @@ fn invalid_output_and_an_early_exit_fail_a_wait() {
         let mut stage = ProcessHarness::new();
         stage.start("gary", Command::new("true"))?;
         let why = stage.wait_until("gary is ready", LONG, |seen| seen["gary"].ready).await.unwrap_err();
-        assert!(why.starts_with("gary ended"), "{why}");
+        assert!(why.starts_with("gary exited"), "{why}");
         assert!(stage.query("gary", "lot").await.is_err());
         assert!(assert_holds_for(&mut stage, "gary is there", LONG, |_| true).await.is_err());
         let mut stage = ProcessHarness::new();

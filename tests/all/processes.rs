@@ -28,25 +28,25 @@ fn the_script_of_the_example_succeeds_and_tells_every_step() {
         assert!(output.status.success(), "{told}\n{complaint}");
         let steps = [
             "larry is alone and runs gate-1 gate-2 gate-3 gate-4",
-            "each gate runs once",
-            "ABC 123 came in by gate 1, let in at larry",
-            "ABC 123 left, let out at harry",
+            "each gate runs on one node",
+            "ABC 123 entered through gate 1, called from larry",
+            "ABC 123 exited, called from harry",
             "every gate answers calls from every node",
-            "a car came in and went out by every gate, asked for at every node",
-            "153 cars came at once, at all nodes and by all gates: 98 were admitted to 98 spaces",
+            "a car entered and exited through every gate, called from every node",
+            "153 cars arrived at once, across all nodes and gates: 98 were admitted to 98 spaces",
             "larry was killed with SIGKILL",
-            "its gates run on the others",
-            "the cars are all there",
-            "larry is back, with all the cars",
-            "which ran the attendant, was killed in a rush",
+            "its gates failed over to the other nodes",
+            "no car was lost",
+            "larry rejoined with all the cars",
+            "which ran the attendant, was killed during a burst of cars",
             "97 were admitted to 97 spaces",
-            "WEST 1 came in by gate 1, let in at larry; seen by larry\n",
-            "EAST 2 came in by gate 1, let in at gary; seen by gary, harry\n",
+            "WEST 1 entered through gate 1, called from larry; seen by larry\n",
+            "EAST 2 entered through gate 1, called from gary; seen by gary, harry\n",
             "all nodes have both cars and both payments",
-            "the lot is over full, with 101 cars",
-            "all three left in order",
-            "all three started again, and found the 99 cars on their disks",
-            "kill -9 → its gates run elsewhere",
+            "the lot over capacity, with 101 cars",
+            "all three nodes shut down gracefully",
+            "all three nodes restarted, and loaded the 99 cars from disk",
+            "kill -9 → its gates have failed over",
         ];
         let mut rest = &*told;
         for step in steps {
@@ -82,7 +82,7 @@ fn a_failed_script_names_the_expectation_and_exits_non_zero() {
         let output = script.output().await.map_err(|why| why.to_string())?;
         let complaint = String::from_utf8_lossy(&output.stderr);
         assert_eq!(output.status.code(), Some(1), "{complaint}");
-        let why = "FAILED: larry was told `enter 1 \"XYZ 789\"` and said: the lot is full: 1 cars on 1 spaces";
+        let why = "FAILED: larry answered `enter 1 \"XYZ 789\"` with: the lot is full: 1 cars for 1 spaces";
         assert!(complaint.contains(why), "{complaint}");
         Ok(())
     });
@@ -110,10 +110,10 @@ fn no_more_cars_than_spaces_and_mistakes_are_answered_in_words() {
         let both = |seen: &_| all_see_car(seen, &PAIR, "A 1") && all_see_car(seen, &PAIR, "B 2");
         stage.wait_until("both see both cars", TIMEOUT, both).await?;
         for (node, command, answer) in [
-            ("larry", "enter 1 \"C 3\"", "the lot is full: 2 cars on 2 spaces"),
-            ("gary", "enter 1 \"C 3\"", "the lot is full: 2 cars on 2 spaces"),
+            ("larry", "enter 1 \"C 3\"", "the lot is full: 2 cars for 2 spaces"),
+            ("gary", "enter 1 \"C 3\"", "the lot is full: 2 cars for 2 spaces"),
             ("gary", "enter 1 \"A 1\"", "A 1 is already inside"),
-            ("larry", "enter 9 \"C 3\"", "gate 9: there is no such gate; there are 1 to 2"),
+            ("larry", "enter 9 \"C 3\"", "gate 9: there is no such gate; the gates are 1 to 2"),
             ("larry", "exit 1 \"C 3\"", "C 3 is not inside"),
             ("larry", "open sesame", "open: there is no such command; try `help`"),
         ] {
@@ -228,7 +228,7 @@ fn a_node_that_has_lost_its_name_shows_no_lot() {
         stage.wait_until("one gives up", TIMEOUT, |seen| seen.values().any(|it| it.keeps_name == Some(false))).await?;
         let loser = twins.into_iter().find(|twin| stage.observed()[*twin].keeps_name == Some(false)).unwrap();
         let exit = stage.wait_for_exit(loser).await.unwrap_err();
-        assert!(exit.contains("left badly"), "{exit}");
+        assert!(exit.contains("did not shut down gracefully"), "{exit}");
         Ok(())
     });
 }

@@ -18,7 +18,7 @@ test('a type shows its stuck and its busiest entities, and each leads to its sta
   await until({ get: () => larry.get('entity-type?type=cart') }, (/** @type {any} */ it) => it.stuck?.length === 1);
   await withPage(browser, `${larry.link}&view=application`, async (/** @type {Page} */ page) => {
     await page.getByRole('link', { name: 'cart' }).click();
-    await see(page, '.answer', `${(CARTS + 2).toLocaleString('en')} entities run.`);
+    await see(page, '.answer', `${(CARTS + 2).toLocaleString('en')} entities are running.`);
     await see(page, '[aria-label="stuck entities"] tbody tr', /"<u>stuck"larryin a call for .*s1/);
     await see(page, '[aria-label="busiest entities"] tbody tr:first-child', /"busy"larryidle0\d+/);
     assert.equal(await page.locator('[aria-label="busiest entities"] tbody tr').count(), 10);
@@ -31,7 +31,7 @@ test('a type shows its stuck and its busiest entities, and each leads to its sta
     await checkLook(page, 'entity');
 
     await page.getByRole('link', { name: 'Entities of cart' }).click();
-    await page.getByLabel('Key of an entity').fill('nobody');
+    await page.getByLabel('Entity key').fill('nobody');
     await press(page, 'Show');
     await see(page, '.facts', /not running; the next call starts it.*Saved statenone/);
 

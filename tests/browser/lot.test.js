@@ -48,17 +48,17 @@ const eachGateRuns = (times) =>
 test('both sides of a split admit cars, and after the heal the lot says that it is over full', async (t) => {
   await withPage(browser, await startLot(t), async (page) => {
     await page.emulateMedia({ reducedMotion: 'reduce' });
-    await press(page, 'Cut off harry');
-    await see(page, '#situation', /The network is split/);
+    await press(page, 'Isolate harry');
+    await see(page, '#situation', /Network partition/);
     await page.waitForFunction(eachGateRuns, 2);
     await checkLook(page, 'lot-split');
 
     for (const node of ['larry', 'harry']) {
-      await press(page, `Rush at ${node}`);
+      await press(page, `Fill lot from ${node}`);
       await see(page, `.node[data-node=${node}] .holds`, /has (9\d|100) cars/);
     }
     await press(page, 'Heal harry');
-    await see(page, '#situation', /Over full: 1\d\d cars for 100 spaces/);
+    await see(page, '#situation', /Over capacity: 1\d\d cars for 100 spaces/);
     for (const node of ['larry', 'gary', 'harry']) await see(page, `.node[data-node=${node}] .holds`, /has 1\d\d cars/);
     await page.waitForFunction(eachGateRuns, 1);
     await checkLook(page, 'lot-healed');
@@ -73,6 +73,6 @@ test('one request that times out does not end the demo for the page', async (t) 
     await page.route('**/api/lot', () => {});
     await timedOut;
     assert.equal(await page.textContent('#problem'), '');
-    await see(page, '#problem', /does not answer/);
+    await see(page, '#problem', /is not responding/);
   });
 });

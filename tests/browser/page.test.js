@@ -35,16 +35,16 @@ const VIEWS = {
     await press(page, 'Show moves');
     await see(page, '.answer', 'harry is already in view');
     await page.getByLabel('A new node joins').clear();
-    await page.getByLabel('A node goes').selectOption('gary');
-    await page.getByLabel('A role changes').fill('cache');
-    await page.getByLabel('To this count').fill('1');
+    await page.getByLabel('A node is removed').selectOption('gary');
+    await page.getByLabel('A role is scaled').fill('cache');
+    await page.getByLabel('New instance count').fill('1');
     await press(page, 'Show moves');
     await see(page, '.arrows li', /From gary.* to [lh]arry/);
     await see(page, '.arrows li', /cache to stopped/);
   },
   async explain(page) {
     await page.locator('table a', { hasText: 'checkout' }).click();
-    await see(page, '.answer', '2 instances asked for');
+    await see(page, '.answer', '2 instances requested');
     await see(page, 'tr', /gary hostalready hosts the role and keeps it/);
   },
   async tables(page) {
@@ -131,7 +131,7 @@ test('a netsplit is shown as two sides until it heals', { skip: noHosts }, async
     await see(page, '.value', '4 of 4');
     cut();
     for (const node of nodes) await until(node, (state) => state.split?.silent.length === 2);
-    await see(page, '[role=alert]', /Netsplit.*2 members/);
+    await see(page, '[role=alert]', /Network partition.*2 members/);
     assert.deepEqual(await texts(page.getByLabel('This side'), 'h3'), ['harry', 'larry']);
     assert.deepEqual(await texts(page.getByLabel('Other side'), 'h3'), ['gary', 'mary']);
     await checkLook(page, 'split');
@@ -150,10 +150,10 @@ test('the page shows all keys of a member, and that a recording has ended', asyn
   const { keys } = await larry.get('state');
   await withPage(browser, larry.link, async (page) => {
     await visit(page, 'Members');
-    await see(page, 'tr', new RegExp(`gary.*holds ${keys[0]}, ${keys[1]}`));
+    await see(page, 'tr', new RegExp(`gary.*keys: ${keys[0]}, ${keys[1]}`));
     await checkLook(page, 'members-keys', { withAxe: false });
     await visit(page, 'Recorder');
-    await see(page, '.banner', 'The recording has ended: the file reached its size limit');
+    await see(page, '.banner', 'The recording has stopped: the file reached its size limit');
     await checkLook(page, 'recorder-ended');
   });
 });
@@ -166,7 +166,7 @@ test('the page shows the data directory, its problems, and which tables are dura
   t.after(() => rm(directory, { recursive: true }));
   await withPage(browser, larry.link, async (page) => {
     await see(page, '.disk', /Data directory .*unisono-<u>-.*iB/);
-    await see(page, '.banner', /set aside.*<u>.*damaged-1\.redb, because it is damaged/);
+    await see(page, '.banner', /quarantined.*<u>.*damaged-1\.redb, because it is damaged/);
     assert.equal(await page.locator('u').count(), 0);
     await checkLook(page, 'disk');
     await visit(page, 'Tables');
@@ -186,7 +186,7 @@ test('the token comes from the form or the link, and stays out of addresses', as
   await withPage(browser, link.origin, async (page) => {
     await page.getByLabel('Token').fill('wrong ✗');
     await press(page, 'Open');
-    await see(page, '[role=alert]', 'refused');
+    await see(page, '[role=alert]', 'rejected');
     assert.doesNotMatch(await page.content(), /larry/);
     await checkLook(page, 'token');
     await page.getByLabel('Token').fill(TOKEN);
@@ -280,12 +280,12 @@ test('100 members and 1,000 roles with long names fit, under a nested path', asy
     const storage = { path: long('path', 0), bytes: 12e9, backlog: 1234567, lag_ms: 9e4, error: long('error', 0) };
     send({ storage });
     await visit(page, 'Overview');
-    await see(page, '.banner.bad', `The disk fails. New rows are only in memory. Reason: ${storage.error}`);
-    await see(page, '.disk', /1.5.min behind.*1,234,567 changes waiting/);
+    await see(page, '.banner.bad', `The disk is failing. New rows are only in memory. Reason: ${storage.error}`);
+    await see(page, '.disk', /1.5.min behind.*1,234,567 changes pending/);
     assert.equal(await page.locator('u').count(), 0);
     await checkLook(page, 'large-disk', { withAxe: false });
     send({ ended: 'it has left' });
-    await see(page, '[role=alert]', /does not run.*it has left/);
+    await see(page, '[role=alert]', /is not running.*it has left/);
   });
 });
 

@@ -51,7 +51,7 @@ test('rows are JSON, and a large table can be searched and paged', async (t) => 
     /** @type {[string, RegExp][]} */
     const others = [
       ['visits', /"front page".*1200.*larry.*in (1.h|\d\d(\.\d)?.min)/],
-      ['shelves', /"north".*and 400 more members/],
+      ['shelves', /"north".*and 400 more elements/],
       ['notes', /\\x04city/],
     ];
     for (const [name, row] of others) {
@@ -69,9 +69,9 @@ test('a queue shows its failed jobs, with their errors as text', async (t) => {
   await withPage(browser, `${larry.link}&view=application`, async (/** @type {Page} */ page) => {
     await see(page, '[aria-label="job queues"] tr', /^mails0.*1 failed1 List/);
     await press(page, 'List');
-    await see(page, '[aria-label="failed jobs"] tr', /1<u>ann@example.org has no mailbox"ann@example.org"/);
+    await see(page, '[aria-label="dead-lettered jobs"] tr', /1<u>ann@example.org has no mailbox"ann@example.org"/);
     assert.equal(await page.locator('u').count(), 0);
-    assert.equal(await page.locator('[aria-label="failed jobs"] code').first().innerText(), '" ann "');
+    assert.equal(await page.locator('[aria-label="dead-lettered jobs"] code').first().innerText(), '" ann "');
     await checkLook(page, 'failed-jobs');
   });
 });

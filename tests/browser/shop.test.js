@@ -121,7 +121,7 @@ test('the shop', async (t) => {
   await t.test('settings reach another node, whose cart then refuses', () => withUsers(async (ann, other) => {
     await see(ann, '#banner', 'Fresh every day');
     await ann.getByLabel('Banner').fill(markup);
-    await ann.getByLabel('Limit of changes').fill('2');
+    await ann.getByLabel('Cart change limit').fill('2');
     await ann.getByLabel('Window in seconds').fill('3600');
     await press(ann, 'Save');
     await see(other, '#banner', markup);
@@ -138,7 +138,7 @@ test('the shop', async (t) => {
     await see(other, '#connection', 'Served by gary');
     process.kill(await pidOf(ann, 'gary'), 'SIGKILL');
     await Promise.all([seeOnline(ann, ['ann']), see(other, '#connection', 'No connection')]);
-    await see(other, '#lines p', 'The connection broke here.');
+    await see(other, '#lines p', 'The connection was lost here.');
     for (const page of [ann, other]) await seeOnline(page, [eve, 'ann']);
     await see(other, '#connection', 'Served by gary');
     await say(other, 'I am back.');

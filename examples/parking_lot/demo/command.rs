@@ -4,29 +4,29 @@ use unisono::security::{Key, Mode};
 
 /// Printed by `help`.
 pub(crate) const HELP: &str = "\
-enter GATE PLATE   a car comes in:   enter 1 \"ABC 123\"
-exit GATE PLATE    a car goes out:   exit 2 \"ABC 123\"
+enter GATE PLATE   a car enters:   enter 1 \"ABC 123\"
+exit GATE PLATE    a car exits:    exit 2 \"ABC 123\"
 lot                the cars inside, as this node sees them
-gates              which node runs which gate, and which one the attendant
-pay CENTS          pays at the cash desk of this node
-takings            what all cash desks have taken
-busy               how busy each node is, and with what
-split              cuts this node off from the others; all need the same UNISONO_KEYS
-heal               ends that
+gates              which nodes run the gates and the attendant
+pay CENTS          pays at this node's cash desk
+takings            the total that all cash desks have taken
+busy               each node's load score and load signals
+split              isolates this node, as in a network partition; all nodes need the same UNISONO_KEYS
+heal               heals that partition
 roll               calls every gate from here, and says which answered
 cars-at NODE       asks another node how many cars it has in its table
-explain ROLE       why a role is where it is:   explain gate-1
+explain ROLE       why a role runs where it does:   explain gate-1
 what-if without NODE   where each role would move if that node died
-rush CARS [MS]     sends many cars to all gates: one every MS milliseconds, or all at once
+rush CARS [MS]     sends a burst of cars to all gates: one every MS milliseconds, or all at once
 load CARS SECONDS  sends cars in and out again at a fixed rate, however slow the answers are
 members            the nodes of the cluster
-keys [MODE KEY..]  which node holds which key; or sets those of this node:   keys require KEY
+keys [MODE KEY..]  which node holds which key; or sets this node's keys:   keys require KEY
 doctor             checks the network, clocks, names and keys, and says what to do
-converged          waits until all nodes see the same, or says what is missing
+converged          waits until the cluster has converged, or says what is blocking that
 snapshot           everything that this node knows
-story              what happened here lately, and why; SIGUSR1 writes it to a file
+story              this node's flight recorder: recent events and their causes; SIGUSR1 writes it to a file
 help               this text
-leave, quit, exit  leaves the cluster, and ends";
+leave, quit, exit  shuts this node down gracefully";
 
 /// A command.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -119,7 +119,7 @@ impl Command {
 fn without_arguments(line: &str, command: Command) -> Result<Command, String> {
     match line.split_once(char::is_whitespace) {
         None => Ok(command),
-        Some((word, rest)) => Err(format!("{word}: nothing may follow it, so what is `{}` for?", rest.trim())),
+        Some((word, rest)) => Err(format!("{word}: takes no arguments, but got `{}`", rest.trim())),
     }
 }
 
@@ -134,7 +134,7 @@ fn parse_keys(rest: &str) -> Result<Command, String> {
 
 /// The number of cars, and the pause between them.
 fn parse_rush(rest: &str) -> Result<Command, String> {
-    let wrong = || "rush: say how many cars, as in `rush 100`, or `rush 100 10` for one each 10 ms".to_owned();
+    let wrong = || "rush: say how many cars, as in `rush 100`, or `rush 100 10` for one every 10 ms".to_owned();
     let numbers = rest.split_whitespace().map(str::parse).collect::<Result<Vec<u32>, _>>().map_err(|_| wrong())?;
     match numbers[..] {
         [cars] => Ok(Command::Rush { cars, every_ms: 0 }),
@@ -197,6 +197,6 @@ mod tests {
         for line in ["enter 1 \"ABC 123", "enter 1 ABC 123\"", "enter 1 \"", "enter 1 A\"B"] {
             assert!(Command::parse(line).unwrap_err().contains("quotes do not match"), "{line}");
         }
-        assert_eq!(Command::parse("leave larry").unwrap_err(), "leave: nothing may follow it, so what is `larry` for?");
+        assert_eq!(Command::parse("leave larry").unwrap_err(), "leave: takes no arguments, but got `larry`");
     }
 }

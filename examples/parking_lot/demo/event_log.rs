@@ -13,8 +13,8 @@ pub(crate) fn dump_on_panic_or_sigusr1(cluster: &Cluster) -> std::io::Result<()>
         tokio::spawn(async move {
             while signals.recv().await.is_some() {
                 match cluster.dump_story() {
-                    Ok(path) => eprintln!("the story is in {}", path.display()),
-                    Err(why) => eprintln!("the story cannot be written: {why}; set UNISONO_STORY_DIR"),
+                    Ok(path) => eprintln!("the flight recorder was dumped to {}", path.display()),
+                    Err(why) => eprintln!("cannot dump the flight recorder: {why}; set UNISONO_STORY_DIR"),
                 }
             }
         });

@@ -20,7 +20,7 @@ use crate::lot::{ATTENDANT, Car, Lot, Refusal, gate_role_name};
 /// Waits until all nodes see the same.
 async fn wait_converged(cluster: &Cluster) -> Line {
     match cluster.converged().await {
-        Ok(()) => Line::Done { what: "all nodes see the same".to_owned() },
+        Ok(()) => Line::Done { what: "the cluster has converged".to_owned() },
         Err(why) => Line::Refused { why: why.to_string() },
     }
 }
@@ -28,7 +28,7 @@ async fn wait_converged(cluster: &Cluster) -> Line {
 pub(crate) async fn execute_command(command: Command, lot: &Lot, cash_desk: &LocalServer<CashDesk>) -> Line {
     let cluster = lot.cluster();
     if let Some(why) = cluster.ended().filter(|_| matches!(command, Command::Lot | Command::Gates)) {
-        return Line::Refused { why: format!("this node is no part of the car park, because {why}; type `quit`") };
+        return Line::Refused { why: format!("this node is not part of the car park, because {why}; type `quit`") };
     }
     let done = |what: String, result: Result<(), Refusal>| match result {
         Ok(()) => Line::Done { what },
@@ -45,8 +45,8 @@ pub(crate) async fn execute_command(command: Command, lot: &Lot, cash_desk: &Loc
         Command::Takings => call_cash_desk(cash_desk, DeskCall::Count).await,
         Command::Busy => Line::Done { what: cluster.allocation_list().to_string().trim_end().to_owned() },
         Command::CutOff(is_cut_off) => match netsplit::set_cut_off(cluster, is_cut_off).await {
-            Ok(()) if is_cut_off => Line::Done { what: "this node is cut off, with a key of its own".to_owned() },
-            Ok(()) => Line::Done { what: "this node has the key of the others".to_owned() },
+            Ok(()) if is_cut_off => Line::Done { what: "this node is isolated: it has its own key".to_owned() },
+            Ok(()) => Line::Done { what: "this node has the shared key again".to_owned() },
             Err(why) => Line::Refused { why: why.to_string() },
         },
         Command::Lot => {

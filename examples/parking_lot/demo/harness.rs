@@ -213,11 +213,11 @@ impl ProcessHarness {
         let mut at = Instant::now();
         while !condition(&self.seen) {
             if let Some((node, _)) = self.seen.iter().find(|(_, seen)| seen.ended && seen.keeps_name != Some(false)) {
-                return Err(format!("{node} ended, while this was waited for: {what}"));
+                return Err(format!("{node} exited during the wait for: {what}"));
             }
             match tokio::time::timeout_at(give_up, self.line_receiver.recv()).await {
                 Ok(Some(heard)) => at = self.on_line(heard)?,
-                _ => return Err(format!("not within {timeout:?}: {what}; seen: {:#?}", self.seen)),
+                _ => return Err(format!("timed out after {timeout:?}: {what}; seen: {:#?}", self.seen)),
             }
         }
         Ok(at)
@@ -255,14 +255,14 @@ impl ProcessHarness {
         let answered = |seen: &ObservedNodes| seen[node].answer.is_some() || seen[node].ended;
         self.wait_until(&format!("{node} answers `{command}`"), ANSWER_TIMEOUT, answered).await?;
         let answer = self.seen.get_mut(node).and_then(|seen| seen.answer.take());
-        answer.ok_or_else(|| format!("{node} ended instead of answering `{command}`"))
+        answer.ok_or_else(|| format!("{node} exited instead of answering `{command}`"))
     }
 
     /// Types a command that must succeed.
     pub(crate) async fn execute(&mut self, node: &str, command: &str) -> Result<(), Failure> {
         match self.query(node, command).await? {
             Line::Done { .. } => Ok(()),
-            other => Err(format!("{node} was told `{command}` and said: {other}")),
+            other => Err(format!("{node} answered `{command}` with: {other}")),
         }
     }
 
@@ -314,7 +314,7 @@ impl ProcessHarness {
     /// The process id of a node.
     pub(crate) fn pid(&self, node: &str) -> Result<u32, Failure> {
         let pid = self.processes.get(node).and_then(|actor| actor.process.id());
-        pid.ok_or_else(|| format!("{node} does not run"))
+        pid.ok_or_else(|| format!("{node} is not running"))
     }
 
     /// Sends a signal to a node, as `kill -STOP` does. Returns the time of the signal.
@@ -377,8 +377,8 @@ impl LeavingProcess {
         let node = self.node;
         match tokio::time::timeout(Duration::from_secs(20), self.process.wait()).await {
             Ok(Ok(status)) if status.success() => Ok(()),
-            Ok(result) => Err(format!("{node} left badly: {result:?}")),
-            Err(_) => Err(format!("{node} was told to leave and did not end within 20 s")),
+            Ok(result) => Err(format!("{node} did not shut down gracefully: {result:?}")),
+            Err(_) => Err(format!("{node} was told to leave and did not exit within 20 s")),
         }
     }
 }

@@ -40,9 +40,9 @@ fn add_metrics(lot: &Lot, metrics: &mut Metrics) {
         let read = |gate: u32| (gate.to_string(), counter(lot.gate_counters(gate)).load(Ordering::Relaxed) as f64);
         metrics.add_by(name, help, "gate", (1..=lot.rules().gates).map(read));
     };
-    by_gate("parking_entries_total", "Cars that came in after a call from this node.", |it| &it.entries);
-    by_gate("parking_exits_total", "Cars that went out after a call from this node.", |it| &it.exits);
+    by_gate("parking_entries_total", "Cars that entered after a call from this node.", |it| &it.entries);
+    by_gate("parking_exits_total", "Cars that exited after a call from this node.", |it| &it.exits);
     by_gate("parking_refusals_total", "Entries that were refused, or whose outcome is unknown.", |it| &it.refusals);
     metrics.add("parking_cars", "Cars inside, as this node sees them.", lot.cars().len() as f64);
-    metrics.add("parking_spaces", "Spaces of the lot.", lot.rules().spaces as f64);
+    metrics.add("parking_spaces", "Spaces in the lot.", lot.rules().spaces as f64);
 }

@@ -102,9 +102,9 @@ impl fmt::Display for Line {
         match self {
             Self::Ready { node, address } => write!(f, "{node} is ready, at {address}"),
             Self::Event { event } => write_event(f, event),
-            Self::Entered { plate, gate, by, .. } => write!(f, "{plate} came in by gate {gate}, called from {by}"),
-            Self::Exited { plate } => write!(f, "{plate} went out"),
-            Self::Overfull { cars, spaces } => write!(f, "OVERFULL: {cars} cars for {spaces} spaces"),
+            Self::Entered { plate, gate, by, .. } => write!(f, "{plate} entered through gate {gate}, called from {by}"),
+            Self::Exited { plate } => write!(f, "{plate} exited"),
+            Self::Overfull { cars, spaces } => write!(f, "OVER CAPACITY: {cars} cars for {spaces} spaces"),
             Self::Missed { lines } => write!(f, "({lines} events were missed)"),
             Self::Done { what } => f.write_str(what),
             Self::Refused { why } => f.write_str(why),
@@ -133,7 +133,7 @@ impl fmt::Display for Line {
                 let (median, slowest) = (format_micros(*median_us), format_micros(*slowest_us));
                 write!(
                     f,
-                    "{admitted} cars came in, {refused} did not; answered after {median} (median), {slowest} (longest)"
+                    "{admitted} cars entered, {refused} were refused; response time {median} (median), {slowest} (max)"
                 )?;
                 unsure.iter().try_for_each(|why| write!(f, "\n  unknown outcome: {why}"))
             }
@@ -153,7 +153,7 @@ impl fmt::Display for Line {
                 members.iter().try_for_each(|member| {
                     let liveness = match member.liveness {
                         Liveness::Alive => "alive",
-                        Liveness::Suspect => "does not answer",
+                        Liveness::Suspect => "not responding",
                         Liveness::Down => "down",
                     };
                     let view = if member.in_view { "" } else { ", not in the view" };
@@ -186,10 +186,10 @@ fn write_load(f: &mut fmt::Formatter<'_>, waits: &[(u64, u64)], errors: &[(Strin
 fn write_event(f: &mut fmt::Formatter<'_>, event: &Event) -> fmt::Result {
     match event {
         Event::Joined { node, .. } => write!(f, "{node} joined"),
-        Event::Suspected { node, .. } => write!(f, "{node} does not answer"),
+        Event::Suspected { node, .. } => write!(f, "{node} is not responding"),
         Event::Down { node, cause, .. } => write!(f, "{node} is down: {cause}"),
         Event::Left { node, .. } => write!(f, "{node} left"),
-        Event::Rejoined { node, .. } => write!(f, "{node} is back"),
+        Event::Rejoined { node, .. } => write!(f, "{node} rejoined"),
         Event::Ready => f.write_str("ready"),
         Event::NameTaken { node, address, keeps: true, .. } => {
             write!(f, "a second {node} runs at {address}; it is not admitted")
@@ -198,10 +198,10 @@ fn write_event(f: &mut fmt::Formatter<'_>, event: &Event) -> fmt::Result {
             write!(f, "another {node} runs at {address} and keeps the name; start this node with another name")
         }
         Event::OtherCluster { address, name } => {
-            let name = name.as_deref().unwrap_or("of another name");
+            let name = name.as_deref().unwrap_or("with another name");
             write!(f, "the cluster {name} is on the same network, at {address}; it is ignored")
         }
-        Event::Unready { wait } => write!(f, "takes no roles for {wait:?}, because it was found Down repeatedly"),
+        Event::Unready { wait } => write!(f, "takes no roles for {wait:?}, because it was declared Down repeatedly"),
         Event::Converged { view } => {
             let names: Vec<_> = view.iter().map(ToString::to_string).collect();
             write!(f, "all nodes agree: {}", names.join(", "))

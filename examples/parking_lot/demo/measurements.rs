@@ -13,7 +13,7 @@ pub(crate) const MEASUREMENT_NAMES: [&str; 7] = [
     "two more started → all three converged",
     "enter → visible on both others",
     "enter from a node without roles → answered",
-    "kill -9 → its gates run elsewhere",
+    "kill -9 → its gates have failed over",
     "restart → converged, with all cars",
     "kill -9 of the attendant: longest wait",
 ];
@@ -52,7 +52,7 @@ pub(crate) fn print(runs: &[Measurements]) {
     };
     println!("{:46}{cells}", "cars admitted, with calls from three nodes");
     println!(
-        "\n{}. `enter → visible` uses the wall clock of the host, the other times the clock of this process.",
+        "\n{}. `enter → visible` uses the host's wall clock; the other times use this process's clock.",
         format_run_count(runs.len())
     );
 }

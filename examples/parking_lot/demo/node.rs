@@ -148,7 +148,7 @@ pub(crate) async fn run(name: &str, options: &Options) -> Result<(), Box<dyn Err
         }
     }
     say(Line::Gone { how });
-    ended.map_err(|why| format!("this node has ended, because {why}").into())
+    ended.map_err(|why| format!("this node has stopped, because {why}").into())
 }
 
 /// A person gets an error after 30 s. A service keeps waiting, since a restart would not bring its peers sooner.
@@ -170,7 +170,7 @@ async fn leave(cluster: &Cluster) -> String {
             "no other node was left, and the cars are in the data directory".to_owned()
         }
         Ok(lost) if lost.is_empty() && others == 0 => "no other node was left".to_owned(),
-        Ok(lost) if lost.is_empty() => "the other nodes have all rows of this node".to_owned(),
+        Ok(lost) if lost.is_empty() => "all its rows are replicated to the other nodes".to_owned(),
         Ok(lost) | Err(LeaveError::Unsaved { rows: lost }) => {
             format!("lost rows of cars and takings, which no other node has: {}", lost.rows)
         }

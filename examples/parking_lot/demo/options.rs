@@ -9,42 +9,42 @@ use unisono::{config::Preset, role::PartitionPolicy};
 pub(crate) const USAGE: &str = "\
 A car park run by several nodes without a leader.
 
-  parking_lot [--bench N]        starts three nodes, kills two, splits them, restarts all, and checks it; N times
+  parking_lot [--bench N]        starts three nodes, and checks two kills, a partition and a full restart; N times
   parking_lot node NAME          runs one node, which reads commands (type `help`)
   parking_lot doctor NAME        checks whether that node could start here and reach the others
-  parking_lot --web              starts three nodes with some traffic, and a page on which you kill or split them
-  parking_lot load               starts three nodes, sends cars at a fixed rate, and draws how long they wait
-  parking_lot upgrade            starts three nodes of the version --other, replaces one after the other by this
-                                 version and back again, and checks that no car is lost
+  parking_lot --web              starts three nodes with some traffic, and a web page to kill or isolate them
+  parking_lot load               starts three nodes, sends cars at a fixed rate, and plots their waiting times
+  parking_lot upgrade            starts three nodes of the version --other, does a rolling upgrade to this
+                                 version and a rolling downgrade, and checks that no car is lost
 
 Options
   --gates N        the number of gates (4); the same on all nodes
   --spaces N       the number of spaces (100; load: 30000); the same on all nodes
-  --partition HOW  when the network is cut: `overlap`, each side lets cars in (the default), or
+  --partition HOW  in a network partition: `overlap`, each side lets cars in (the default), or
                    `majority`, only the larger side does; the same on all nodes
   --rendezvous     places each gate by the hash of its name and the names of the nodes; the same on all nodes
   --net CIDR       the subnet on which nodes look for each other (127.0.0.0/8: this computer)
-  --port N         the port on which they do so (node: 4870; script: a free port)
-  --preset NAME    the timers: local, lan or wan (default: by the subnet)
+  --port N         the discovery port (node: 4870; script: a free port)
+  --preset NAME    the timing preset: local, lan or wan (default: by the subnet)
   --cluster NAME   the name of the cluster (node: parking; script: a new one for each run)
   --other PATH     script: starts gary, and later larry, from this executable of another version, to
-                   check that both versions work together; upgrade: the version to begin and end with
-  --data-dir DIR   node: keeps the cars in this directory, so that they outlast a stop of all nodes
+                   check that both versions work together; upgrade: the version to upgrade from
+  --data-dir DIR   node: stores the cars in this directory, so that they survive a full-cluster restart
   --json           node: prints JSON, one object per line; events that the first release lacks
                    only with PARKING_LOT_ALL_LINES=1 in the environment
-  --no-stdin       node: reads no commands, and so runs on when its input ends, as a service must
+  --no-stdin       node: reads no commands, and keeps running when stdin closes, as a service must
   --quiet          node: does not print the cars that come and go
-  --spread         node: hands gates to other nodes while it runs most of them; the same on all nodes
+  --spread         node: rebalances gates to other nodes if it runs most of them; the same on all nodes
   --traffic        node: simulates cars that come and go
   --inspector ADDRESS
                    node: serves the inspector, the probes and the metrics, as in 127.0.0.1:4869; an address
                    that other hosts can reach needs a token in UNISONO_TOKEN; a second one in
-                   UNISONO_METRICS_TOKEN opens only the metrics
+                   UNISONO_METRICS_TOKEN grants access to the metrics only
   --link URL       node: its inspector links to this page of the car park
   --rate N         load: cars per second, of all nodes together (500)
-  --seconds N      load: how long cars come (10)
+  --seconds N      load: the duration of the test (10)
 
-The script and the page split the network with keys. So they do not with --cluster, --other or your own keys.
+The script and the page simulate partitions with cluster keys, so --cluster, --other or your own keys disable that.
 A node reads all other settings of unisono from the environment, as in UNISONO_PEERS=app:4871.";
 
 /// What to do.
@@ -150,7 +150,7 @@ impl Options {
                 "--rendezvous" => options.rendezvous = true,
                 "--traffic" => options.traffic = true,
                 "--web" | "--inspector" if cfg!(not(feature = "inspector")) => {
-                    return Err(format!("{argument} is not in this build; give cargo `--features inspector`"));
+                    return Err(format!("{argument} is not in this build; build with `--features inspector`"));
                 }
                 #[cfg(feature = "inspector")]
                 "--web" => options.mode = RunMode::Web,
@@ -175,14 +175,14 @@ impl Options {
 }
 
 fn parse_address(text: &str) -> Result<SocketAddr, String> {
-    text.parse().map_err(|_| format!("--inspector {text}: give it an address and a port, as in 127.0.0.1:4869"))
+    text.parse().map_err(|_| format!("--inspector {text}: expected an address and a port, as in 127.0.0.1:4869"))
 }
 
 fn parse_partition(text: &str) -> Result<PartitionPolicy, String> {
     match text {
         "overlap" => Ok(PartitionPolicy::Overlap),
         "majority" => Ok(PartitionPolicy::Majority),
-        other => Err(format!("--partition {other}: give it overlap or majority")),
+        other => Err(format!("--partition {other}: expected overlap or majority")),
     }
 }
 
@@ -191,14 +191,14 @@ fn parse_preset(text: &str) -> Result<Preset, String> {
         "local" => Ok(Preset::Local),
         "lan" => Ok(Preset::Lan),
         "wan" => Ok(Preset::Wan),
-        other => Err(format!("--preset {other}: give it local, lan or wan")),
+        other => Err(format!("--preset {other}: expected local, lan or wan")),
     }
 }
 
 fn parse_positive<N: std::str::FromStr + Default + PartialEq>(option: &str, text: &str) -> Result<N, String> {
     match text.parse() {
         Ok(number) if number != N::default() => Ok(number),
-        _ => Err(format!("{option} {text}: give it a number from 1 up")),
+        _ => Err(format!("{option} {text}: expected a positive number")),
     }
 }
 
@@ -239,10 +239,10 @@ mod tests {
     #[test]
     fn mistakes_are_named() {
         assert_eq!(parse("node").unwrap_err(), "node needs a value");
-        assert_eq!(parse("--gates 0").unwrap_err(), "--gates 0: give it a number from 1 up");
-        assert_eq!(parse("--port 70000").unwrap_err(), "--port 70000: give it a number from 1 up");
-        assert_eq!(parse("--preset moon").unwrap_err(), "--preset moon: give it local, lan or wan");
-        assert_eq!(parse("--partition half").unwrap_err(), "--partition half: give it overlap or majority");
+        assert_eq!(parse("--gates 0").unwrap_err(), "--gates 0: expected a positive number");
+        assert_eq!(parse("--port 70000").unwrap_err(), "--port 70000: expected a positive number");
+        assert_eq!(parse("--preset moon").unwrap_err(), "--preset moon: expected local, lan or wan");
+        assert_eq!(parse("--partition half").unwrap_err(), "--partition half: expected overlap or majority");
         assert!(parse("--data-dir lot").unwrap_err().starts_with("--data-dir is for one node"));
         assert_eq!(parse("--fast").unwrap_err(), "--fast: there is no such option");
     }

@@ -8,7 +8,7 @@ use unisono::member::EvictionReason;
 use crate::demo::line::Line;
 use crate::demo::output_compat;
 
-const HINT: &str = "Try `enter 1 ABC 123`, `lot` and `gates`. `help` has all commands, and `quit` ends this node.";
+const HINT: &str = "Try `enter 1 ABC 123`, `lot` and `gates`. `help` lists all commands, and `quit` stops this node.";
 const ERASE_LINE: &str = "\r\x1b[K";
 
 #[derive(Clone)]

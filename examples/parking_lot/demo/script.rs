@@ -137,7 +137,7 @@ impl ScriptRun {
         self.start("harry")?;
         let at = self.stage.wait_settled("gary and harry join", STEP_TIMEOUT, &ALL_NODES, self.gates).await?;
         let shares = ALL_NODES.map(|node| format!("{node}: {}", self.gates_of(node))).join("; ");
-        self.log_step(&format!("gary and harry joined, each gate runs once: {shares}"));
+        self.log_step(&format!("gary and harry joined; each gate runs on one node: {shares}"));
         Ok(at - started)
     }
 
@@ -147,8 +147,8 @@ impl ScriptRun {
         let visible = WITHOUT_LARRY.iter().map(|&node| seen[node].cars["ABC 123"]).max().unwrap_or_default();
         self.stage.execute("harry", "exit 1 \"ABC 123\"").await?;
         let condition = |seen: &_| ALL_NODES.iter().all(|node| !all_see_car(seen, &[node], "ABC 123"));
-        self.stage.wait_until("all see ABC 123 go", STEP_TIMEOUT, condition).await?;
-        self.log_step("ABC 123 left, let out at harry; seen by all");
+        self.stage.wait_until("all nodes see ABC 123 exit", STEP_TIMEOUT, condition).await?;
+        self.log_step("ABC 123 exited, called from harry; seen by all nodes");
         self.enter("gary", "DEF 456", &ALL_NODES).await?;
         self.enter("larry", "XYZ 789", &ALL_NODES).await?;
         Ok(visible)
@@ -173,7 +173,7 @@ impl ScriptRun {
                 self.stage.execute(node, &format!("exit {gate} \"{node} {gate}\"")).await?;
             }
         }
-        self.log_step("a car came in and went out by every gate, asked for at every node");
+        self.log_step("a car entered and exited through every gate, called from every node");
         waits.sort();
         Ok(waits.get(waits.len() / 2).copied().unwrap_or_default())
     }
@@ -191,14 +191,14 @@ impl ScriptRun {
         let took = began.elapsed();
         let admitted = self.check_exactly_full(&ALL_NODES, inside, &rushes).await?;
         self.log_step(&format!(
-            "{} cars came at once, at all nodes and by all gates: {admitted} were admitted to {} spaces, in {}",
+            "{} cars arrived at once, across all nodes and gates: {admitted} were admitted to {} spaces, in {}",
             cars * ALL_NODES.len(),
             self.spaces - inside,
             format_ms(took)
         ));
         self.stage.query("gary", "cars-at harry").await.and_then(|line| match line {
             Line::CarsAt { cars, .. } if cars == self.spaces => Ok(()),
-            other => Err(format!("gary asked harry how many cars there are and said: {other}")),
+            other => Err(format!("gary asked harry for its car count, and answered: {other}")),
         })?;
         self.exit_rush_cars().await?;
         #[expect(clippy::cast_precision_loss, reason = "a figure to print")]
@@ -213,7 +213,7 @@ impl ScriptRun {
                 Line::Rush { admitted, unsure, slowest_us, .. } if unsure.is_empty() => {
                     rushes.push((admitted, Duration::from_micros(slowest_us)));
                 }
-                other => return Err(format!("{node} was told `{command}` and said: {other}")),
+                other => return Err(format!("{node} answered `{command}` with: {other}")),
             }
         }
         Ok(rushes)
@@ -248,7 +248,7 @@ impl ScriptRun {
             }
         }
         let gone = |seen: &ObservedNodes| seen.values().all(|seen| !seen.cars.keys().any(|plate| is_rush(plate)));
-        self.stage.wait_until("all cars of the rush are out", STEP_TIMEOUT, gone).await.map(drop)
+        self.stage.wait_until("all cars of the burst have exited", STEP_TIMEOUT, gone).await.map(drop)
     }
 
     async fn larry_is_killed(&mut self) -> Result<Duration, Failure> {
@@ -262,24 +262,24 @@ impl ScriptRun {
         self.log_step(&format!("larry was killed with SIGKILL while it ran {names}"));
         let condition = |seen: &_| each_gate_runs_once(seen, &WITHOUT_LARRY, gates);
         let at = self.stage.wait_until("larry's gates run elsewhere", STEP_TIMEOUT, condition).await?;
-        self.log_step(&format!("its gates run on the others after {}", format_ms(at - killed)));
+        self.log_step(&format!("its gates failed over to the other nodes in {}", format_ms(at - killed)));
         self.stage.wait_settled("larry is dead", STEP_TIMEOUT, &WITHOUT_LARRY, gates).await?;
         for node in WITHOUT_LARRY {
             self.expect_lot(node, &["DEF 456", "XYZ 789"]).await?;
         }
-        self.log_step("the cars are all there, also the one that larry let in");
+        self.log_step("no car was lost, not even the one that larry admitted");
         self.enter("harry", "KLM 012", &WITHOUT_LARRY).await?;
         Ok(at - killed)
     }
 
     async fn larry_comes_back(&mut self) -> Result<Duration, Failure> {
         let started = self.start("larry")?;
-        let at = self.stage.wait_settled("larry comes back", STEP_TIMEOUT, &ALL_NODES, self.gates).await?;
+        let at = self.stage.wait_settled("larry rejoins", STEP_TIMEOUT, &ALL_NODES, self.gates).await?;
         let cars = ["DEF 456", "KLM 012", "XYZ 789"];
         for node in ALL_NODES {
             self.expect_lot(node, &cars).await?;
         }
-        self.log_step(&format!("larry is back, with all the cars, and runs {}", self.gates_of("larry")));
+        self.log_step(&format!("larry rejoined with all the cars, and runs {}", self.gates_of("larry")));
         Ok(at - started)
     }
 
@@ -297,22 +297,22 @@ impl ScriptRun {
         }
         let enough = inside + (self.spaces - inside) / 4;
         let some = |seen: &ObservedNodes| rest.iter().any(|node| seen[*node].cars.len() > enough);
-        self.stage.wait_until("some cars of the rush are inside", STEP_TIMEOUT, some).await?;
+        self.stage.wait_until("some cars of the burst are inside", STEP_TIMEOUT, some).await?;
         self.stage.kill(victim).await?;
         let before = rest.iter().map(|node| self.stage.observed()[*node].cars.len()).max().unwrap_or_default() - inside;
         let rushes = self.collect_rush_answers(&rest, &command).await?;
         let admitted = self.check_exactly_full(&rest, inside, &rushes).await?;
         let longest = rushes.iter().map(|(_, longest)| *longest).max().unwrap_or_default();
         self.log_step(&format!(
-            "{victim}, which ran the attendant, was killed in a rush, with {before} of its cars inside: {admitted} \
-             were admitted to {} spaces; the longest wait was {}",
+            "{victim}, which ran the attendant, was killed during a burst of cars, after {before} had entered: \
+             {admitted} were admitted to {} spaces; the longest wait was {}",
             self.spaces - inside,
             format_ms(longest)
         ));
         self.start(victim)?;
-        self.stage.wait_settled(&format!("{victim} comes back"), STEP_TIMEOUT, &ALL_NODES, self.gates).await?;
+        self.stage.wait_settled(&format!("{victim} rejoins"), STEP_TIMEOUT, &ALL_NODES, self.gates).await?;
         if self.stage.parked_cars(victim).await?.len() != self.spaces {
-            return Err(format!("{victim} is back, without all the cars"));
+            return Err(format!("{victim} rejoined, but is missing cars"));
         }
         Ok(longest)
     }
@@ -321,7 +321,7 @@ impl ScriptRun {
     async fn the_network_splits(&mut self) -> Result<(), Failure> {
         self.exit("KLM 012").await?;
         self.stage.execute("larry", "split").await?;
-        self.log_step("one space is free, and the network splits: larry is cut off");
+        self.log_step("one space is free, and a network partition isolates larry");
         for (side, plate) in [(&["larry"][..], "WEST 1"), (&WITHOUT_LARRY, "EAST 2")] {
             self.stage.wait_settled("each side runs all gates", 2 * STEP_TIMEOUT, side, self.gates).await?;
             self.enter(side[0], plate, side).await?;
@@ -334,23 +334,23 @@ impl ScriptRun {
         self.stage.execute("larry", "heal").await?;
         self.stage.wait_settled("the network heals", STEP_TIMEOUT, &ALL_NODES, self.gates).await?;
         let all_report = |seen: &ObservedNodes| seen.values().all(|seen| seen.overfull);
-        self.stage.wait_until("all report that the lot is over full", STEP_TIMEOUT, all_report).await?;
+        self.stage.wait_until("all nodes report the lot over capacity", STEP_TIMEOUT, all_report).await?;
         let cars = self.spaces + 1;
         for node in ALL_NODES {
             let inside = self.stage.parked_cars(node).await?.len();
             let takings = self.stage.query(node, "takings").await?.to_string();
             if inside != cars || !takings.contains(" 500 ") {
-                return Err(format!("after the split, {node} has {inside} of {cars} cars, and says: {takings}"));
+                return Err(format!("after the partition, {node} has {inside} of {cars} cars, and says: {takings}"));
             }
         }
-        self.log_step("the network healed: each gate runs once again, and all nodes have both cars and both payments");
-        self.log_step(&format!("all report that the lot is over full, with {cars} cars; WEST 1 leaves"));
+        self.log_step("the partition healed: each gate runs on one node; all nodes have both cars and both payments");
+        self.log_step(&format!("all nodes report the lot over capacity, with {cars} cars; WEST 1 exits"));
         self.exit("WEST 1").await
     }
 
     async fn exit(&mut self, plate: &str) -> Result<(), Failure> {
         self.stage.execute("harry", &format!("exit 1 \"{plate}\"")).await?;
-        self.stage.wait_settled(&format!("all see {plate} go"), STEP_TIMEOUT, &ALL_NODES, self.gates).await.map(drop)
+        self.stage.wait_settled(&format!("{plate} has exited"), STEP_TIMEOUT, &ALL_NODES, self.gates).await.map(drop)
     }
 
     /// One car goes out after larry has left, so larry's disk still has it. It must not come back.
@@ -360,20 +360,20 @@ impl ScriptRun {
         self.stage.wait_settled("larry has left", STEP_TIMEOUT, &WITHOUT_LARRY, self.gates).await?;
         let cars = self.stage.parked_cars("harry").await?;
         self.leave(&WITHOUT_LARRY).await?;
-        self.log_step("all three left in order; DEF 456 went out after larry had left");
+        self.log_step("all three nodes shut down gracefully; DEF 456 exited after larry had stopped");
         if self.data_dirs.is_none() {
-            self.log_step("the cars are gone; to keep them, give cargo `--features storage`");
+            self.log_step("the cars were only in memory; to persist them, build with `--features storage`");
             return Ok(());
         }
         for node in ALL_NODES {
             self.start(node)?;
         }
-        self.stage.wait_settled("all three start again", STEP_TIMEOUT, &ALL_NODES, self.gates).await?;
+        self.stage.wait_settled("all three nodes restart", STEP_TIMEOUT, &ALL_NODES, self.gates).await?;
         let plates: Vec<&str> = cars.iter().map(|car| car.plate.as_str()).collect();
         for node in ALL_NODES {
             self.expect_lot(node, &plates).await?;
         }
-        self.log_step(&format!("all three started again, and found the {} cars on their disks", cars.len()));
+        self.log_step(&format!("all three nodes restarted, and loaded the {} cars from disk", cars.len()));
         self.leave(&ALL_NODES).await
     }
 
@@ -407,7 +407,7 @@ impl ScriptRun {
         self.stage.execute(node, &format!("enter 1 \"{plate}\"")).await?;
         let condition = |seen: &_| all_see_car(seen, witnesses, plate);
         self.stage.wait_until(&format!("{witnesses:?} see {plate}"), STEP_TIMEOUT, condition).await?;
-        self.log_step(&format!("{plate} came in by gate 1, let in at {node}; seen by {}", witnesses.join(", ")));
+        self.log_step(&format!("{plate} entered through gate 1, called from {node}; seen by {}", witnesses.join(", ")));
         Ok(())
     }
 
@@ -450,5 +450,5 @@ fn free_port() -> Result<u16, Failure> {
         .filter_map(|step| u16::try_from((std::process::id().wrapping_mul(7) + step) % STEPS).ok())
         .map(|step| FIRST + step * STEP)
         .find(|&port| (port..port + STEP).all(is_free))
-        .ok_or_else(|| "no free ports between 20000 and 30000; give one with --port".to_owned())
+        .ok_or_else(|| "no free ports between 20000 and 30000; choose one with --port".to_owned())
 }

@@ -73,7 +73,7 @@ async function request(path, body) {
   const post = { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) };
   const url = `api/${path}?${new URLSearchParams({ user })}`;
   const answer = await fetch(url, body === undefined ? {} : post).catch(() => undefined);
-  if (!answer) throw new Error('The node does not answer.');
+  if (!answer) throw new Error('The node is not responding.');
   if (!answer.ok) throw new Error(await answer.text());
   return answer.json();
 }
@@ -105,11 +105,11 @@ function connect() {
     const { online, line, missed } = /** @type {ChatEvent} */ (JSON.parse(data));
     if (online) element('online').replaceChildren(...online.map((name) => make('li', {}, name)));
     if (line) addLine(make('p', {}, make('bdi', {}, line.user), ' ', line.text));
-    if (missed) addLine(make('p', { className: 'note', title: missed }, 'Lines may be missing here.'));
+    if (missed) addLine(make('p', { className: 'note', title: missed }, 'Messages may be missing here.'));
     input('send').disabled = false;
   };
   socket.onclose = () => {
-    if (!input('send').disabled) addLine(make('p', { className: 'note' }, 'The connection broke here.'));
+    if (!input('send').disabled) addLine(make('p', { className: 'note' }, 'The connection was lost here.'));
     input('send').disabled = true;
     element('online').replaceChildren();
     setTimeout(connect, RECONNECT_MS);
@@ -173,8 +173,8 @@ for (const button of element('cart').querySelectorAll('button')) {
 }
 
 connect();
-poll(() => callCart('Look'), () => show('cart-host', 'Your cart does not answer.', true));
+poll(() => callCart('Look'), () => show('cart-host', 'Your cart is not responding.', true));
 poll(
   async () => showState(/** @type {State} */ (await request('state'))),
-  () => show('connection', 'No connection. Trying again…', true),
+  () => show('connection', 'No connection. Reconnecting…', true),
 );

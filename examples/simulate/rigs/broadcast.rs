@@ -78,7 +78,7 @@ pub(crate) fn run(nodes: usize, seed: u64, writes: u64, cuts: bool) -> Result<()
     println!("{nodes} nodes, links of {LINK_DELAY:?}, {written} writes, {writes} a second");
     println!("on all nodes after  {took}");
     if cuts {
-        println!("written before the heal of a cut of {PARTITION_DURATION:?}, on all nodes after it  {after_heal}");
+        println!("written before a {PARTITION_DURATION:?} partition healed, on all nodes after the heal  {after_heal}");
     }
     println!("{:.1} datagrams per write:", each(sent.values().map(|(count, _)| *count).sum()));
     for (name, (count, _)) in sent {

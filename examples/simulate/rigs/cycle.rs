@@ -36,7 +36,7 @@ pub(crate) fn run(mut simulation: Simulation, span: Duration) -> Result<(), Stri
     let (one, other) = nodes.split_at(nodes.len() / 2);
     let cut = simulation.network().cut(one, other);
     let healed_at = simulation.elapsed() + span;
-    measure_step(simulation, "cut, until two views", |simulation| {
+    measure_step(simulation, "partition, until 2 views", |simulation| {
         [one, other].iter().all(|side| have_views_of(simulation, side, side.len()))
     })?;
     simulation.run_for(healed_at.saturating_sub(simulation.elapsed()));
@@ -73,7 +73,7 @@ fn measure_step(simulation: &mut Simulation, name: &str, is_over: impl Fn(&Simul
         after.iter().map(|(node, counts)| counts[at] - before[node][at]).sum::<u64>() as f64 / after.len() as f64
     });
     println!(
-        "{name:<23} {:>8.1?}; per node: {datagrams:.1} datagrams of {:.1} kB, {:.1} kB on streams, {sessions:.1} \
+        "{name:<24} {:>8.1?}; per node: {datagrams:.1} datagrams of {:.1} kB, {:.1} kB over TCP, {sessions:.1} \
          sessions; {:.1?} of real time",
         simulation.elapsed() - began,
         bytes / 1_000.0,

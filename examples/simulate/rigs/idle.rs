@@ -60,7 +60,7 @@ impl TrafficTotals {
             (count(&self.0) - count(&before.0)) as f64 / span.as_secs_f64() / nodes as f64
         };
         format!(
-            "{:.1} datagrams, {:.0} bytes: membership {:.0}, rows {:.0}, digests and the rest {:.0}, streams {:.0}",
+            "{:.1} datagrams, {:.0} bytes: membership {:.0}, rows {:.0}, digests and the rest {:.0}, TCP {:.0}",
             each(|stats| stats.datagrams_sent),
             each(|stats| stats.datagram_bytes + stats.stream_bytes),
             each(|stats| stats.swim_bytes),

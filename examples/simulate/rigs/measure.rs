@@ -120,9 +120,9 @@ impl Measurement {
         }
         match self.what {
             MeasuredEvent::Crash | MeasuredEvent::Kill => println!("first to know  {one}\nlast to know   {all}"),
-            MeasuredEvent::FalseDown => println!("{accused} false verdicts in {seeds} times {} s", self.seconds),
+            MeasuredEvent::FalseDown => println!("{accused} false Downs in {seeds} times {} s", self.seconds),
             MeasuredEvent::Heal | MeasuredEvent::Return => println!(
-                "equal views    {one}\nconverged      {all}\n{accused} false verdicts between members of one side, in \
+                "equal views    {one}\nconverged      {all}\n{accused} false Downs between members of one side, in \
                  {accusing} of {seeds} seeds"
             ),
             MeasuredEvent::Join => println!("known to all   {all}"),
@@ -316,7 +316,7 @@ fn format_traffic(simulation: &Simulation) -> String {
             / nodes.len() as u64
     };
     format!(
-        "per node: {} datagrams of {} bytes in sum (membership {}, rows {}), {} bytes over streams, {} sessions, \
+        "per node: {} datagrams of {} bytes in total (membership {}, rows {}), {} bytes over TCP, {} sessions, \
          {} rows refused, {} messages of non-members dropped",
         sum(|stats| stats.datagrams_sent),
         sum(|stats| stats.datagram_bytes),

@@ -81,7 +81,7 @@ impl TrafficCause {
             println!("{name:<28} {:>9.2} datagrams {:>11.0} bytes", each(count), each(bytes));
         }
         println!(
-            "{:.3} ms of processor time in {COUNTING_WINDOW:?}",
+            "{:.3} ms of CPU time in {COUNTING_WINDOW:?}",
             real.as_secs_f64() * 1_000.0 / seeds as f64 / nodes as f64
         );
         Ok(())

@@ -55,15 +55,15 @@ impl Outcomes {
         println!("achieved  {:.1} cars/s", cars as f64 / seconds);
         println!("errors    {}", self.errors.values().sum::<u64>());
         self.errors.iter().for_each(|(why, cars)| println!("          {cars}: {why}"));
-        println!("\nWait of the cars that passed, from the planned arrival until the gate opens:");
+        println!("\nLatency of the cars that passed, from their scheduled arrival until the gate opens:");
         for (name, share) in [("p50", 500), ("p90", 900), ("p99", 990), ("p99.9", 999), ("max", 1_000)] {
             if let Some(wait) = self.waits.quantile_per_mille(share) {
                 println!("{name:9} {:.2} ms", wait as f64 / 1e3);
             }
         }
-        println!("\n{}\nEach wait includes about 1 ms by which the timer is late.", self.waits.draw());
+        println!("\n{}\nEach latency includes about 1 ms of timer delay.", self.waits.draw());
         if cfg!(debug_assertions) {
-            println!("This build is not optimized; give cargo `--release`.");
+            println!("This build is not optimized; build with `--release`.");
         }
     }
 }
@@ -112,7 +112,7 @@ pub(crate) async fn run_load_test(options: &Options) -> Result<(), Failure> {
         stage.start(node, command)?;
         stage.wait_settled("the nodes start", TIMEOUT, &ALL_NODES[..=index], gates).await?;
     }
-    println!("offered   {rate} cars/s for {seconds} s, from three processes; each car comes in and goes out");
+    println!("offered   {rate} cars/s for {seconds} s, from three processes; each car enters and exits");
     for (index, node) in (0..).zip(ALL_NODES) {
         stage.send_command(node, &format!("load {} {seconds}", cars / 3 + u32::from(index < cars % 3))).await?;
     }

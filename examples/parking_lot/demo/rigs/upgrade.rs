@@ -49,7 +49,7 @@ impl Rollout {
         start_node(&mut self.stage, node, other, &self.shared, None, None)?;
         self.stage.wait_until(&format!("{node} is ready"), STEP_TIMEOUT, |seen| seen[node].ready).await?;
         self.expect_all_cars(node).await?;
-        self.stage.wait_settled(&format!("{node} is back"), STEP_TIMEOUT, &ALL_NODES, self.gates).await?;
+        self.stage.wait_settled(&format!("{node} rejoins"), STEP_TIMEOUT, &ALL_NODES, self.gates).await?;
         self.enter(node).await?;
         for node in ALL_NODES {
             self.expect_all_cars(node).await?;

@@ -19,9 +19,9 @@ async function order(node, verb) {
   try {
     const request = { method: "POST", headers: { "Content-Type": "application/json" } };
     const answer = await fetch(`api/nodes/${node}/${verb}`, request);
-    refusal = answer.ok ? "" : `Cannot ${verb} ${node}: ${await answer.text()}`;
+    refusal = answer.ok ? "" : `The request for ${node} failed: ${await answer.text()}`;
   } catch {
-    refusal = `Cannot ${verb} ${node}: no answer. Try again.`;
+    refusal = `The request for ${node} got no response. Try again.`;
   }
 }
 
@@ -35,7 +35,7 @@ function build(lot) {
     $(".split", card).onclick = () => order(name, card.dataset.state === "cut off" ? "heal" : "split");
     $(".split", card).hidden = !lot.can_split;
     $(".rush", card).onclick = () => order(name, "rush");
-    $(".rush", card).ariaLabel = `Rush at ${name}`;
+    $(".rush", card).ariaLabel = `Fill lot from ${name}`;
   }
   for (let number = 1; number <= lot.gates + 1; number++) {
     const gate = $("#gates").appendChild(make("#gate"));
@@ -53,8 +53,8 @@ function drawNode(node, index) {
   const card = $("#nodes").children[index];
   const verb = node.state === "down" ? "Start" : "Kill";
   card.dataset.state = node.is_cut_off ? "cut off" : node.state;
-  write($(".state", card), card.dataset.state);
-  write($(".split", card), node.is_cut_off ? "Heal" : "Cut off");
+  write($(".state", card), node.is_cut_off ? "isolated" : node.state);
+  write($(".split", card), node.is_cut_off ? "Heal" : "Isolate");
   $(".split", card).ariaLabel = `${$(".split", card).textContent} ${node.name}`;
   $(".split", card).disabled = $(".rush", card).disabled = node.state !== "running";
   write($(".holds", card), node.pid ? `has ${node.cars.length} car${node.cars.length === 1 ? "" : "s"}` : "no process");
@@ -153,10 +153,10 @@ function drawNotes(notes) {
 
 function describeSituation(lot, cars) {
   if (witness && lot.nodes.some((node) => node.is_cut_off)) {
-    return `The network is split, and each side has its own cars until it heals. This is the lot of ${witness.name}.`;
+    return `Network partition: each side has its own cars until it heals. Showing the lot as ${witness.name} sees it.`;
   }
   if (cars.length <= lot.spaces) return "";
-  return `Over full: ${cars.length} cars for ${lot.spaces} spaces. Both sides of a split admitted cars.`;
+  return `Over capacity: ${cars.length} cars for ${lot.spaces} spaces. Both sides of a partition admitted cars.`;
 }
 
 function draw(lot) {
@@ -174,7 +174,7 @@ function draw(lot) {
   write($("#taken"), cars.length);
   write($("#free"), Math.max(0, lot.spaces - cars.length));
   write($("#takeover"), lot.takeover_ms === null ? "–" : `${lot.takeover_ms} ms`);
-  write($("#problem"), witness ? refusal : "No node runs. The cars were only in memory, and are lost. Start a node.");
+  write($("#problem"), witness ? refusal : "All nodes are down, so the in-memory cars are lost. Start a node.");
 }
 
 function fetchLot() {
@@ -187,7 +187,7 @@ async function refresh() {
   setTimeout(refresh, lot ? 250 : 2000);
   $("main").inert = !lot;
   if (lot) draw(lot);
-  else write($("#problem"), "The demo does not answer. Start it again with --web, and open the link that it prints.");
+  else write($("#problem"), "The demo is not responding. Restart it with --web, and open the link that it prints.");
 }
 
 refresh();

@@ -59,7 +59,7 @@ pub(crate) async fn serve_demo_page(options: &Options) -> Result<(), Failure> {
     }
     let serve = async {
         start_nodes(&orders, board.subscribe()).await?;
-        println!("Three nodes run the car park. Kill one, and watch its gates move:\n\n    {url}\n\nCtrl-C ends all.");
+        println!("Three nodes run the car park. Kill one, and watch its gates move:\n\n    {url}\n\nCtrl-C stops all.");
         axum::serve(listener, router(orders.clone(), board.subscribe())).await.map_err(failed)
     };
     let result = tokio::select! {
@@ -81,7 +81,7 @@ async fn start_nodes(orders: &SupervisorSenders, mut board: watch::Receiver<Page
         let _ =
             tokio::time::timeout(START_TIMEOUT, board.wait_for(|it| it.nodes[index].state != State::Starting)).await;
         if board.borrow().nodes[index].state != State::Running {
-            return Err(format!("{name} did not start; if no reason is above, set RUST_LOG=info"));
+            return Err(format!("{name} did not start; if no reason is shown above, set RUST_LOG=info"));
         }
     }
     Ok(())
@@ -113,10 +113,10 @@ fn on_node_action(
         "kill" => SupervisorCommand::Kill,
         "start" => SupervisorCommand::Start,
         "split" | "heal" if state.can_split => SupervisorCommand::CutOff(verb == "split"),
-        "split" | "heal" => return Err((StatusCode::CONFLICT, "a split needs a key that the demo has made")),
+        "split" | "heal" => return Err((StatusCode::CONFLICT, "a partition needs the demo's own key")),
         "rush" => SupervisorCommand::Rush(state.spaces),
-        _ => return Err((StatusCode::NOT_FOUND, "say kill, start, split, heal or rush")),
+        _ => return Err((StatusCode::NOT_FOUND, "the actions are kill, start, split, heal and rush")),
     };
-    keeper.try_send(order).map_err(|_| (StatusCode::SERVICE_UNAVAILABLE, "earlier orders still wait; try again"))?;
+    keeper.try_send(order).map_err(|_| (StatusCode::SERVICE_UNAVAILABLE, "earlier requests are pending; retry"))?;
     Ok(StatusCode::ACCEPTED)
 }

@@ -82,7 +82,7 @@ impl PageState {
 
     pub(super) fn on_cut_off(&mut self, index: usize, is_cut_off: bool) {
         self.nodes[index].is_cut_off = is_cut_off;
-        self.log(index, if is_cut_off { "was cut off" } else { "was reconnected" }.to_owned());
+        self.log(index, if is_cut_off { "was isolated" } else { "was reconnected" }.to_owned());
     }
 
     pub(super) fn on_line(&mut self, index: usize, line: Line) {
@@ -112,9 +112,9 @@ impl PageState {
             Some((from, since)) => {
                 let ms = since.elapsed().as_millis();
                 self.takeover_ms = self.lost.is_empty().then_some(ms);
-                format!("took {role} from {from} after {ms}\u{a0}ms")
+                format!("took over {role} from {from} after {ms}\u{a0}ms")
             }
-            None => format!("runs {role}"),
+            None => format!("started {role}"),
         };
         self.nodes[index].roles.insert(role);
         self.log(index, text);

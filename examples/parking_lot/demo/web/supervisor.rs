@@ -70,7 +70,7 @@ impl ProcessSupervisor {
             .spawn()?;
         self.board.send_modify(|board| board.on_process_started(self.index, process.id()));
         let order = self.read_output(&mut process).await;
-        let how = if order.is_some() { "was killed" } else { "has ended" };
+        let how = if order.is_some() { "was killed" } else { "exited" };
         self.board.send_modify(|board| board.on_process_ended(self.index, how));
         // An error means that it has ended already.
         let _ = process.kill().await;

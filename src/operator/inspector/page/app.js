@@ -39,14 +39,15 @@ function header(open) {
 
 /** The title and the text of what the reader must know in every view. */
 function warning({ state, link, refusal }) {
-  if (state?.ended) return [`${state.node} does not run.`, `Reason: ${state.ended}. This is its last state.`];
+  if (state?.ended) return [`${state.node} is not running.`, `Reason: ${state.ended}. Showing its last known state.`];
   if (link === 'unreachable') {
-    const age = state ? ` This is its state at ${clock(state.at_ms)}.` : '';
-    return ['The node is unreachable.', `${refusal ? `Reason: ${refusal}. ` : ''}The page keeps trying.${age}`];
+    const age = state ? ` Showing its state as of ${clock(state.at_ms)}.` : '';
+    return ['The node is unreachable.', `${refusal ? `Reason: ${refusal}. ` : ''}Reconnecting.${age}`];
   }
   if (!state?.split) return null;
   const silent = count(state.split.silent.length, 'member');
-  return ['Netsplit, or failed hosts.', `${silent} fell silent. If the other side lives, it may run the same roles.`];
+  return ['Network partition or host failure.',
+    `${silent} stopped responding. If the other side is still up, it may be running the same roles (split brain).`];
 }
 
 function tokenForm() {
@@ -55,12 +56,12 @@ function tokenForm() {
     useToken(new FormData(event.target).get('token'));
   };
   return card('This inspector needs a token', null,
-    h('p.muted', 'It is the one that the application gave to ', h('code', 'Inspector::token'), '.'),
+    h('p.muted', 'Enter the token that the application passed to ', h('code', 'Inspector::token'), '.'),
     h('form.fields.login', { onsubmit },
       h('div', h('label', { for: 'token' }, 'Token'),
         h('input', { id: 'token', name: 'token', type: 'password', required: true, autocomplete: 'off' })),
       h('button.primary', 'Open')),
-    h('p.answer.bad', { role: 'alert' }, store.token && 'The node refused this token.'));
+    h('p.answer.bad', { role: 'alert' }, store.token && 'The node rejected this token.'));
 }
 
 function content(view) {
@@ -86,7 +87,7 @@ function draw() {
       h('h1', { tabindex: -1 }, link === 'locked' ? 'Sign in' : view.title),
       h('div.stack', { key: JSON.stringify(route), class: (state?.ended || link === 'unreachable') && 'stale' },
         content(view))),
-    h('footer.muted', state && `unisono ${state.version} · state at ${clock(state.at_ms)}`,
+    h('footer.muted', state && `unisono ${state.version} · updated ${clock(state.at_ms)}`,
       h('span.unseen', { role: 'status' }, state && `${inView} of ${count(state.members.length, 'member')} in view`)),
   ]);
   if (focused.isConnected) return;

@@ -65,7 +65,8 @@ const keyLink = ({ key }) => h('a', { href: to('application', { type: route().ty
 /** @param {Failing[]} entities */
 function failing(entities) {
   const columns = { Key: keyLink, 'Last error': (/** @type {Failing} */ it) => it.error };
-  return card('Failing entities', null, h('p.muted', 'Up to ten whose alarm or outbox fails. They are tried again.'),
+  return card('Failing entities', null,
+    h('p.muted', 'Up to ten entities whose alarm or outbox is failing and being retried.'),
     table('failing entities', entities, (/** @type {Failing} */ it) => it.key, columns));
 }
 
@@ -80,8 +81,8 @@ function notable(title, note, entities) {
     Key: keyLink,
     Node: (it) => it.node,
     State: state,
-    Waiting: (it) => number(it.waiting),
-    'Calls a minute': (it) => number(it.calls_per_minute),
+    Queued: (it) => number(it.waiting),
+    'Calls per minute': (it) => number(it.calls_per_minute),
   };
   const keyOf = (/** @type {Notable} */ it) => `${it.node} ${it.key}`;
   return card(title, null, h('p.muted', note), table(title.toLowerCase(), entities, keyOf, columns));
@@ -93,23 +94,23 @@ function keyForm() {
     location.hash = to('application', { type: route().type, key: new FormData(event.target).get('key') });
   };
   return h('form.fields.login', { onsubmit, autocomplete: 'off' },
-    h('div', h('label', { for: 'key' }, 'Key of an entity'), h('input', { id: 'key', name: 'key', required: true })),
+    h('div', h('label', { for: 'key' }, 'Entity key'), h('input', { id: 'key', name: 'key', required: true })),
     h('button.primary', 'Show'));
 }
 
 function drawType() {
   const report = /** @type {{ type?: { data?: TypeReport } }} */ (store.local).type?.data;
   const summary = (/** @type {TypeReport} */ { entities }) =>
-    `${number(entities)} ${entities === 1 ? 'entity runs' : 'entities run'}.`;
+    `${number(entities)} ${entities === 1 ? 'entity is running' : 'entities are running'}.`;
   const silent = (/** @type {TypeReport} */ it) =>
-    it.silent.map(({ node, error }) => h('p.banner.bad', h('b', `${node} does not answer:`), ` ${error}`));
+    it.silent.map(({ node, error }) => h('p.banner.bad', h('b', `${node} is not responding:`), ` ${error}`));
   return [
     h('p', h('a', { href: to('application') }, '← Application')),
     card(`Entities of ${route().type}`, showsRows() && button('Refresh', openEntities),
-      showsRows() ? answer('type', summary, silent) : h('p.muted', 'This inspector lists no keys.'), keyForm()),
+      showsRows() ? answer('type', summary, silent) : h('p.muted', 'This inspector does not list keys.'), keyForm()),
     report && report.failing.length > 0 && failing(report.failing),
-    report && notable('Stuck entities', 'Up to ten that are starting or in one call for 3 s or more.', report.stuck),
-    report && notable('Busiest entities', 'Up to ten, by their calls in the last minute.', report.busiest),
+    report && notable('Stuck entities', 'Up to ten that have spent 3 s or more starting or in one call.', report.stuck),
+    report && notable('Busiest entities', 'The top ten by calls in the last minute.', report.busiest),
   ];
 }
 
@@ -123,8 +124,8 @@ function savedFacts({ state, is_hidden: isHidden, alarm_at_ms: alarm, outbox, er
     ...(error && { 'Last error': error }),
     Conflicts: [
       conflicts + kept.length === 0 && 'none',
-      conflicts > 0 && [badge(`${count(conflicts, 'version')} not settled`, 'warn'), ' '],
-      kept.length > 0 && h('a', { href: keptTable }, count(kept.length, 'kept version')),
+      conflicts > 0 && [badge(`${number(conflicts)} unresolved`, 'warn'), ' '],
+      kept.length > 0 && h('a', { href: keptTable }, count(kept.length, 'conflicting version')),
     ],
   };
 }
@@ -136,7 +137,7 @@ function facts({ shard, node, problem, activity, saved }) {
     Node: node ?? 'none',
     State: activity ? state(activity) : problem ? 'unknown' : 'not running; the next call starts it',
     ...(activity && {
-      Waiting: count(activity.waiting, 'message'),
+      Queued: count(activity.waiting, 'message'),
       Calls: `${number(activity.calls_per_minute)} in the last minute`,
     }),
     ...(saved && savedFacts(saved)),
@@ -144,7 +145,7 @@ function facts({ shard, node, problem, activity, saved }) {
   return [
     problem && h('p.banner.bad', problem),
     h('dl.facts', Object.entries(all).map(([name, value]) => [h('dt', name), h('dd', value)])),
-    activity && h('p.muted', 'The command ', h('code', 'unisono end-entity'), ' ends it, also if it hangs.'),
+    activity && h('p.muted', 'The command ', h('code', 'unisono end-entity'), ' stops this entity, even if it hangs.'),
   ];
 }
 

@@ -23,14 +23,14 @@ export const members = {
         Node: (it) => [it.node, ' ', it.is_self && badge('this node', 'accent'), h('p.muted', it.address)],
         State: (it) => [badge(...condition(it)), it.why && h('p.muted.why', it.why)],
         Since: (it) => clock(it.since_ms),
-        'Round trip': measured('round_trip_ms'),
+        'Round-trip time': measured('round_trip_ms'),
         'Clock offset': measured('clock_offset_ms'),
-        'Row lag': measured('lag_ms'),
+        'Replication lag': measured('lag_ms'),
         Protocol: (it) => it.protocol,
-        Traffic: (it) => [protection(it), it.keys?.length > 0 && h('p.muted', `holds ${it.keys.join(', ')}`)],
+        Encryption: (it) => [protection(it), it.keys?.length > 0 && h('p.muted', `keys: ${it.keys.join(', ')}`)],
         Labels: (it) => chips(labels(it)),
       }),
-      state.health != null && h('p.muted', `The health score of this node is ${state.health}; 0 is the best.`));
+      state.health != null && h('p.muted', `This node's health score is ${state.health}; 0 is healthy.`));
   },
 };
 
@@ -43,7 +43,7 @@ export const tables = {
     return card(count(state.tables.length, 'table'), filter('Filter tables'),
       table('tables', matching(state.tables, (it) => [it.name]), (it) => it.name, {
         Table: ({ name }) => (state.shows_rows ? h('a', { href: to('tables', { table: name }) }, name) : name),
-        Form: ({ form, local, durable }) =>
+        Type: ({ form, local, durable }) =>
           [`${form}, ${local ? 'on this node only' : 'replicated'}`, durable && [' ', badge('durable', 'accent')]],
         Rows: (it) => number(it.rows),
         Tombstones: (it) => number(it.tombstones),
@@ -65,7 +65,7 @@ async function changeQueue(path, queue) {
 }
 
 function discardFailedJobs({ name, failed }) {
-  if (confirm(`Discard ${count(failed, 'failed job')} of ${name}? This cannot be undone.`)) {
+  if (confirm(`Discard ${count(failed, 'dead-lettered job')} in ${name}? This cannot be undone.`)) {
     changeQueue('discard-failed-jobs', name);
   }
 }
@@ -74,11 +74,11 @@ function discardFailedJobs({ name, failed }) {
 const jobId = (id) => (/^[^\s"\\]+$/u.test(id) && escaped(id) === id ? id : JSON.stringify(id));
 
 const failedJobs = (queue) =>
-  card(`Failed jobs of ${queue}`, button('Refresh', () => askFailedJobs(queue)),
-    h('p.muted', 'Up to 100, oldest first. To run one again: ', h('code', 'unisono retry QUEUE ID'),
-      '. To remove it: ', h('code', 'unisono discard QUEUE ID'), '.'),
+  card(`Dead-lettered jobs in ${queue}`, button('Refresh', () => askFailedJobs(queue)),
+    h('p.muted', 'Up to 100, oldest first. To retry a job: ', h('code', 'unisono retry QUEUE ID'),
+      '. To discard a job: ', h('code', 'unisono discard QUEUE ID'), '.'),
     answer('failed', (all) => `${count(all.length, 'job')}.`, (all) =>
-      table('failed jobs', all, (it) => it.id, {
+      table('dead-lettered jobs', all, (it) => it.id, {
         Id: (it) => h('code', jobId(it.id)),
         Failed: (it) => clock(it.at_ms),
         Attempts: (it) => number(it.attempts),
@@ -95,7 +95,7 @@ export const application = {
       items.length > 0 && card(title, null, h('p.muted', note),
         table(title.toLowerCase(), items, (it) => JSON.stringify([it.name, it.role, it.node]), columns), footer);
     const cards = [
-      list('Presences', presences, 'Those that this node has opened. Entries are hidden while their node is down.', {
+      list('Presences', presences, 'Presences open on this node. Entries are hidden while their node is down.', {
         Presence: (it) => it.name,
         Entries: (it) => [number(it.visible), it.hidden > 0 && [' ', badge(`${number(it.hidden)} hidden`, 'warn')]],
         'Tracked here': (it) => number(it.tracked),
@@ -103,14 +103,14 @@ export const application = {
         Watchers: (it) => number(it.watchers),
         Size: (it) => `${bytes(it.bytes)} of ${bytes(it.quota)}`,
       }),
-      list('Topics', topics, 'Up to 200 on which this node publishes or has subscribers.', {
+      list('Topics', topics, 'Up to 200 topics that this node publishes or subscribes to.', {
         Topic: (it) => it.name,
         'Subscribers here': (it) => number(it.subscribers),
         Unread: (it) => number(it.unread),
-        'Nodes sent to': (it) => number(it.peers),
-        Unsent: (it) => bytes(it.backlog_bytes),
+        'Target nodes': (it) => number(it.peers),
+        'Send backlog': (it) => bytes(it.backlog_bytes),
       }),
-      list('Entity types', entities, 'Entities, starts, failures and saves are those of this node.', {
+      list('Entity types', entities, 'Entities, starts, failures and saves are counted on this node only.', {
         Type: ({ name }) => h('a', { href: to('application', { type: name }) }, name),
         Shards: ({ shards, shards_running: running }) =>
           badge(`${number(running)} of ${number(shards)}`, running < shards ? 'warn' : 'good'),
@@ -121,13 +121,13 @@ export const application = {
         'Saved states': ({ saved }) => saved && [number(saved.states), h('p.muted', `${number(saved.saves)} saves`)],
         Alarms: ({ name, saved }) => saved && [number(saved.alarms), ' ', saved.retrying > 0 &&
           h('a', { href: to('application', { type: name }) }, badge(`${number(saved.retrying)} failing`, 'warn'))],
-        'Kept versions': ({ saved }) =>
+        'Conflicting versions': ({ saved }) =>
           saved && badge(number(saved.kept_versions), saved.kept_versions > 0 ? 'warn' : 'good'),
       }),
-      list('Job queues', queues, 'Those that this node has registered. Attempts are those of this node.', {
+      list('Job queues', queues, 'Queues registered on this node. Attempts are counted on this node only.', {
         Queue: (it) => it.name,
         Waiting: (it) => number(it.waiting),
-        'Oldest due for': (it) => (it.longest_wait_ms > 0 ? span(it.longest_wait_ms) : null),
+        'Longest wait': (it) => (it.longest_wait_ms > 0 ? span(it.longest_wait_ms) : null),
         Running: (it) => number(it.running),
         Workers: ({ name, workers, is_paused: isPaused }) => [
           badge(isPaused ? `${number(workers)}, paused` : number(workers), isPaused || workers === 0 ? 'warn' : 'good'),
@@ -135,7 +135,7 @@ export const application = {
           allowsChanges && isPaused && [' ', button('Resume queue', () => changeQueue('resume-queue', name))],
         ],
         Attempts: (it) => [`${number(it.successes)} succeeded`, h('p.muted', `${number(it.failures)} failed`)],
-        'Failed for good': ({ name, failed }) => [
+        'Dead-lettered': ({ name, failed }) => [
           badge(number(failed), failed > 0 ? 'warn' : 'good'),
           failed > 0 && showsRows && [' ', button('List', () => askFailedJobs(name))],
           failed > 0 && allowsChanges && [
@@ -145,10 +145,10 @@ export const application = {
         ],
       }, allowsChanges ? answer('change', ({ text }) => `${text[0].toUpperCase()}${text.slice(1)}.`, () => null) : []),
       store.local.queue != null && failedJobs(store.local.queue),
-      list('Timers', timers, 'Up to 200 that the cluster remembers.', {
+      list('Timers', timers, 'Up to 200 timers recorded in the cluster.', {
         Timer: (it) => [it.name, it.node && h('p.muted', `on ${it.node}`)],
         Role: ({ role }) => h('a', { href: to('roles', { role }) }, role),
-        'Last slot done': (it) => (it.last_slot_at_ms == null ? null : clock(it.last_slot_at_ms)),
+        'Last completed slot': (it) => (it.last_slot_at_ms == null ? null : clock(it.last_slot_at_ms)),
       }),
     ].filter(Boolean);
     return cards.length ? cards : card('Presences, topics, entities, jobs and timers', null, empty('This node uses none.'));
@@ -158,7 +158,7 @@ export const application = {
 export const discovery = {
   title: 'Discovery',
   draw(state) {
-    if (state.discovery.length === 0) return card('Strategies', null, empty('This node uses no strategy.'));
+    if (state.discovery.length === 0) return card('Strategies', null, empty('This node has no discovery strategy.'));
     const names = new Map(state.members.filter((it) => it.in_view).map((it) => [it.address, it.node]));
     const named = (address) => (names.has(address) ? `${address} (${names.get(address)})` : address);
     return state.discovery.map(({ name, found, found_ago_ms, error, failures, next_in_ms }) =>
@@ -192,7 +192,7 @@ export const doctor = {
       h('li.node.finding', { class: tones[severity] },
         h('div.head', h('h3', check.replaceAll('_', ' ')), badge(severity, tones[severity])),
         h('p', problem), h('p', h('b', 'Remedy: '), remedy));
-    const summary = (all) => (all.length ? `${count(all.length, 'finding')}.` : 'No problem was found.');
+    const summary = (all) => (all.length ? `${count(all.length, 'finding')}.` : 'No problems found.');
     const list = (shown) => h('ul.stack', shown.map(finding));
     const draw = (all) => all.length > 0 && paged('findings', [...all].sort((a, b) => rank(a) - rank(b)), 50, list);
     return card('Network and settings', h('button.primary', { type: 'button', onclick }, 'Run the checks'),
@@ -204,8 +204,8 @@ export const doctor = {
 const readStory = () => ask('story', 'story');
 
 const recording = ({ path, steps, bytes: size, ended }) =>
-  card('Recording to a file', ended ? badge('ended', 'warn') : badge('running', 'good'),
-    ended && h('p.banner.warn', `The recording has ended: ${ended}.`),
+  card('Recording to a file', ended ? badge('stopped', 'warn') : badge('running', 'good'),
+    ended && h('p.banner.warn', `The recording has stopped: ${ended}.`),
     h('p', h('code', path), ` holds ${count(steps, 'step')} in ${bytes(size)}.`));
 
 export const recorder = {
@@ -218,8 +218,8 @@ export const recorder = {
     };
     return [
       state.recording && recording(state.recording),
-      card('The last minutes', [filter('Filter entries'), button('Refresh', readStory)],
-        answer('story', ({ node }) => `What the flight recorder of ${node} holds, newest first.`, draw)),
+      card('Recent history', [filter('Filter entries'), button('Refresh', readStory)],
+        answer('story', ({ node }) => `Flight recorder entries from ${node}, newest first.`, draw)),
     ];
   },
 };

@@ -32,7 +32,7 @@ export const load = {
           found.length > COLOURS && `These are the ${COLOURS} busiest of ${found.length}.`),
         answer('past', () => null, () => null, null),
         scores(busiest, samples)),
-      card('Parts of each score', null,
+      card('Score breakdown', null,
         paged('nodes', [...found].reverse(), 12, (shown) => h('ul.nodes.large', byName(shown).map(box)))),
     ];
   },
@@ -80,7 +80,7 @@ function chart(name, form, samples, series) {
     value == null ? '' : `${all[at - 1] == null ? `M${x(at)} ` : 'V'}${y(value)}H${x(at + 1)}`;
   const path = ([tone, values]) =>
     h(`path.${form}`, { class: tone, d: values.map(step).join('') + (form === 'area' ? 'V100H0Z' : '') });
-  return h('div.chart', { role: 'img', 'aria-label': `${name} since ${clock(first)}, at most ${number(peak)}` },
+  return h('div.chart', { role: 'img', 'aria-label': `${name} since ${clock(first)}, peak ${number(peak)}` },
     h('div.y', [top, top / 2, 0].map((value) => h('span', number(value)))),
     h('svg', { viewBox: '0 0 100 100', preserveAspectRatio: 'none' },
       h('path.grid', { d: 'M0 0H100M0 50H100M0 100H100' }), series.map(path)),

@@ -22,10 +22,10 @@ export const overview = {
     return [
       figures(state),
       disk(state),
-      card('Who hosts what', h('a', { href: to('members') }, 'All members'), hosts(state)),
+      card('Role placement', h('a', { href: to('members') }, 'All members'), hosts(state)),
       h('div.pair',
-        card('What moved, and why', null, moves(state)),
-        card('Last events', h('a', { href: to('events') }, 'All events'), paged('events', events, 7, timeline))),
+        card('Role moves', null, moves(state)),
+        card('Recent events', h('a', { href: to('events') }, 'All events'), paged('events', events, 7, timeline))),
     ];
   },
 };
@@ -39,8 +39,8 @@ function figures({ members, roles, tables, agreed, blocker, phase }) {
   const short = roles.filter((role) => role.unplaced || role.running.length < role.wanted).length;
   return h('dl.figures',
     figure('Members in view', `${inView} of ${members.length}`, trouble || 'all alive', trouble ? 'warn' : 'good'),
-    figure('Roles complete', `${number(roles.length - short)} of ${number(roles.length)}`,
-      short ? `${number(short)} with too few instances` : 'no instance is missing', short ? 'warn' : 'good'),
+    figure('Roles fully running', `${number(roles.length - short)} of ${number(roles.length)}`,
+      short ? `${number(short)} with too few instances` : 'no missing instances', short ? 'warn' : 'good'),
     figure('Agreement', agreed ? 'Agreed' : 'Not agreed', blocker ?? `phase: ${phase}`, agreed ? 'good' : 'warn'),
     figure('Rows', number(tables.reduce((sum, table) => sum + table.rows, 0)), `in ${count(tables.length, 'table')}`));
 }
@@ -63,7 +63,7 @@ function hosts(state) {
     h('div.split',
       side('This side', 'members', here, 'good'),
       h('div.cut', badge('no contact', 'bad')),
-      side('Other side', 'silent members', silent, 'bad')),
+      side('Other side', 'unreachable members', silent, 'bad')),
     other && boxes('other members', other),
   ];
 }
@@ -99,7 +99,7 @@ function memberBox(state) {
 }
 
 function moves(state) {
-  if (state.moves.length === 0) return empty('No role has moved since the inspector began.');
+  if (state.moves.length === 0) return empty('No role has moved since the inspector started.');
   return paged('moves', [...state.moves].reverse(), 6, (shown) => {
     const groups = [];
     for (const move of shown) {

@@ -101,7 +101,7 @@ export function table(what, items, keyOf, columns) {
 }
 
 /** What `ask` got. A screen reader hears the summary. */
-export function answer(name, summary, draw, waiting = 'Asking the node…') {
+export function answer(name, summary, draw, waiting = 'Loading…') {
   const { busy, data, error } = store.local[name] ?? {};
   const text = busy ? waiting : error ? `Failed: ${error}` : data && summary(data);
   return [h('p.answer', { role: 'status', class: error && 'bad' }, text), data && draw(data)];
@@ -145,10 +145,10 @@ export function disk({ storage, tables }) {
   const { path, bytes: size, lag_ms, backlog, error, set_aside } = storage;
   const lag = lag_ms > 0 ? `${span(lag_ms)} behind` : 'up to date';
   return [
-    error && banner('bad', 'The disk fails.', `New rows are only in memory. Reason: ${error}`),
-    set_aside && banner('warn', 'A data file was set aside.', 'It is kept as ', h('code', set_aside.path),
+    error && banner('bad', 'The disk is failing.', `New rows are only in memory. Reason: ${error}`),
+    set_aside && banner('warn', 'A data file was quarantined.', 'The file is now ', h('code', set_aside.path),
       `, because ${set_aside.why}.`),
     h('p.muted.disk', 'Data directory ', h('code', path), ` · ${bytes(size)} · ${lag}`,
-      backlog > 0 && ` · ${count(backlog, 'change')} waiting`),
+      backlog > 0 && ` · ${count(backlog, 'change')} pending`),
   ];
 }

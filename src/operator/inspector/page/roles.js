@@ -37,18 +37,18 @@ function list(state) {
 function explanation() {
   const asked = (spec) => (spec.count === 'all' ? 'One instance on every node' : count(spec.count, 'instance'));
   const summary = ({ data }) =>
-    `${asked(data.spec)} asked for, ${data.wanted} can run, ${data.assigned} assigned. ` +
-    `The members have ${data.converged ? '' : 'not yet '}agreed on this.`;
+    `${asked(data.spec)} requested, ${data.wanted} can run, ${data.assigned} assigned. ` +
+    `The members have ${data.converged ? '' : 'not yet '}converged on this placement.`;
   const draw = ({ data, reasons, held_back, text }) => {
     const busiest = Math.max(...data.candidates.map((one) => one.busy));
     return [
-      held_back && h('p.banner.warn', `Held back: ${held_back}.`),
-      h('p.muted', 'The hosts come first, then the other nodes in the order in which they would get it.'),
+      held_back && h('p.banner.warn', `Blocked by the partition policy: ${held_back}.`),
+      h('p.muted', 'Current hosts come first, then the other nodes in the order in which they would get the role.'),
       table('candidates', data.candidates.map((one, at) => ({ ...one, why: reasons[at] })), (one) => one.node, {
         Node: (one) => [one.node, ' ', one.placement && badge('host', 'good')],
         Reason: (one) => one.why,
         Roles: (one) => `${one.hosted} (fair share ${data.cap})`,
-        Busy: (one) => h('span.meter', bar(one.busy / busiest), one.busy),
+        'Weighted load': (one) => h('span.meter', bar(one.busy / busiest), one.busy),
         ...(data.spec.spread_over && { Zone: (one) => one.zone }),
       }),
       h('details', h('summary', 'As text, with fencing tokens'), h('pre', text)),
@@ -73,12 +73,12 @@ function whatIf(state) {
   const option = (value) => h('option', { key: value, value }, value);
   const inView = state.members.filter((member) => member.in_view).map((member) => option(member.node));
   const summary = ({ length }) => (length ? `${count(length, 'instance')} would change.` : 'Nothing would move.');
-  return card('What if…', h('span.muted', 'This changes nothing in the cluster.'),
+  return card('What if…', h('span.muted', 'A dry run: the cluster is not changed.'),
     h('form.fields', { onsubmit, autocomplete: 'off' },
-      field('A node goes', 'without', 'select', {}, h('option', { value: '' }, 'none'), inView),
-      field('A new node joins', 'with', 'input', { placeholder: 'its name' }),
-      field('A role changes', 'role', 'input', { placeholder: 'its name', list: 'names' }),
-      field('To this count', 'instances', 'input',
+      field('A node is removed', 'without', 'select', {}, h('option', { value: '' }, 'none'), inView),
+      field('A new node joins', 'with', 'input', { placeholder: 'node name' }),
+      field('A role is scaled', 'role', 'input', { placeholder: 'role name', list: 'names' }),
+      field('New instance count', 'instances', 'input',
         { pattern: '[0-9]+|all', title: 'a number, or all', value: 2, required: true }),
       h('button.primary', 'Show moves'),
       h('datalist', { id: 'names' },

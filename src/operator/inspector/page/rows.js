@@ -114,8 +114,8 @@ function list(entries) {
     Key: (it) => folded(it.key, it.is_key_encoded),
     Value: (it) => [
       folded(it.value, it.is_value_encoded),
-      it.left_out > 0 && h('p.muted', `and ${count(it.left_out, 'more member')}`),
-      it.problem && h('p.muted', badge('not decoded', 'warn'), ' ', it.problem),
+      it.left_out > 0 && h('p.muted', `and ${count(it.left_out, 'more element')}`),
+      it.problem && h('p.muted', badge('failed to deserialize', 'warn'), ' ', it.problem),
     ],
     Author: (it) => it.author,
     Written: (it) => clock(it.at_ms),
@@ -127,7 +127,7 @@ function list(entries) {
 /** @param {Listing} listing */
 function summary({ search, cursors, busy, searched, page, error }) {
   if (error) return `Failed: ${error}`;
-  if (!page || (busy && searched === 0)) return 'Asking the node…';
+  if (!page || (busy && searched === 0)) return 'Loading…';
   if (busy) return `Searching: ${number(searched)} of ${count(page.keys, 'key')}…`;
   const place = cursors.length > 0 || page.next ? `Page ${cursors.length + 1}: ` : '';
   const shown = `${place}${number(page.entries.length)} of ${count(page.keys, 'row')}`;

@@ -64,7 +64,7 @@ export async function ask(name, path, parameters = {}, method = 'GET') {
     const response = await request(`${path}?${new URLSearchParams(parameters)}`, signal, method);
     set(answer, { busy: false, data: await response.json() });
   } catch (error) {
-    set(answer, { busy: false, data: null, error: error.status ? error.message : 'the node does not answer' });
+    set(answer, { busy: false, data: null, error: error.status ? error.message : 'the node is not responding' });
   }
 }
 
