@@ -221,7 +221,7 @@ impl fmt::Debug for Record {
 #[derive(Clone)]
 pub struct RowKey(pub(super) Record);
 
-/// The bytes of a value. A handle: cloning copies no bytes.
+/// The encoded bytes of a table value. Dereferences to `[u8]`, and is reference-counted, so cloning copies no bytes.
 #[derive(Clone)]
 pub struct Value(pub(super) Record);
 

@@ -139,7 +139,9 @@ pub struct StoreStats {
 
 type EngineWaker = Arc<dyn Fn() + Send + Sync>;
 
-/// All tables of one replica.
+/// Application tests do not need this type: it is the low-level store that holds one node's tables as raw bytes.
+///
+/// To test an application, use `TestCluster`, and read and write through [`Table`](crate::Table).
 pub struct Store {
     config: StoreConfig,
     /// The present replica id. Changes under the lock of `core` only.
@@ -166,17 +168,17 @@ pub struct Store {
 }
 
 impl Store {
-    /// The replica that this store belongs to.
+    /// Returns the replica id of the node that owns this store.
     pub fn replica(&self) -> ReplicaId {
         ReplicaId(self.replica.load(Ordering::Acquire))
     }
 
-    /// The value of a key.
+    /// Returns the encoded value of an encoded key, or `None` if the table or the key does not exist.
     pub fn get(&self, table: &TableName, key: &[u8]) -> Option<Value> {
         self.tables.read().ignore_poison().get(table)?.get(key)
     }
 
-    /// The names of all tables, in order.
+    /// Returns the names of all tables, in ascending order.
     pub fn tables(&self) -> Vec<TableName> {
         self.tables.read().ignore_poison().keys().cloned().collect()
     }

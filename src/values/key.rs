@@ -3,10 +3,20 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// A key that can be given as a reference to `Q`: `"ABC 123"` for a `String`, a slice for a `Vec`.
+/// Allows a table key to be passed in the borrowed form `&Q`, such as `&str` for a `String`, or a slice for a `Vec`.
 ///
-/// [`Borrow`](std::borrow::Borrow) is not enough: an array borrows as a slice, and serde writes the two differently.
-/// Both forms of these implementations serialize to the same bytes.
+/// The owned and the borrowed form must serialize to the same bytes. [`Borrow`](std::borrow::Borrow) does not guarantee
+/// that: an array borrows as a slice, but serde serializes the two differently.
+///
+/// # Examples
+///
+/// ```
+/// # unisono::internal::example::with_node(async |cluster| {
+/// let cars = cluster.table::<String, unisono::Lww<u32>>("cars")?;
+/// cars.insert(&String::from("ABC 123"), &417)?;
+/// assert_eq!(cars.get("ABC 123"), Some(417)); // `String: BorrowKey<str>`
+/// # Ok(()) }).unwrap();
+/// ```
 pub trait BorrowKey<Q: ?Sized> {}
 
 impl<K: ?Sized> BorrowKey<K> for K {}

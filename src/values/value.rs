@@ -22,33 +22,46 @@ use crate::values::codec::row_codec::{RowError, decode_value};
 use crate::values::codec::to_json::to_json;
 use crate::values::shares::share::{DecodedReplicaShare, ReplicaShareLayout};
 
-/// One value per key: of concurrent writes, the one with the highest stamp wins on all nodes.
+/// A last-writer-wins register: a table value type with one value per key.
 ///
-/// Use it for rows that only one node writes at a time, and for rows whose new value replaces the old one as a whole.
-/// If several nodes add to one value at the same time, additions are lost; use [`Counter`] or [`Set`] for that.
+/// Among concurrent writes, the one with the highest hybrid logical clock timestamp wins on all nodes. Use `Lww` for
+/// rows that only one node writes at a time, and for values that are replaced as a whole. If several nodes add to one
+/// value concurrently, additions are lost; use [`Counter`] or [`Set`] instead.
 ///
-/// It is a marker without values, for the type of a table, as in `Table<String, Lww<u32>>`. Use `Lww<Car, Named>` for
-/// rows whose type changes while the cluster runs, or whose serde attributes need field names; see
-/// [`Named`](super::Named).
+/// `Lww` is a marker type that is never instantiated, as in `Table<String, Lww<u32>>`. Use `Lww<Car, Named>` if the
+/// value type changes while the cluster runs, or if its serde attributes need field names; see [`Named`](super::Named).
+///
+/// # Examples
+///
+/// ```
+/// # unisono::internal::example::with_node(async |cluster| {
+/// use unisono::{Lww, Table};
+///
+/// let prices: Table<String, Lww<u32>> = cluster.table("prices")?;
+/// prices.insert("hour", &150)?;
+/// prices.insert("hour", &180)?;
+/// assert_eq!(prices.get("hour"), Some(180));
+/// # Ok(()) }).unwrap();
+/// ```
 #[doc(alias("LastWriterWins", "LwwRegister"))]
 pub struct Lww<V, E = Compact>(PhantomData<fn() -> (V, E)>);
 
-/// A set per key. If one node adds an element while another node removes it, the element stays.
+/// An add-wins (observed-remove) set: a table value type with a set of elements per key.
 ///
-/// A removal affects only what its node had seen. Key and element together have at most 1,014 bytes, encoded.
+/// A removal affects only the insertions that its node has seen, so an element survives if one node adds it while
+/// another removes it. The encoded key and element together can have at most 1,014 bytes.
 ///
-/// `insert`, `remove` and `contains` take constant time on average, however large the set is. `get` and each change
-/// that `watch` returns sort and decode the whole set; `watch_elements` returns single elements.
+/// `insert`, `remove` and `contains` take constant time on average, regardless of the size of the set. `get`, and each
+/// change that `watch` returns, sort and deserialize the whole set; `watch_elements` returns single elements.
 ///
-/// An element takes one row for each replica that added it. Some seconds after all members have these rows, one row
-/// remains. In one case an addition then loses: an evicted node returns, and it had removed the remaining row without
-/// having seen the others.
+/// An element is stored as one row per node that added it. A few seconds after all members have these rows, they are
+/// compacted into one. After compaction, an addition can lose in one case: an evicted node rejoins, having removed the
+/// remaining row without seeing the others.
+///
+/// # Examples
 ///
 /// ```
-/// # #[tokio::main(flavor = "current_thread")]
-/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// # let cluster = unisono::Cluster::builder().name("doc-set").port(0).start().await?;
-/// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+/// # unisono::internal::example::with_node(async |cluster| {
 /// use unisono::{Set, Table};
 ///
 /// let tags: Table<String, Set<String>> = cluster.table("tags")?;
@@ -57,116 +70,107 @@ pub struct Lww<V, E = Compact>(PhantomData<fn() -> (V, E)>);
 /// tags.remove("B-AB 123", &"blue".into())?;
 /// assert!(tags.get("B-AB 123").unwrap().contains("electric"));
 /// assert!(!tags.contains("B-AB 123", &"blue".into()));
-/// # Ok(())
-/// # }
+/// # Ok(()) }).unwrap();
 /// ```
 #[doc(alias("ORSet", "AddWinsSet"))]
 pub struct Set<T>(PhantomData<fn() -> T>);
 
-/// Several rows per key, each distinct row once, like a table of type `bag` in Erlang.
+/// A table value type with several distinct values per key, like an Erlang table of type `bag`.
 ///
-/// Like [`Set`], but the rows need no order and may be as large as any value. They are read in
-/// the order of their bytes. The costs are those of a [`Set`].
+/// A bag is like a [`Set`], with the same costs, but its values need not implement `Ord`, and each can be as large as
+/// any table value. Reads return the values sorted by their encoded bytes.
+///
+/// # Examples
 ///
 /// ```
-/// # #[tokio::main(flavor = "current_thread")]
-/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// # let cluster = unisono::Cluster::builder().name("doc-bag").port(0).start().await?;
-/// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+/// # unisono::internal::example::with_node(async |cluster| {
 /// use unisono::{Table, table::Bag};
 ///
-/// let stays: Table<String, Bag<(u32, u32)>> = cluster.table("stays")?; // when a car came and went
-/// stays.insert("B-AB 123", &(900, 930))?;
-/// stays.insert("B-AB 123", &(1_400, 1_445))?;
-/// assert_eq!(stays.get("B-AB 123").unwrap().len(), 2);
-/// # Ok(())
-/// # }
+/// let stays: Table<String, Bag<(u32, u32)>> = cluster.table("stays")?; // plate -> (arrival, departure)
+/// stays.insert("ABC 123", &(900, 930))?;
+/// stays.insert("ABC 123", &(1_400, 1_445))?;
+/// assert_eq!(stays.get("ABC 123").unwrap().len(), 2);
+/// # Ok(()) }).unwrap();
 /// ```
 pub struct Bag<V>(PhantomData<fn() -> V>);
 
-/// A whole number per key. All nodes can add to it and subtract from it at the same time, even during a
-/// partition, and no change is lost.
+/// A distributed counter (PN-counter): a table value type with one `i64` per key.
 ///
-/// Each process counts in a row of its own, and the value is the sum. [`Table::add_for`](crate::Table::add_for) makes a
-/// counter that expires.
+/// All nodes can add and subtract concurrently, even during a network partition, and no update is lost. Each process
+/// counts in its own row, and the counter's value is the sum of these rows. [`Table::add_for`](crate::Table::add_for)
+/// creates a counter that expires.
 ///
-/// The rows of processes that have left, were proved dead, or have a successor with their name are folded into one,
-/// usually within ten minutes. That row names them for ten days, at about 35 bytes each, so no count is added twice or
-/// lost if the sides of a netsplit meet within that time. These rows are not folded:
+/// The rows of processes that have left, are proven dead, or were replaced by a process with the same node name are
+/// compacted into one row, usually within ten minutes. That row lists those processes for ten days, at about 35 bytes
+/// each, so no count is duplicated or lost if a network partition heals within that time. These rows are not compacted:
 ///
-/// - those of a host that fell silent and whose name is not used again, because it may still be counting;
-/// - those beyond 1,500 processes for one key in ten days.
+/// - the rows of a host that stopped responding and whose node name is not reused, because it may still be counting;
+/// - the rows beyond 1,500 processes per key in ten days.
+///
+/// # Examples
 ///
 /// ```
-/// # #[tokio::main(flavor = "current_thread")]
-/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// # let cluster = unisono::Cluster::builder().name("doc-counter").port(0).start().await?;
-/// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+/// # unisono::internal::example::with_node(async |cluster| {
 /// use unisono::{Counter, Table};
 ///
 /// let passages: Table<String, Counter> = cluster.table("passages")?;
 /// passages.add("gate-1", 3)?;
 /// passages.add("gate-1", -1)?;
 /// assert_eq!(passages.get("gate-1"), Some(2));
-/// # Ok(())
-/// # }
+/// # Ok(()) }).unwrap();
 /// ```
 #[doc(alias = "PNCounter")]
 pub enum Counter {}
 
-/// All values of a key that were written at the same time.
+/// A multi-value register: a table value type that retains all concurrently written values of a key.
 ///
-/// A write replaces the values that its node had seen. If two nodes write without knowing of each other's write, both
-/// values stay until the next write. Use this type if the application resolves conflicts itself.
+/// A write replaces the values that its node has seen. If two nodes write without having seen each other's write, both
+/// values remain until the next write. Use this type if the application resolves conflicts itself.
+///
+/// # Examples
 ///
 /// ```
-/// # #[tokio::main(flavor = "current_thread")]
-/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// # let cluster = unisono::Cluster::builder().name("doc-multi").port(0).start().await?;
-/// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+/// # unisono::internal::example::with_node(async |cluster| {
 /// use unisono::{Table, table::MultiValue};
 ///
 /// let prices: Table<String, MultiValue<u32>> = cluster.table("prices")?;
 /// prices.insert("hour", &150)?;
 /// prices.insert("hour", &180)?;
 /// assert_eq!(prices.get("hour"), Some(vec![180])); // several only after concurrent writes
-/// # Ok(())
-/// # }
+/// # Ok(()) }).unwrap();
 /// ```
 #[doc(alias = "MVRegister")]
 pub struct MultiValue<V>(PhantomData<fn() -> V>);
 
-/// Any state-based CRDT: a type that implements [`crdts::CvRDT`], from the `crdts` crate or your own.
+/// A table value type for any state-based CRDT: a type that implements [`crdts::CvRDT`], from the `crdts` crate or your
+/// own.
 ///
-/// Each replica holds a share, and a read merges all shares. A write stores the merged value in the share of its
-/// own replica. So a key takes as much space as its value for each replica that wrote to it. A write replaces the
-/// shares of replicas that have left the cluster. The merged value has at most 64 KiB, encoded.
+/// Each process that writes a key stores the whole merged value in its own copy, and a read merges all copies. So a key
+/// needs the size of its value once per writer. A write replaces the copies of processes that have left the cluster.
+/// The encoded merged value can have at most 64 KiB.
 ///
-/// Write with [`Table::apply`](crate::Table::apply). The [page on tables](crate::table#the-crate-crdts) lists the types
-/// of `crdts`.
+/// Write with [`Table::apply`](crate::Table::apply). The [table guide](crate::table#the-crate-crdts) lists the `crdts`
+/// types.
+///
+/// # Examples
 ///
 /// ```
-/// # #[tokio::main(flavor = "current_thread")]
-/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// # let cluster = unisono::Cluster::builder().name("doc-merge").port(0).start().await?;
-/// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+/// # unisono::internal::example::with_node(async |cluster| {
 /// use unisono::{Table, crdts, table::Merge};
 ///
 /// let seen: Table<String, Merge<crdts::GSet<String>>> = cluster.table("seen")?;
 /// seen.apply("gate-1", |_, _| "B-AB 123".into())?; // the operation of a `GSet` is the element
 /// seen.update("gate-1", |cars| cars.insert("B-CD 456".into()))?;
 /// assert!(seen.get("gate-1").unwrap().contains(&"B-AB 123".to_owned()));
-/// # Ok(())
-/// # }
+/// # Ok(()) }).unwrap();
 /// ```
 pub struct Merge<C>(PhantomData<fn() -> C>);
 
-/// A type of value that a [`Table`](crate::Table) can have: [`Lww`], [`Set`], [`Bag`], [`Counter`],
-/// [`MultiValue`] or [`Merge`].
+/// The CRDT type of a [`Table`](crate::Table): [`Lww`], [`Set`], [`Bag`], [`Counter`], [`MultiValue`] or [`Merge`].
 ///
-/// Only this crate implements it, because all replicas must merge in the same way.
+/// This trait is sealed, because all nodes must merge values in the same way.
 pub trait TableValue: sealed::SealedValue + 'static {
-    /// The value of one key when it is read.
+    /// The type that reading one key returns, such as `V` for `Lww<V>`, or `i64` for `Counter`.
     type Value: 'static;
 
     /// How its shares are stored; `None` if a value is a single row.

@@ -14,7 +14,8 @@ use super::router::MessageRouter;
 use super::{MessageError, NodeRef};
 use crate::id::NodeId;
 
-/// All nodes of the cluster, to call their handlers; from [`Cluster::on_all_nodes`](crate::Cluster::on_all_nodes).
+/// A handle for calling a handler on every node of the cluster. Created by
+/// [`Cluster::on_all_nodes`](crate::Cluster::on_all_nodes).
 #[derive(Clone)]
 pub struct AllNodes {
     router: Arc<MessageRouter>,
@@ -26,19 +27,39 @@ impl AllNodes {
         Self { router, is_named: false }
     }
 
-    /// As [`NodeRef::named`].
+    /// Switches requests and replies to the self-describing encoding, so that their types can change in a rolling
+    /// upgrade; see [`NodeRef::named`].
     #[must_use]
     pub fn named(self) -> Self {
         Self { is_named: true, ..self }
     }
 
-    /// Calls a handler on all nodes in the view at the same time, this one included. Waits for all answers, for at most
-    /// [`NodeRef::CALL_TIMEOUT`]. Each node has its own result; an error on one node does not affect the others. The
-    /// map is empty before this node is ready, and once it is gone.
+    /// Calls a handler concurrently on all active members, including this node, and returns each node's result.
     ///
-    /// Give a number the type that the handler takes: `&7_u32`. A bare `&7` is sent as an `i32`.
+    /// Waits up to [`NodeRef::CALL_TIMEOUT`] for the replies. The map is empty before this node is ready, and after it
+    /// has stopped.
     ///
-    /// Dropping the future cancels the calls that were not begun yet.
+    /// Give an integer literal the type that the handler expects, as in `&7_u32`. A bare `&7` is sent as an `i32`.
+    ///
+    /// # Errors
+    ///
+    /// The entry of a node whose call failed holds a [`MessageError`]. A failure on one node does not affect the
+    /// others.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future cancels the calls that have not started yet. Handlers that have started run to completion.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// cluster.add_handler("double", |number: u32, _| async move { number * 2 })?;
+    ///
+    /// let replies = cluster.on_all_nodes().call::<_, u32>("double", &21_u32).await;
+    /// assert_eq!(replies[cluster.node()], Ok(42));
+    /// # Ok(()) }).unwrap();
+    /// ```
     pub async fn call<Q, R>(&self, handler: &str, request: &Q) -> BTreeMap<NodeId, Result<R, MessageError>>
     where
         Q: Serialize + ?Sized,
@@ -47,7 +68,16 @@ impl AllNodes {
         self.call_within(handler, request, NodeRef::CALL_TIMEOUT).await
     }
 
-    /// [`AllNodes::call`] with this timeout.
+    /// Calls a handler on all active members, like [`AllNodes::call`], but waits up to `timeout` for the replies.
+    ///
+    /// # Errors
+    ///
+    /// The entry of a node whose call failed holds a [`MessageError`]. A failure on one node does not affect the
+    /// others.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future cancels the calls that have not started yet. Handlers that have started run to completion.
     pub async fn call_within<Q, R>(
         &self,
         handler: &str,

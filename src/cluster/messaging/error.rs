@@ -10,8 +10,8 @@ use crate::id::NodeId;
 use crate::roles::queue_of_shard;
 use crate::util::text::Escaped;
 
-/// Why [`Mailbox::try_next`](crate::role::Mailbox::try_next) or
-/// [`EntityMailbox::try_next`](crate::entity::EntityMailbox::try_next) returned no message.
+/// The error returned by [`Mailbox::try_next`](crate::role::Mailbox::try_next) and
+/// [`EntityMailbox::try_next`](crate::entity::EntityMailbox::try_next) when no message is available.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TryNextError {
@@ -23,88 +23,90 @@ pub enum TryNextError {
     Closed,
 }
 
-/// Why a message was not answered, or not sent.
+/// The error returned when a message could not be sent, or a call received no reply.
 ///
-/// A message is *begun* once the role's mailbox has returned it, or once the handler was called. A message that was not
-/// begun may be sent again without harm, see [`MessageError::is_safe_to_retry`].
+/// A message has *started* once the receiver's mailbox has returned it, or the handler has been invoked. A message that
+/// never started is safe to retry; see [`MessageError::is_safe_to_retry`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum MessageError {
-    /// The cluster has no role with this name. Not begun.
+    /// The cluster has no role with this name. Safe to retry.
     #[error("{}", describe_missing_role(.role))]
     NoSuchRole {
-        /// The name.
+        /// The requested role name.
         role: String,
     },
-    /// No instance of the role could take it in time. Not begun.
+    /// No instance of the role accepted the message in time. Safe to retry.
     #[error("{}", describe_missing_instance(.role, *.after))]
     NoInstance {
-        /// The role.
+        /// The name of the role.
         role: String,
         /// How long the caller waited; zero for a cast.
         after: Duration,
     },
-    /// No living member has this name. Not begun.
+    /// No live member has this name. Safe to retry.
     #[error(
         "no active member is named \"{node}\"; `Cluster::members` lists the members",
         node = Escaped(.node)
     )]
     NoSuchNode {
-        /// The name.
+        /// The requested node name.
         node: NodeId,
     },
-    /// The node has no handler with this name. Not begun.
+    /// The target node has no handler with this name. Safe to retry.
     #[error(
         "node {node} has no handler {handler:?}; register it there with `Builder::handler` or `Cluster::add_handler`",
         node = Escaped(.node)
     )]
     NoSuchHandler {
-        /// The node.
+        /// The node that was called.
         node: NodeId,
-        /// The name.
+        /// The requested handler name.
         handler: String,
     },
-    /// The node cannot be reached, neither directly nor over another member. Not begun.
+    /// The target node is unreachable, both directly and through another member. Safe to retry.
     #[error(
         "{node} cannot be reached, either directly or through another member; try again, or check that its TCP port is \
          open",
         node = Escaped(.node)
     )]
     NotReachable {
-        /// The node, by name or by replica.
+        /// The name or replica id of the unreachable node.
         node: String,
     },
-    /// Too many messages wait already: in the mailbox of the role or handler, or on the way to its node. Not begun.
+    /// Too many messages are queued, either in the mailbox of the role or handler, or for sending to its node. Safe to
+    /// retry.
     ///
-    /// An [overloaded](crate::error#overload) mailbox also refuses the calls that it would answer too late.
+    /// An [overloaded](crate::error#overload) mailbox also rejects calls that it could not answer in time.
     #[error("too many messages are queued for {to}; send fewer at once, or try again later", to = Escaped(.to))]
     Full {
-        /// The receiver.
+        /// A description of the receiver, such as a role and its node.
         to: String,
     },
-    /// The message is larger than a frame holds, or an entity key is too long. Not begun.
+    /// The message exceeds the maximum frame size, or an entity key is too long. The message was not processed.
     #[error("{}", describe_too_large(*.bytes, *.limit))]
     TooLarge {
-        /// Its size in bytes.
+        /// The encoded size of the message or key, in bytes.
         bytes: usize,
         /// The maximum size in bytes.
         limit: usize,
     },
-    /// The message has another type than the receiver expects, or it exceeds the
-    /// [limits of the encoding](super::RoleProtocol#limits). Not begun.
+    /// The message failed to serialize or deserialize: the receiver expects a different type, or the value exceeds the
+    /// [limits of the encoding](super::RoleProtocol#limits). The message was not processed.
     #[error(
         "failed to serialize or deserialize the message: {why}; use the same types on both ends, or the \
          self-describing encoding (`.named()`), within the limits documented on `RoleProtocol`",
         why = Escaped(.why)
     )]
     NotUnderstood {
-        /// What is wrong, in words.
+        /// A description of the serialization failure.
         why: String,
     },
-    /// The receiver refused to answer, or dropped the call without an answer. The call was begun.
+    /// The receiver refused the call or dropped it without replying, or the reply failed to deserialize. The receiver
+    /// had started processing the call.
     #[error("refused: {why}", why = Escaped(.why))]
     Refused {
-        /// The reason that it gave.
+        /// The reason for the refusal.
         why: String,
     },
     /// The connection, the node or the relaying member failed after the message was sent. The message may have been
@@ -114,43 +116,43 @@ pub enum MessageError {
         node = Escaped(.node)
     )]
     Interrupted {
-        /// The node, by name or by replica.
+        /// The name or replica id of the target node.
         node: String,
     },
-    /// No answer came in time. A call that was not begun by then will not be begun, if the receiver learns in time that
-    /// the caller no longer waits.
+    /// No reply arrived before the timeout. The call may still execute, but the receiver skips a queued call if it
+    /// learns in time that the caller has stopped waiting.
     #[error("the call timed out after {after:?} and may still execute; raise the timeout")]
     Timeout {
-        /// The timeout.
+        /// The timeout that elapsed.
         after: Duration,
     },
-    /// This node does not run any more. Messages that were under way may have been processed.
+    /// This node has stopped or is shutting down. Messages that were in flight may have been processed.
     #[error("this node has stopped or is shutting down: {0}; use another node")]
     Gone(Ended),
-    /// The stored state of a [saved entity](crate::entity) does not decode as its type. The state is left as it is. Not
-    /// begun.
+    /// The stored state of a [saved entity](crate::entity) failed to deserialize. The state is unchanged, and the
+    /// message was not processed.
     #[error(
         "failed to deserialize the entity's saved state: {why}; add `#[serde(default)]` to new fields, or fix the \
          state with `unisono set`",
         why = Escaped(.why)
     )]
     StateNotUnderstood {
-        /// What is wrong, in words.
+        /// A description of the deserialization failure.
         why: String,
     },
-    /// The call would have made the state of a [saved entity](crate::entity) too large. The former state stays.
+    /// The call would have made the state of a [saved entity](crate::entity) too large. The previous state is retained.
     #[error(
         "the entity's state would have {bytes} bytes, which exceeds the limit of {limit}; split it across several \
          entities"
     )]
     StateTooLarge {
-        /// Its size in bytes.
+        /// The size that the state would have had, in bytes.
         bytes: usize,
         /// The maximum size in bytes.
         limit: usize,
     },
-    /// No answer came in time, because the cluster [waits for disks](crate::guide#avoiding-divergent-histories) after a
-    /// full-cluster restart.
+    /// The call timed out because, after a full-cluster restart, the cluster is [waiting for nodes to rejoin with their
+    /// disks](crate::guide#avoiding-divergent-histories).
     #[error(
         "the call timed out after {after:?}, because after a full-cluster restart the cluster is waiting for the disks \
          of {}; {AWAITED_DISKS_REMEDY}",
@@ -158,14 +160,14 @@ pub enum MessageError {
     )]
     #[non_exhaustive]
     AwaitsDisks {
-        /// The nodes that are missing.
+        /// The nodes whose disks are missing.
         nodes: Vec<NodeId>,
-        /// The timeout.
+        /// The timeout that elapsed.
         after: Duration,
-        /// Whether a host has the call. As after a [`Timeout`](Self::Timeout), it may then be carried out.
+        /// Whether the call was sent to a receiver. If so, it may still execute, as after a [`Timeout`](Self::Timeout).
         is_sent: bool,
     },
-    /// The saved entity or queue needs a majority, and too many voters are missing. Not begun.
+    /// The saved entity or job queue needs a majority of the voters, and too many are missing. Safe to retry.
     #[error(
         "the call was not started within {after:?}, because there is no majority without {}; {AWAITED_DISKS_REMEDY}",
         Escaped(format_node_name_list(.nodes))
@@ -191,7 +193,17 @@ impl MessageError {
         }
     }
 
-    /// Whether the message may be sent again without harm: it is certain that no receiver has begun it, or ever will.
+    /// Returns `true` if the message can be sent again without being processed twice: no receiver has started it, or
+    /// ever will.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// let result = cluster.on_node(cluster.node()).call::<_, u32>("no such handler", &7_u32).await;
+    /// assert!(result.unwrap_err().is_safe_to_retry());
+    /// # Ok(()) }).unwrap();
+    /// ```
     pub fn is_safe_to_retry(&self) -> bool {
         match self {
             Self::NoSuchRole { .. }
@@ -214,29 +226,29 @@ impl MessageError {
     }
 }
 
-/// Why a handler was not registered.
+/// The error returned when a handler cannot be registered.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum HandlerError {
-    /// The name is empty or too long.
+    /// The handler name is empty or too long.
     #[error("the handler name {handler:?} has {} bytes; use 1 to {MAX_HANDLER_NAME} bytes", handler.len())]
     Name {
-        /// The name.
+        /// The rejected handler name.
         handler: String,
     },
-    /// The node has a handler with this name already.
+    /// The node already has a handler with this name.
     #[error(
         "the handler {handler:?} is registered twice; give each handler a unique name, or remove the existing handler \
          first"
     )]
     Twice {
-        /// The name.
+        /// The duplicate handler name.
         handler: String,
     },
-    /// There is no tokio runtime.
+    /// The handler was registered outside a tokio runtime.
     #[error("no tokio runtime is running on this thread; register the handler from within the node's runtime")]
     NoRuntime,
-    /// The node does not run any more.
+    /// This node has stopped or is shutting down.
     #[error("this node has stopped or is shutting down: {0}; use another node")]
     Gone(Ended),
 }

@@ -22,12 +22,13 @@ use crate::id::ReplicaId;
 use crate::values::codec::message::MessageEncoding;
 use crate::values::{EncodedBytes, ValueUsage};
 
-/// The messages to a role, one after the other; from [`RoleContext::mailbox`](crate::RoleContext::mailbox).
+/// The queue of calls and casts sent to a role instance. Created by
+/// [`RoleContext::mailbox`](crate::RoleContext::mailbox), which has an example.
 ///
-/// It holds 1,024 messages, and 16 MiB of messages from other nodes. Further ones are refused with
-/// [`MessageError::Full`](super::MessageError::Full), and further casts from other nodes are dropped and counted. Casts
-/// that a predecessor passes on may fill it to twice that. Messages that arrive before the task asks for its mailbox
-/// wait too.
+/// By default, a mailbox holds up to 1,024 messages, and up to 16 MiB of messages from other nodes. Further messages
+/// are rejected with [`MessageError::Full`](super::MessageError::Full), except that casts from other nodes are dropped
+/// and counted. Casts forwarded by the role's previous instance may fill the mailbox to twice these limits. Messages
+/// that arrive before the task requests its mailbox are queued too.
 pub struct Mailbox<P: RoleProtocol> {
     /// A panic leaves nothing half done in the router, and programs may rely on a mailbox being unwind safe.
     router: AssertUnwindSafe<Arc<MessageRouter>>,
@@ -39,16 +40,19 @@ pub struct Mailbox<P: RoleProtocol> {
     protocol: PhantomData<fn() -> P>,
 }
 
-/// A message to a role.
+/// A call or a cast that a role receives from its [`Mailbox`].
 #[derive(Debug)]
 pub enum Message<P: RoleProtocol> {
-    /// A call, and the responder that answers it.
+    /// A request, and the [`Responder`] that sends its reply.
     Call(P::Call, Responder<P::Reply>),
-    /// A message without an answer.
+    /// A fire-and-forget message, which has no reply.
     Cast(P::Cast),
 }
 
-/// Answers a call, at once or later, from any task. If it is dropped without an answer, the call is refused.
+/// A handle for replying to one call, immediately or later, from any task.
+///
+/// If the responder is dropped without a reply, the caller receives
+/// [`MessageError::Refused`](super::MessageError::Refused).
 pub struct Responder<R> {
     caller: CallReplyGuard,
     receipt: Receipt,
@@ -90,30 +94,36 @@ impl<P: RoleProtocol> Mailbox<P> {
         std::mem::take(&mut self.span)
     }
 
-    /// The span of the last message, if that belongs to a [trace](crate::traces), and otherwise a disabled one. Handle
-    /// the message within it, so that the trace goes on to what you call. It ends when you ask for the next message,
-    /// and have answered.
+    /// Returns the tracing span of the most recently received message, or a disabled span if that message is not part
+    /// of a [trace](crate::traces).
+    ///
+    /// Handle the message inside this span, so that the trace propagates to the calls that you make. The span closes
+    /// once you have replied and requested the next message.
     pub fn span(&self) -> tracing::Span {
         self.span.to_span()
     }
 
-    /// Sets how many messages can wait, at least one.
+    /// Sets the maximum number of queued messages, at least 1. Default: 1,024.
     #[must_use]
     pub fn with_capacity(self, messages: usize) -> Self {
         self.inbox.set_capacity(messages);
         self
     }
 
-    /// The next message; `None` once the role is asked to end. Cancel safe.
+    /// Waits for the next message. Returns `None` once the role instance is asked to stop.
     ///
-    /// A message that is returned here counts as begun: its sender does not send it again. Calls whose callers no
-    /// longer wait are skipped. Calls that still wait when the role is asked to end go back to their callers, which
-    /// send them to the successor. This node passes on the casts that still wait.
+    /// A returned message counts as started, so its sender does not retry it. Calls whose callers have stopped waiting
+    /// are skipped. When the instance is asked to stop, queued calls go back to their callers, which resend them to the
+    /// next instance, and this node forwards the queued casts.
     ///
-    /// A message with other types than those of `P` is refused, and not returned here.
+    /// A message that does not match the types of `P` is rejected, and never returned.
     ///
-    /// This spends the task's cooperative budget, so a busy role lets other tasks run. When the budget runs out, it
-    /// first returns the messages that are already queued, and then yields.
+    /// This method consumes the task's cooperative budget, so a busy role does not starve other tasks. When the budget
+    /// runs out, the method first returns the messages that are already queued, and then yields.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe: dropping the future loses no message.
     pub async fn next(&mut self) -> Option<Message<P>> {
         self.span = MessageSpan::default();
         loop {
@@ -139,15 +149,19 @@ impl<P: RoleProtocol> Mailbox<P> {
         }
     }
 
-    /// The next message if one is queued, otherwise as [`next`](Self::next). It never waits or yields.
+    /// Returns the next message if one is queued, without waiting or yielding. Otherwise behaves like
+    /// [`next`](Self::next).
     ///
     /// # Errors
     ///
-    /// [`TryNextError::Empty`] if no message is queued, and [`TryNextError::Closed`] once the role is asked to stop.
+    /// Returns [`TryNextError::Empty`] if no message is queued, and [`TryNextError::Closed`] once the role is asked to
+    /// stop.
+    ///
+    /// # Examples
     ///
     /// ```
     /// # use unisono::role::{Mailbox, Message, RoleProtocol};
-    /// /// Waits for a message, and returns it together with those behind it.
+    /// /// Waits for a message, and returns it together with the other queued messages.
     /// async fn next_batch<P: RoleProtocol>(mailbox: &mut Mailbox<P>) -> Option<Vec<Message<P>>> {
     ///     let mut batch = vec![mailbox.next().await?];
     ///     batch.extend(std::iter::from_fn(|| mailbox.try_next().ok()).take(999));
@@ -209,12 +223,13 @@ impl<P: RoleProtocol> Message<P> {
 }
 
 impl<R: Serialize + Send + 'static> Responder<R> {
-    /// Sends the answer.
+    /// Sends the reply to the caller.
     pub fn reply(self, reply: R) {
         self.caller.reply(reply, |reply| (self.encode)(self.encoding, reply, ValueUsage::Message));
     }
 
-    /// Refuses to answer. The caller gets the reason in [`MessageError::Refused`](super::MessageError::Refused).
+    /// Rejects the call. The caller receives the reason `why` in
+    /// [`MessageError::Refused`](super::MessageError::Refused).
     pub fn refuse(self, why: impl Into<String>) {
         self.receipt.span.fail("Refused");
         self.caller.refuse(&why.into());
@@ -236,12 +251,13 @@ impl<R> Responder<R> {
         self.caller.drop_without_reply();
     }
 
-    /// Whether the caller no longer waits, as far as this node knows. This is known only of callers on this node.
+    /// Returns `true` if the caller is known to have stopped waiting for the reply. Only callers on this node are
+    /// detected.
     pub fn is_gone(&self) -> bool {
         self.caller.is_caller_gone()
     }
 
-    /// The replica id of the caller's node.
+    /// Returns the replica id of the caller's node.
     pub fn from(&self) -> ReplicaId {
         self.receipt.from
     }

@@ -25,11 +25,12 @@ use crate::engine::{Liveness, Member, Status};
 use crate::id::{NodeId, ReplicaId};
 use crate::values::codec::message::MessageEncoding;
 
-/// A node of the cluster, to call its handlers; from [`Cluster::on_node`](crate::Cluster::on_node). Cloning is cheap.
-/// It does not keep this node alive.
+/// A handle for calling the handlers of one node. Created by [`Cluster::on_node`](crate::Cluster::on_node).
 ///
-/// If the link to that node is broken although both nodes live, calls go over a member that reaches both, like messages
-/// to a [`RoleRef`](crate::role::RoleRef).
+/// Cloning the handle is cheap, and it does not keep the local node alive.
+///
+/// If the direct link to the target node is broken while both nodes are running, calls are relayed through a member
+/// that reaches both, like messages sent with a [`RoleRef`](crate::role::RoleRef).
 #[derive(Clone)]
 pub struct NodeRef {
     router: Arc<MessageRouter>,
@@ -69,24 +70,42 @@ impl NodeRef {
         Self { router, node, encoding: MessageEncoding::Positions }
     }
 
-    /// Lets requests and answers have the names of their fields and variants, so that their types can [change in a
-    /// rolling update](crate::versions). The handler needs no change.
+    /// Switches requests and replies to the self-describing encoding, which includes field and variant names, so that
+    /// their types can [change in a rolling upgrade](crate::versions). The handler needs no change.
     #[must_use]
     pub fn named(self) -> Self {
         Self { encoding: MessageEncoding::Names, ..self }
     }
 
-    /// How long [`NodeRef::call`] waits.
+    /// How long [`NodeRef::call`] waits for a reply: 5 seconds.
     pub const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
-    /// Calls a handler and waits for its answer, for at most [`NodeRef::CALL_TIMEOUT`]. The call is sent once. The
-    /// types must be those of the handler.
+    /// Calls a handler on the node, and waits up to [`NodeRef::CALL_TIMEOUT`] for its reply.
     ///
-    /// Give a number the type that the handler takes: `&7_u32`. A bare `&7` is sent as an `i32`.
+    /// The call is sent once, without retries. The request and reply types must match those of the handler. Give an
+    /// integer literal the type that the handler expects, as in `&7_u32`. A bare `&7` is sent as an `i32`.
     ///
     /// # Errors
     ///
-    /// [`MessageError`]; [`MessageError::is_safe_to_retry`] says whether it may be sent again without harm.
+    /// Returns a [`MessageError`] if the call cannot be delivered, is refused or times out.
+    /// [`MessageError::is_safe_to_retry`] tells whether a retry is safe.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future cancels the call, provided that the target node learns of it before starting the handler. A
+    /// handler that has started runs to completion.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// cluster.add_handler("double", |number: u32, _| async move { number * 2 })?;
+    ///
+    /// let node = cluster.on_node(cluster.node());
+    /// let doubled: u32 = node.call("double", &21_u32).await?;
+    /// assert_eq!(doubled, 42);
+    /// # Ok(()) }).unwrap();
+    /// ```
     pub async fn call<Q, R>(&self, handler: &str, request: &Q) -> Result<R, MessageError>
     where
         Q: Serialize + ?Sized,
@@ -95,7 +114,17 @@ impl NodeRef {
         self.call_within(handler, request, Self::CALL_TIMEOUT).await
     }
 
-    /// [`NodeRef::call`] with this timeout.
+    /// Calls a handler on the node, like [`NodeRef::call`], but waits up to `timeout` for its reply.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`MessageError`] if the call cannot be delivered, is refused or times out.
+    /// [`MessageError::is_safe_to_retry`] tells whether a retry is safe.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future cancels the call, provided that the target node learns of it before starting the handler. A
+    /// handler that has started runs to completion.
     pub async fn call_within<Q, R>(&self, handler: &str, request: &Q, timeout: Duration) -> Result<R, MessageError>
     where
         Q: Serialize + ?Sized,

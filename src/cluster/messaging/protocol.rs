@@ -10,35 +10,36 @@ use crate::engine::Status;
 use crate::values::ValueUsage;
 use crate::values::codec::message::{MessageEncoding, encode_for_all};
 
-/// The types of the messages to a role, and of its answers.
+/// Defines the types of a role's calls, replies and casts.
 ///
-/// Every [`DistrServer`](crate::DistrServer) whose messages can be encoded implements this trait with the types that it
-/// declares.
+/// Every [`DistrServer`](crate::DistrServer) with serializable message types implements this trait with the types that
+/// it declares. For examples, see [`RoleRef::call`](crate::role::RoleRef::call) and
+/// [`RoleRef::cast`](crate::role::RoleRef::cast).
 ///
 /// # Limits
 ///
-/// Without [`NAMED`](Self::NAMED), fields and variants are sent by position, in the format of postcard, and all nodes
-/// need the same types.
+/// Unless [`NAMED`](Self::NAMED) is `true`, messages use postcard's positional encoding, so all nodes must use the same
+/// types. A reply uses the encoding of its call.
 ///
-/// The sender of a call or cast that [could not be read again](crate::versions#values-that-do-not-round-trip) gets
-/// [`MessageError::NotUnderstood`](super::MessageError::NotUnderstood). For such an answer, the caller gets
-/// [`MessageError::Refused`](super::MessageError::Refused). This also holds if the role runs on the sender's node, so
-/// that a program does not begin to fail when the role moves. For this check, the sender encodes and decodes each cast
-/// once, and also each call and answer that stays on its node.
+/// If a call or cast [does not round-trip through serialization](crate::versions#values-that-do-not-round-trip), its
+/// sender receives [`MessageError::NotUnderstood`](super::MessageError::NotUnderstood). If a reply does not, the caller
+/// receives [`MessageError::Refused`](super::MessageError::Refused). This applies even if the role runs on the sender's
+/// node, so that a program does not start failing when the role moves. For this check, the sender serializes and
+/// deserializes every cast once, and also every call and reply that stays on its node.
 ///
-/// Other calls and answers, and the messages of a named topic, are checked only the first time that a thread sends a
-/// combination of variants and options. A value with `flatten`, or with an address or a time under `tag` or `untagged`,
-/// is checked each time. An answer has the encoding of its call.
+/// Other calls and replies, and the messages of a topic with the self-describing encoding, are checked only the first
+/// time that a thread sends each combination of enum variants and `Option`s. A value that uses `#[serde(flatten)]`, or
+/// has an address or a time inside a `tag` or `untagged` enum, is checked every time.
 pub trait RoleProtocol: 'static {
-    /// Whether messages have the names of their fields and variants, so that their types can [change in a rolling
-    /// update](crate::versions).
+    /// Whether messages use the self-describing encoding, which includes field and variant names, so that their types
+    /// can [change in a rolling upgrade](crate::versions).
     const NAMED: bool = false;
 
-    /// A call; an enum, if there are several kinds of calls.
+    /// The request type of a call. Use an enum if the role accepts several kinds of calls.
     type Call: Serialize + DeserializeOwned + Send + 'static;
-    /// The answer to a call.
+    /// The type of the reply to a call.
     type Reply: Serialize + DeserializeOwned + Send + 'static;
-    /// A message without an answer.
+    /// The type of a cast: a fire-and-forget message, which has no reply.
     type Cast: Serialize + DeserializeOwned + Send + 'static;
 }
 

@@ -25,17 +25,18 @@ use crate::engine::CastDropReason;
 use crate::id::ReplicaId;
 use crate::values::codec::message::{DecodeError, MessageEncoding};
 
-/// A handle that sends messages to a role from any node; from [`Cluster::role`](crate::Cluster::role). Cloning is
-/// cheap. It does not keep the node alive.
+/// A handle for sending messages to a role, wherever it runs. Created by [`Cluster::role`](crate::Cluster::role).
 ///
-/// A message goes to the instance on this node, if one runs here. Otherwise it goes to the running instances on other
-/// nodes, in turn; to a [stalled](crate::Event::Stalled) one only if all are. If no instance runs, it goes to one that
-/// is starting on this node.
+/// Cloning the handle is cheap, and it does not keep the node alive.
 ///
-/// If the link to its node is broken although both nodes run ([`Event::LinkBroken`](crate::Event::LinkBroken)), the
-/// message goes over one member that reaches both. Such messages are limited in number and rate, and are processed at
-/// most once, as on the direct path. The relay passes the bytes on without reading them. A cast that no relay delivers
-/// is lost.
+/// A message goes to the instance on this node, if one is running here. Otherwise messages go round-robin to the
+/// running instances on other nodes; a [stalled](crate::Event::Stalled) instance is chosen only if all are stalled. If
+/// no instance is running, a message goes to an instance that is starting on this node.
+///
+/// If the direct link to the instance's node is broken while both nodes are running
+/// ([`Event::LinkBroken`](crate::Event::LinkBroken)), the message is relayed through one member that reaches both.
+/// Relayed messages are limited in number and rate, and are processed at most once, like direct messages. The relay
+/// forwards the bytes without reading them. A cast that no relay delivers is lost.
 pub struct RoleRef<P: RoleProtocol> {
     route: Route,
     protocol: PhantomData<fn() -> P>,
@@ -91,46 +92,125 @@ impl<P: RoleProtocol> RoleRef<P> {
 }
 
 impl<P: RoleProtocol> RoleRef<P> {
-    /// How long [`RoleRef::call`] waits.
+    /// How long [`RoleRef::call`] waits for a reply: 5 seconds.
     pub const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
-    /// Sends a call to one instance and waits for the answer, for at most [`RoleRef::CALL_TIMEOUT`].
+    /// Sends a request to one instance of the role, and waits up to [`RoleRef::CALL_TIMEOUT`] for the reply.
     ///
-    /// While no instance runs, because the role moves, restarts or waits for the network, the call waits for one. A
-    /// call that was certainly not begun (its instance ended first, its node could not be reached, its mailbox was
-    /// full) is sent again until the timeout. A call that may have been begun is never sent again.
+    /// If no instance is running, because the role is moving, restarting or waiting for the network, the call waits for
+    /// one. A call that has certainly not started is retried until the timeout: for example, if the instance stopped
+    /// first, its node was unreachable, or its mailbox was full. A call that may have started is never retried.
     ///
     /// # Errors
     ///
-    /// [`MessageError`]; [`MessageError::is_safe_to_retry`] says whether it may be sent again without harm.
+    /// Returns a [`MessageError`] if the call cannot be delivered, is refused or times out.
+    /// [`MessageError::is_safe_to_retry`] tells whether a retry is safe.
     ///
-    /// Cancel safe: dropping the future does no harm. The instance does not begin a call whose caller no longer waits,
-    /// once it learns of that, and finishes a call that it has begun.
+    /// # Cancel safety
+    ///
+    /// Dropping the future cancels the call, provided that the instance learns of it while the call is still queued. A
+    /// call that has started runs to completion.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_builder(async |builder| {
+    /// use unisono::role::{Message, RoleProtocol};
+    /// use unisono::{RoleContext, RoleSpec};
+    ///
+    /// struct Doubler;
+    ///
+    /// impl RoleProtocol for Doubler {
+    ///     type Call = u32;
+    ///     type Reply = u32;
+    ///     type Cast = ();
+    /// }
+    ///
+    /// let doubler = |context: RoleContext| async move {
+    ///     let mut mailbox = context.mailbox::<Doubler>();
+    ///     while let Some(message) = mailbox.next().await {
+    ///         if let Message::Call(number, responder) = message {
+    ///             responder.reply(number * 2);
+    ///         }
+    ///     }
+    ///     Ok(())
+    /// };
+    /// let cluster = builder.role_kind("doubler", doubler).role(RoleSpec::new("doubler")).start().await?;
+    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// assert_eq!(cluster.role::<Doubler>("doubler").call(21).await?, 42);
+    /// # Ok(()) }).unwrap();
+    /// ```
     pub async fn call(&self, call: P::Call) -> Result<P::Reply, MessageError> {
         self.call_within(call, Self::CALL_TIMEOUT).await
     }
 
-    /// [`RoleRef::call`] with this timeout.
+    /// Sends a request to one instance of the role, like [`RoleRef::call`], but waits up to `timeout` for the reply.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`MessageError`] if the call cannot be delivered, is refused or times out.
+    /// [`MessageError::is_safe_to_retry`] tells whether a retry is safe.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future cancels the call, provided that the instance learns of it while the call is still queued. A
+    /// call that has started runs to completion.
     pub async fn call_within(&self, call: P::Call, timeout: Duration) -> Result<P::Reply, MessageError> {
         let span = MessageSpan::call(|| self.endpoint());
         let (reply, _) = span.finish(self.call_in_span(call, timeout, &span).await)?;
         Ok(reply)
     }
 
-    /// Sends a message without an answer to one instance. It does not wait for an instance or for room in the
-    /// mailbox; [`RoleRef::cast_within`] does.
+    /// Sends a fire-and-forget message to one instance of the role.
     ///
-    /// `Ok` means that the message is in the mailbox on this node, or on its way. It is dropped if a mailbox on another
-    /// node is full, if the instance fails before it takes the message, or if the connection breaks. The node that
-    /// drops it counts it in [`EngineStats::casts_dropped`](crate::member::EngineStats::casts_dropped), and reports it
-    /// with [`Event::CastsDropped`](crate::Event::CastsDropped).
+    /// This method does not wait for an instance to start, or for mailbox capacity; [`RoleRef::cast_within`] does.
     ///
-    /// If the instance is asked to end, as when the role moves, its node passes the casts that wait on to another
-    /// instance. They may arrive there after casts that were sent later.
+    /// `Ok` means that the message is in a mailbox on this node, or in flight. It can still be dropped if a remote
+    /// mailbox is full, if the instance fails before receiving it, or if the connection breaks. The node that drops a
+    /// cast counts it in [`EngineStats::casts_dropped`](crate::member::EngineStats::casts_dropped), and emits
+    /// [`Event::CastsDropped`](crate::Event::CastsDropped).
+    ///
+    /// If the instance is asked to stop, for example because the role moves, its node forwards the queued casts to
+    /// another instance. They may arrive there after casts that were sent later.
     ///
     /// # Errors
     ///
-    /// [`MessageError`] if the message certainly does not arrive.
+    /// Returns a [`MessageError`] if the message certainly will not arrive, for example because no instance is running.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_builder(async |builder| {
+    /// use unisono::role::{Message, RoleProtocol};
+    /// use unisono::{RoleContext, RoleSpec};
+    ///
+    /// struct Till;
+    ///
+    /// impl RoleProtocol for Till {
+    ///     type Call = (); // asks for the total
+    ///     type Reply = u32;
+    ///     type Cast = u32; // a payment
+    /// }
+    ///
+    /// let task = |context: RoleContext| async move {
+    ///     let (mut mailbox, mut total) = (context.mailbox::<Till>(), 0_u32);
+    ///     while let Some(message) = mailbox.next().await {
+    ///         match message {
+    ///             Message::Cast(cents) => total += cents,
+    ///             Message::Call((), responder) => responder.reply(total),
+    ///         }
+    ///     }
+    ///     Ok(())
+    /// };
+    /// let cluster = builder.role_kind("till", task).role(RoleSpec::new("till")).start().await?;
+    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// cluster.converged().await?; // the role is now running
+    ///
+    /// let till = cluster.role::<Till>("till");
+    /// till.cast(150)?;
+    /// assert_eq!(till.call(()).await?, 150);
+    /// # Ok(()) }).unwrap();
+    /// ```
     pub fn cast(&self, cast: P::Cast) -> Result<(), MessageError> {
         let span = MessageSpan::send(|| self.endpoint());
         span.finish(self.cast_in_span(cast, &span))
@@ -168,34 +248,39 @@ impl<P: RoleProtocol> RoleRef<P> {
         Ok(())
     }
 
-    /// Sends a message without an answer to one instance, and waits until its mailbox has it, for at most `timeout`.
+    /// Sends a fire-and-forget message to one instance of the role, and waits up to `timeout` until the message is in
+    /// the instance's mailbox.
     ///
-    /// It waits for an instance and for room, as a call does, so a sender cannot get further ahead than the mailbox
-    /// holds. To another node, each cast takes a round trip. Once in the mailbox, it is like one of [`RoleRef::cast`].
-    /// A node of a version without this method confirms nothing: it gets an ordinary cast.
+    /// Like a call, this method waits for an instance and for mailbox capacity, which gives the sender backpressure.
+    /// Each cast to another node takes a network round trip. Once queued, the message is treated like one sent with
+    /// [`RoleRef::cast`]. A node running a release that predates this method receives an ordinary cast, and does not
+    /// acknowledge it.
     ///
     /// # Errors
     ///
-    /// [`MessageError::Full`] if there was no room in time, and the other errors of a call.
-    /// [`MessageError::is_safe_to_retry`] says whether it may be sent again without harm.
+    /// Returns [`MessageError::Full`] if the mailbox stayed full until the timeout, and otherwise fails like
+    /// [`RoleRef::call`]. [`MessageError::is_safe_to_retry`] tells whether a retry is safe.
     ///
-    /// Cancel safe: if the future is dropped, the message arrives once or not at all.
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the message is delivered either once or not at all.
     pub async fn cast_within(&self, cast: P::Cast, timeout: Duration) -> Result<(), MessageError> {
         let span = MessageSpan::send(|| self.endpoint());
         let mut delivery = span.finish(Delivery::cast::<P>(cast, &self.route, timeout, &span))?;
         span.finish(delivery.run(&self.route).await).map(drop)
     }
 
-    /// Sends a message without an answer to all running instances, as [`RoleRef::cast`] does to one. Returns the
-    /// number of instances that it was sent to, which does not say that it arrived.
+    /// Sends a fire-and-forget message to every running instance of the role, and returns the number of instances it
+    /// was sent to.
     ///
-    /// Each copy that is dropped is counted, also one that is not sent because a queue on this node is full. A copy is
-    /// not passed on when its instance ends, because the other instances have their own.
+    /// As with [`RoleRef::cast`], delivery is not guaranteed. Every dropped copy is counted, including one that is not
+    /// sent because a queue on this node is full. When an instance stops, its copy is not forwarded, because the other
+    /// instances have their own.
     ///
     /// # Errors
     ///
-    /// [`MessageError`] if it cannot be sent to any instance: there is no such role, the message is too large, or this
-    /// node is gone. It is not an error if no instance runs: then the result is 0.
+    /// Returns a [`MessageError`] if the role does not exist, the message is too large or cannot be serialized, or this
+    /// node has stopped. If no instance is running, the result is `Ok(0)`.
     pub fn broadcast(&self, cast: &P::Cast) -> Result<usize, MessageError> {
         let span = MessageSpan::send(|| self.endpoint());
         span.finish(self.encode_cast(cast, &span).and_then(|bytes| self.broadcast_encoded(&bytes)))
@@ -223,7 +308,7 @@ impl<P: RoleProtocol> RoleRef<P> {
         Ok(told)
     }
 
-    /// The name of the role.
+    /// Returns the name of the role.
     pub fn name(&self) -> &str {
         &self.route.role
     }

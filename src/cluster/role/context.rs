@@ -18,13 +18,34 @@ use crate::util::text::Escaped;
 use crate::values::ValueUsage;
 use crate::values::codec::message::{decode_message, encode_for_all};
 
-/// Why a role's task failed. Any error and any text converts to it with `?` or `.into()`.
+/// The error type of a role's task. Any error or string converts to it with `?` or `.into()`.
 pub type RoleError = Box<dyn Error + Send + Sync>;
 
-/// The result of a role's task. A task that ends before it was asked to has failed, even with `Ok`.
+/// The result of a role's task. A task that returns before it is asked to stop has failed, even if it returns `Ok`.
 pub type RoleResult = Result<(), RoleError>;
 
-/// What a role's task knows and can use: its spec, its fencing token, its messages, its node, and the request to end.
+/// The context passed to a role's task: the role's spec, fencing token, mailbox, cluster handle and stop signal.
+///
+/// # Examples
+///
+/// ```
+/// # unisono::internal::example::with_builder(async |builder| {
+/// use std::time::Duration;
+/// use unisono::{Lww, RoleContext, RoleSpec};
+///
+/// let gate = |context: RoleContext| async move {
+///     let sides = context.cluster().table::<String, Lww<String>>("sides")?;
+///     sides.insert(context.role(), &context.arguments().to_owned())?;
+///     context.stopped().await; // until the role moves, or the node shuts down
+///     Ok(())
+/// };
+/// let spec = RoleSpec::new("gate-1").kind("gate").arguments("north");
+/// let cluster = builder.role_kind("gate", gate).role(spec).start().await?;
+///
+/// let sides = cluster.table::<String, Lww<String>>("sides")?;
+/// assert_eq!(sides.wait_exists("gate-1", Duration::from_secs(10)).await?, "north");
+/// # Ok(()) }).unwrap();
+/// ```
 #[derive(Clone)]
 pub struct RoleContext {
     pub(super) spec: Arc<RoleSpec>,
@@ -34,14 +55,14 @@ pub struct RoleContext {
     pub(super) inbox: Arc<Inbox>,
 }
 
-/// While this is held, the role is starting; see [`RoleContext::starting`].
+/// A guard that keeps a role instance in the starting state until it is dropped; see [`RoleContext::starting`].
 #[derive(Debug)]
 #[must_use = "the role is reported as running as soon as this guard is dropped"]
 pub struct ReadinessGuard {
     _not_ready: RoleNotReadyGuard,
 }
 
-/// The arguments of a role have another type than its task expects.
+/// The error returned when a role's arguments fail to deserialize as the type that its task expects.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "failed to deserialize the arguments of the role {role:?}: {why}; correct them where the role is declared",
@@ -49,13 +70,13 @@ pub struct ReadinessGuard {
 )]
 #[non_exhaustive]
 pub struct ArgumentsError {
-    /// The role.
+    /// The name of the role.
     pub role: String,
-    /// What is wrong, in words.
+    /// A description of the deserialization failure.
     pub why: String,
 }
 
-/// The state to hand over is too long.
+/// The error returned when a role's handover state exceeds [`RoleContext::MAX_HANDED_OVER`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "the handover state has {bytes} bytes, which exceeds the limit of {}; store the rest in a table",
@@ -63,7 +84,7 @@ pub struct ArgumentsError {
 )]
 #[non_exhaustive]
 pub struct HandOverError {
-    /// Its size in bytes.
+    /// The size of the rejected state, in bytes.
     pub bytes: usize,
 }
 
@@ -73,25 +94,30 @@ impl RoleContext {
         self.control.child_guard()
     }
 
-    /// Maximum size of a state that can be handed over, in bytes.
+    /// The maximum size of the state that an instance can [hand over](Self::hand_over) to its successor, in bytes.
     pub const MAX_HANDED_OVER: usize = 48 * 1024;
 
-    /// The name of the role, such as `gate-1`.
+    /// Returns the name of the role, such as `gate-1`.
     pub fn role(&self) -> &str {
         &self.spec.name
     }
 
-    /// The arguments from the role's spec, unchanged.
+    /// Returns the raw argument string from the role's spec.
     pub fn arguments(&self) -> &str {
         &self.spec.arguments
     }
 
-    /// The arguments from the role's spec as a value, as set by [`RoleSpec::arguments_of`] or in a configuration.
+    /// Deserializes the role's arguments, as set by [`RoleSpec::arguments_of`] or in a configuration.
+    ///
+    /// # Errors
+    ///
+    /// Returns an [`ArgumentsError`] if the arguments fail to deserialize as `T`.
+    ///
+    /// # Examples
     ///
     /// ```
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// use unisono::{Cluster, RoleContext, RoleSpec};
+    /// # unisono::internal::example::with_builder(async |builder| {
+    /// use unisono::{RoleContext, RoleSpec};
     ///
     /// #[derive(serde::Serialize, serde::Deserialize)]
     /// struct Gate {
@@ -100,22 +126,17 @@ impl RoleContext {
     ///
     /// let gate = |context: RoleContext| async move {
     ///     let Gate { deck } = context.arguments_as()?;
-    ///     println!("{} stands on deck {deck}", context.role());
+    ///     println!("{} is on deck {deck}", context.role());
     ///     context.stopped().await;
     ///     Ok(())
     /// };
     /// let spec = RoleSpec::new("gate-1").kind("gate").arguments_of(&Gate { deck: 2 })?;
-    /// let cluster =
-    ///     Cluster::builder().name("doc-arguments").port(0).role_kind("gate", gate).role(spec).start().await?;
-    /// cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// let cluster = builder.role_kind("gate", gate).role(spec).start().await?;
+    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
     /// cluster.converged().await?;
     /// assert_eq!(cluster.lookup("gate-1").len(), 1);
-    /// # Ok(())
-    /// # }
+    /// # Ok(()) }).unwrap();
     /// ```
-    ///
-    /// # Errors
-    /// [`ArgumentsError`] if they have another type.
     pub fn arguments_as<T: DeserializeOwned>(&self) -> Result<T, ArgumentsError> {
         let text = &self.spec.arguments;
         // Empty arguments are a value without fields. A text that is not JSON is read as a string.
@@ -124,58 +145,80 @@ impl RoleContext {
         read.map_err(|why| ArgumentsError { role: self.spec.name.clone(), why: why.to_string() })
     }
 
-    /// The spec of the role.
+    /// Returns the role's definition.
     pub fn spec(&self) -> &RoleSpec {
         &self.spec
     }
 
-    /// The current fencing token.
+    /// Returns this instance's current fencing token.
     ///
-    /// It is above the tokens of all other instances of the role that have ended, as far as the members of a converged
-    /// view know them. Pass it to resources that two instances must not use at once, and let them refuse lower tokens.
-    /// It may be raised while the task runs, so read it once for each read-modify-write; see [`FencingToken`]. The
-    /// token of a role [on every node](crate::role#a-role-on-every-node) is not raised when another instance ends.
+    /// The token is greater than the tokens of all stopped instances of the role that the members of a converged view
+    /// know of. Pass it to resources that two instances must not use concurrently, and have those resources reject
+    /// lower tokens. The token may increase while the task runs, so read it once per read-modify-write; see
+    /// [`FencingToken`]. The token of a role [on every node](crate::role#a-role-on-every-node) does not increase when
+    /// another instance stops.
     #[doc(alias = "fencing_token")]
     pub fn token(&self) -> FencingToken {
         self.control.fencing_token()
     }
 
-    /// Waits until the fencing token differs from `former`, and returns it; at once, if it differs already.
+    /// Waits until the fencing token differs from `former`, and returns the new token. Returns immediately if it
+    /// already differs.
     ///
-    /// An instance that a resource has refused waits for this, together with [`stopped`](Self::stopped); see
-    /// [`FencingToken`]. The token may never change. Cancel safe: the values are compared, so no change is missed.
+    /// If a resource has rejected this instance's token, wait for this method or [`stopped`](Self::stopped), whichever
+    /// completes first, because the token may never change; see [`FencingToken`].
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe: it compares token values, so a later call misses no change.
     pub async fn token_changed(&self, former: FencingToken) -> FencingToken {
         self.control.wait_for_token_change(former).await
     }
 
-    /// The node that this task runs on. This handle and its clones do not keep the node alive: when the application
-    /// drops its own handles, the node stops, and this task with it.
+    /// Returns a handle to the node that this task runs on.
+    ///
+    /// This handle and its clones do not keep the node alive: when the application drops its own handles, the node
+    /// stops, and so does this task.
     pub fn cluster(&self) -> &Cluster {
         &self.cluster
     }
 
-    /// The messages to this role, see [`RoleRef`](crate::role::RoleRef). A role that takes no messages does not call
-    /// this; calls to it time out.
+    /// Returns the mailbox that receives the calls and casts sent to this role with a
+    /// [`RoleRef`](crate::role::RoleRef).
     ///
-    /// ```no_run
-    /// # use unisono::{RoleContext, role::{Message, RoleProtocol, RoleResult}};
-    /// # struct Gate;
-    /// # impl RoleProtocol for Gate {
-    /// #     type Call = String;
-    /// #     type Reply = bool;
-    /// #     type Cast = ();
-    /// # }
+    /// A role that accepts no messages need not call this method; calls to such a role time out.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_builder(async |builder| {
+    /// use unisono::role::{Message, RoleProtocol, RoleResult};
+    /// use unisono::{RoleContext, RoleSpec};
+    ///
+    /// struct Gate;
+    ///
+    /// impl RoleProtocol for Gate {
+    ///     type Call = String; // a licence plate
+    ///     type Reply = bool; // whether the gate opens
+    ///     type Cast = ();
+    /// }
+    ///
     /// async fn gate(context: RoleContext) -> RoleResult {
     ///     let mut mailbox = context.mailbox::<Gate>();
-    ///     // `None` once the role is asked to end.
+    ///     // `next` returns `None` once the role is asked to stop.
     ///     while let Some(message) = mailbox.next().await {
     ///         match message {
-    ///             Message::Call(plate, responder) => responder.reply(plate.starts_with("B-")),
+    ///             Message::Call(plate, responder) => responder.reply(plate.starts_with("ABC")),
     ///             Message::Cast(()) => {}
     ///         }
     ///     }
     ///     Ok(())
     /// }
+    ///
+    /// let cluster = builder.role_kind("gate", gate).role(RoleSpec::new("gate")).start().await?;
+    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// assert!(cluster.role::<Gate>("gate").call("ABC 123".into()).await?);
+    /// # Ok(()) }).unwrap();
     /// ```
     pub fn mailbox<P: RoleProtocol>(&self) -> Mailbox<P> {
         let router = Arc::clone(&self.cluster.node.router);
@@ -195,57 +238,74 @@ impl RoleContext {
         self.spec.stop_grace.unwrap_or(self.cluster.node.timeouts.stop_grace)
     }
 
-    /// Waits until the task is asked to end.
+    /// Waits until the task is asked to stop. Returns immediately if it has already been asked.
     ///
-    /// From then on, the task has its stop grace ([`RoleSpec::stop_grace`](field@RoleSpec::stop_grace)) to clean up and
-    /// return `Ok(())`; after that it is aborted. This also applies while the node leaves. Only the deadline of
-    /// [`Cluster::leave_within`] can shorten it. Cancel safe. After the request to end, every call returns at once.
+    /// The task then has its shutdown grace period ([`RoleSpec::stop_grace`](field@RoleSpec::stop_grace)) to clean up
+    /// and return `Ok(())`, after which it is aborted. The grace period also applies while the node leaves the cluster.
+    /// Only the deadline of [`Cluster::leave_within`] can shorten it.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe: a later call still sees the stop request.
     #[doc(alias = "cancelled")]
     pub async fn stopped(&self) {
         self.control.wait_for_stop_request().await;
     }
 
-    /// Marks the role as starting until the returned guard is dropped.
+    /// Marks this instance as starting, rather than running, until the returned guard is dropped.
     ///
-    /// Take the guard before the task's first `await`. Without a guard, the role is running as soon as its task runs.
-    /// Calls to the role wait until it is running, and so does its predecessor, if the role [makes before it
-    /// breaks](crate::role::Handover::MakeBeforeBreak). A start that takes 30 s is
-    /// [reported](crate::Event::RoleStartSlow), and it may have a [deadline](crate::Builder::role_start_deadline).
-    /// [Rebalancing](crate::role#placement-and-rebalancing) waits for a starting instance for up to five minutes.
+    /// Take the guard before the task's first `await`. Without a guard, the instance counts as running as soon as its
+    /// task runs. Calls to the role wait until the instance is running. With
+    /// [`MakeBeforeBreak`](crate::role::Handover::MakeBeforeBreak), the old instance runs until the guard is dropped.
     ///
-    /// ```no_run
-    /// # async fn listen() {}
-    /// # let builder = unisono::Cluster::builder();
-    /// builder.role_kind("gate", |context: unisono::RoleContext| async move {
+    /// A start that takes 30 s is [reported](crate::Event::RoleStartSlow), and you can set a
+    /// [deadline](crate::Builder::role_start_deadline) for it. [Rebalancing](crate::role#placement-and-rebalancing)
+    /// waits up to five minutes for a starting instance.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_builder(async |builder| {
+    /// # async fn warm_up_cache() {}
+    /// use unisono::{RoleContext, RoleSpec};
+    ///
+    /// let gate = |context: RoleContext| async move {
     ///     let starting = context.starting();
-    ///     listen().await;
-    ///     drop(starting);
+    ///     warm_up_cache().await;
+    ///     drop(starting); // the instance now counts as running
     ///     context.stopped().await;
     ///     Ok(())
-    /// });
+    /// };
+    /// let cluster = builder.role_kind("gate", gate).role(RoleSpec::new("gate")).start().await?;
+    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// cluster.converged().await?;
+    /// assert_eq!(cluster.lookup("gate").len(), 1);
+    /// # Ok(()) }).unwrap();
     /// ```
     pub fn starting(&self) -> ReadinessGuard {
         ReadinessGuard { _not_ready: self.control.defer_readiness() }
     }
 
-    /// The state that the previous instance left with [`RoleContext::hand_over`], if this instance took its place by a
-    /// planned move. Only the first start on a node gets it; a restart after a failure does not.
+    /// Returns the state that the previous instance passed to [`RoleContext::hand_over`], if this instance replaced it
+    /// in a planned move.
+    ///
+    /// Only the first start on a node receives the state; a restart after a failure gets `None`.
     #[doc(alias = "handoff_state")]
     pub fn handed_over(&self) -> Option<&Bytes> {
         self.control.predecessor_state()
     }
 
-    /// Leaves a state to the instance that takes the place of this one.
+    /// Passes state to the instance that replaces this one when the role moves.
     ///
-    /// Call it after the task was asked to end, before it returns. If it is called repeatedly, the last call counts.
-    /// The successor gets the state if the role moves. The state is lost if the role is removed, if this node dies, or
-    /// if the successor dies before it begins. With
-    /// [`Handover::MakeBeforeBreak`](crate::role::Handover::MakeBeforeBreak) the successor runs already and does not
-    /// get it. Keep data that must not be lost in a table.
+    /// Call this method after the task is asked to stop, and before it returns. If it is called repeatedly, the last
+    /// state wins. The state is lost if the role is removed, if this node crashes, or if the successor crashes before
+    /// it starts. With [`Handover::MakeBeforeBreak`](crate::role::Handover::MakeBeforeBreak), the successor is already
+    /// running and does not receive the state. Store data that must not be lost in a table.
     ///
     /// # Errors
-    /// [`HandOverError`] if the state is longer than [`RoleContext::MAX_HANDED_OVER`], because all members hold it for
-    /// a moment.
+    ///
+    /// Returns a [`HandOverError`] if the state is larger than [`RoleContext::MAX_HANDED_OVER`]. The limit exists
+    /// because all members briefly hold the state.
     #[doc(alias = "handoff")]
     pub fn hand_over(&self, state: impl Into<Bytes>) -> Result<(), HandOverError> {
         let state = state.into();
@@ -256,13 +316,16 @@ impl RoleContext {
         Ok(())
     }
 
-    /// As [`hand_over`](Self::hand_over), for a value whose type can [change in a rolling update](crate::versions). The
-    /// successor reads it with [`handed_over_as`](Self::handed_over_as).
+    /// Passes a serializable value to the next instance, like [`hand_over`](Self::hand_over), in the self-describing
+    /// encoding, so that its type can [change in a rolling upgrade](crate::versions).
     ///
-    /// To change over from `hand_over`, let all nodes read with `handed_over_as` one update earlier.
+    /// The successor reads the value with [`handed_over_as`](Self::handed_over_as). To migrate from `hand_over`, first
+    /// deploy a version in which all nodes read with `handed_over_as`.
     ///
     /// # Errors
-    /// [`MessageError::TooLarge`], and [`MessageError::NotUnderstood`] if the value cannot be encoded.
+    ///
+    /// Returns [`MessageError::TooLarge`] if the encoded value is larger than [`RoleContext::MAX_HANDED_OVER`], or
+    /// [`MessageError::NotUnderstood`] if the value cannot be serialized.
     pub fn hand_over_named<T: Serialize + DeserializeOwned>(&self, state: &T) -> Result<(), MessageError> {
         let all_take_names = self.cluster.status().all_read_marked_messages();
         let state = encode_for_all(state, all_take_names, ValueUsage::DecodedMessage)
@@ -271,17 +334,21 @@ impl RoleContext {
             .map_err(|error| MessageError::TooLarge { bytes: error.bytes, limit: Self::MAX_HANDED_OVER })
     }
 
-    /// The value of [`handed_over`](Self::handed_over): from [`hand_over_named`](Self::hand_over_named), or from bytes
-    /// that the predecessor has encoded with postcard.
+    /// Deserializes the state that the previous instance [handed over](Self::handed_over), or returns `None` if there
+    /// is no such state.
+    ///
+    /// The state must come from [`hand_over_named`](Self::hand_over_named), or be bytes that the previous instance
+    /// encoded with postcard.
     ///
     /// # Errors
-    /// [`MessageError::NotUnderstood`] if it has another type.
+    ///
+    /// Returns [`MessageError::NotUnderstood`] if the state fails to deserialize as `T`.
     pub fn handed_over_as<T: DeserializeOwned>(&self) -> Result<Option<T>, MessageError> {
         let state = self.handed_over().map(|state| decode_message(state)).transpose();
         state.map_err(|why| MessageError::NotUnderstood { why: why.to_string() })
     }
 
-    /// Whether the task was asked to end.
+    /// Returns `true` if the task has been asked to stop.
     pub fn is_stopped(&self) -> bool {
         self.control.is_stop_requested()
     }

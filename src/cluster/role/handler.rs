@@ -12,7 +12,23 @@ use crate::configuration::ConfigError;
 use crate::id::ReplicaId;
 use crate::util::sorted_map::SortedMap;
 
-/// What a handler gets besides the request.
+/// The context passed to a handler with each request: the local node, and the caller's identity.
+///
+/// # Examples
+///
+/// ```
+/// # unisono::internal::example::with_node(async |cluster| {
+/// use unisono::role::HandlerContext;
+///
+/// cluster.add_handler("greet", |greeting: String, context: HandlerContext| async move {
+///     format!("{greeting} from {}", context.cluster().node())
+/// })?;
+///
+/// // This node is named "larry".
+/// let reply: String = cluster.on_node(cluster.node()).call("greet", "hello").await?;
+/// assert_eq!(reply, "hello from larry");
+/// # Ok(()) }).unwrap();
+/// ```
 #[derive(Clone, Debug)]
 pub struct HandlerContext {
     cluster: Cluster,
@@ -20,12 +36,12 @@ pub struct HandlerContext {
 }
 
 impl HandlerContext {
-    /// The node that this handler runs on. This handle does not keep the node alive.
+    /// Returns a handle to the node that this handler runs on. The handle does not keep the node alive.
     pub fn cluster(&self) -> &Cluster {
         &self.cluster
     }
 
-    /// The replica id of the caller's node, see [`Member::replica`](crate::Member::replica).
+    /// Returns the replica id of the caller's node; see [`Member::replica`](crate::Member::replica).
     pub fn from(&self) -> ReplicaId {
         self.from
     }
@@ -80,17 +96,32 @@ where
     })
 }
 
+/// # Registering handlers
 impl Cluster {
-    /// Registers a function that other nodes call by name, while this node runs.
+    /// Registers a handler on a running node: an async function that any node can call by name.
     ///
-    /// It runs on the current tokio runtime, until it is removed or the node is gone.
+    /// The handler runs on the current tokio runtime, until it is removed or the node stops.
     /// [`Builder::handler`](crate::Builder::handler) describes its arguments and limits.
     ///
-    /// Use [`HandlerContext::cluster`] in the function: a clone of this handle would keep the node alive until the
-    /// handler is removed.
+    /// Inside the handler, use [`HandlerContext::cluster`]: a captured clone of this `Cluster` would keep the node
+    /// alive until the handler is removed.
     ///
     /// # Errors
-    /// [`HandlerError`] if the name is not valid or is taken, if there is no tokio runtime, or if the node is gone.
+    ///
+    /// Returns a [`HandlerError`] if the name is invalid or already registered, if there is no current tokio runtime,
+    /// or if the node has stopped.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// cluster.add_handler("double", |number: u32, _| async move { number * 2 })?;
+    ///
+    /// let doubled: u32 = cluster.on_node(cluster.node()).call("double", &21_u32).await?;
+    /// assert_eq!(doubled, 42);
+    /// assert!(cluster.remove_handler("double"));
+    /// # Ok(()) }).unwrap();
+    /// ```
     pub fn add_handler<Q, R, F, Fut>(&self, name: impl Into<String>, handler: F) -> Result<(), HandlerError>
     where
         Q: DeserializeOwned,
@@ -101,7 +132,9 @@ impl Cluster {
         spawn_handler(&self.node.router, &name.into(), with_handler_context(self.clone_non_owning(), Arc::new(handler)))
     }
 
-    /// Removes a handler, and returns whether there was one. Calls that it has begun continue. Calls that wait get
+    /// Removes a handler, and returns whether it was registered.
+    ///
+    /// Calls that have started run to completion. Queued calls fail with
     /// [`MessageError::NoSuchHandler`](crate::error::MessageError::NoSuchHandler).
     pub fn remove_handler(&self, name: &str) -> bool {
         self.node.router.remove_handler(name)

@@ -4,7 +4,7 @@ use super::RoleContext;
 use crate::driver::EngineReplyReceiver;
 use crate::engine::{Command, Reply};
 
-/// While this is held, rebalancing does not move the instance; see [`RoleContext::pin`].
+/// A guard that prevents rebalancing from moving a role instance until it is dropped; see [`RoleContext::pin`].
 #[derive(Debug)]
 #[must_use = "the instance is pinned only until this guard is dropped"]
 pub struct PinGuard {
@@ -12,12 +12,12 @@ pub struct PinGuard {
     _request: EngineReplyReceiver,
 }
 
-/// The instance cannot be pinned, because it is already stopping or moving.
+/// The error returned when a role instance cannot be pinned, because it is already stopping or moving.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the role {role:?} is stopping or moving, so it cannot be pinned; leave new work to its next instance")]
 #[non_exhaustive]
 pub struct PinError {
-    /// The role.
+    /// The name of the role.
     pub role: String,
 }
 
@@ -25,10 +25,22 @@ impl RoleContext {
     /// Pins this instance to its node until the returned guard is dropped. Rebalancing moves other roles instead.
     ///
     /// Hold the guard during work that a restart would lose, such as a long session. A task may hold several guards,
-    /// and the pin lasts 5 s longer than the last one. [`Cluster::explain`](crate::Cluster::explain) shows it.
+    /// and the pin is released 5 s after the last one is dropped. [`Cluster::explain`](crate::Cluster::explain) shows
+    /// the pin.
     ///
-    /// A pinned instance still stops if its node leaves or fails, if its role is changed or removed, or if a
-    /// constraint requires it. While the task holds [`starting`](Self::starting), the pin has no effect yet.
+    /// A pinned instance still stops if its node leaves or fails, if its role is changed or removed, or if a placement
+    /// constraint requires it. The pin has no effect while the task holds the guard from [`starting`](Self::starting).
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`PinError`] if the instance has been asked to stop, or its successor is starting.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe: if the pin was already granted, dropping the future has the effect of dropping the
+    /// guard.
+    ///
+    /// # Examples
     ///
     /// ```no_run
     /// # async fn run_session() {}
@@ -44,9 +56,6 @@ impl RoleContext {
     ///     Ok(())
     /// });
     /// ```
-    ///
-    /// # Errors
-    /// [`PinError`] if the instance has been asked to stop, or its successor is starting. Cancel safe.
     #[doc(alias("do_not_disrupt", "sticky"))]
     pub async fn pin(&self) -> Result<PinGuard, PinError> {
         let error = || PinError { role: self.spec.name.clone() };

@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use crate::store::TableName;
 
-/// Which nodes hold a copy of a table.
+/// Whether a table is replicated to all nodes or local to one node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[non_exhaustive]
 pub enum Scope {
-    /// Every node of the cluster.
+    /// Every node of the cluster holds a full copy of the table.
     #[default]
     Replicated,
-    /// Only this node. The table is never sent to other nodes and, unless it is durable, ends with this node. It can be
-    /// written before the node has joined.
+    /// Only this node holds the table. Its rows are never sent to other nodes and, unless the table is durable, are
+    /// lost when the node stops. The table accepts writes before the node has joined a cluster.
     Local,
 }
 
@@ -26,35 +26,37 @@ impl fmt::Display for Scope {
     }
 }
 
-/// The name and the settings of a table.
+/// The name and settings of a table, to pass to [`Cluster::table`](crate::Cluster::table).
 ///
-/// If you need only the defaults, pass the name alone: `cluster.table::<String, Lww<u32>>("cars")`.
+/// To use the default settings, pass only the name: `cluster.table::<String, Lww<u32>>("cars")`.
 ///
-/// The first call that opens a table on a node decides its settings. Later calls can omit them and pass only the name.
-/// A call with different settings fails with [`TableError::Differs`](super::TableError::Differs).
+/// The first call that opens a table on a node determines its settings. Later calls can pass only the name. A call with
+/// different settings fails with [`TableError::Differs`](super::TableError::Differs).
 ///
-/// A table is *unused* while it has no rows, no handle, no watch and no index. For an unused table these rules hold:
+/// A table is *unused* while it has no rows, handles, watches or indexes. These rules apply to an unused table:
 ///
-/// - It does not count towards the limit of 1,024 tables. The node closes it when it opens other tables, at the latest
-///   when it needs the room.
-/// - A call with different settings or types succeeds, and decides the settings anew.
-/// - A call that omits the settings still gets them: the node remembers the settings of the last 1,024 closed tables
-///   that had any. Older ones are forgotten, and such a call gets the defaults. So if your program uses more than 1,024
-///   names with settings, pass the settings in every call, or keep a handle.
+/// - It does not count towards the limit of 1,024 tables. The node closes unused tables while opening others, at the
+///   latest when it reaches the limit.
+/// - Opening it with different settings or types succeeds, and replaces the settings.
+/// - Opening it by name alone restores its settings: the node remembers them for the last 1,024 closed tables that had
+///   custom settings. Older tables get the defaults. If your program uses more than 1,024 tables with custom settings,
+///   pass the settings in every call, or keep a handle.
+///
+/// # Examples
 ///
 /// ```
-/// # #[tokio::main(flavor = "current_thread")]
-/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// # let cluster = unisono::Cluster::builder().name("doc-table-config").port(0).start().await?;
-/// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+/// # unisono::internal::example::with_node(async |cluster| {
 /// use std::time::Duration;
-/// use unisono::{Lww, Table, TableConfig};
+/// use unisono::{Lww, Table, TableConfig, table::Scope};
 ///
 /// let config = TableConfig::new("sessions").ttl(Duration::from_secs(1_800)).quota(64 << 20);
 /// let sessions: Table<u64, Lww<String>> = cluster.table(config)?;
+/// sessions.insert(&1, &"harry".into())?;
+/// assert!(sessions.expires_at(&1).is_some());
+///
 /// let scratch: Table<u64, Lww<String>> = cluster.table(TableConfig::new("scratch").local())?;
-/// # Ok(())
-/// # }
+/// assert_eq!(scratch.scope(), Scope::Local);
+/// # Ok(()) }).unwrap();
 /// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[must_use = "a configuration has no effect until it is used"]
@@ -69,21 +71,23 @@ pub struct TableConfig {
 }
 
 impl TableConfig {
-    /// Maximum length of a name in bytes. The cluster appends up to 8 bytes to it.
+    /// The maximum length of a table name, in bytes. It leaves room for an internal suffix of up to 8 bytes.
     pub const MAX_NAME: usize = TableName::MAX_BYTES - 8;
 
-    /// Maximum length of an encoded key of an [`Lww`](crate::Lww) table, in bytes.
+    /// The maximum length of an encoded key in an [`Lww`](crate::Lww) table, in bytes.
     pub const MAX_KEY: usize = crate::store::MAX_KEY;
 
-    /// The same for all other tables. In a [`Set`](crate::Set), the key and one element count together.
+    /// The maximum length of an encoded key in tables other than `Lww` tables, in bytes. In a [`Set`](crate::Set), the
+    /// limit applies to the key and one element together.
     pub const MAX_SHARED_KEY: usize = crate::values::MAX_REPLICA_SHARE_KEY_BYTES;
 
-    /// Maximum length of an encoded value, in bytes.
+    /// The maximum length of an encoded value, in bytes.
     pub const MAX_VALUE: usize = crate::store::MAX_VALUE;
 
-    /// A replicated table without a quota, whose rows stay until they are removed.
+    /// Creates the configuration of a replicated table with no quota and no TTL.
     ///
-    /// The name has 1 to [`MAX_NAME`](Self::MAX_NAME) bytes, does not begin with `_` or `@`, and does not contain `|`.
+    /// The name must be 1 to [`MAX_NAME`](Self::MAX_NAME) bytes long, must not start with `_` or `@`, and must not
+    /// contain `|`. It is validated when the table is opened.
     pub fn new(name: impl Into<String>) -> Self {
         Self {
             name: name.into(),
@@ -96,27 +100,27 @@ impl TableConfig {
         }
     }
 
-    /// The name of the table.
+    /// Returns the name of the table.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// Sets which nodes hold a copy. Default: [`Scope::Replicated`].
+    /// Sets whether the table is replicated to all nodes or local to this node. Default: [`Scope::Replicated`].
     pub fn scope(mut self, scope: Scope) -> Self {
         self.scope = Some(scope);
         self
     }
 
-    /// Keeps the table on this node only; the same as `scope(Scope::Local)`.
+    /// Makes the table local to this node, so that it is not replicated. Shorthand for `scope(Scope::Local)`.
     pub fn local(self) -> Self {
         self.scope(Scope::Local)
     }
 
-    /// Keeps the table on the disk of each node that has a [data directory](crate::Builder::data_dir), so that it
-    /// outlasts a stop of all nodes; see [`storage`](crate::storage).
+    /// Stores the table on the disk of each node that has a [data directory](crate::Builder::data_dir), so that it
+    /// survives a full-cluster restart; see [`storage`](crate::storage).
     ///
-    /// One such call on any node makes the table durable on all nodes, with the rows that it has, and permanently.
-    /// A [local](Self::local) table becomes durable on this node only.
+    /// Opening the table with this setting on any one node permanently makes it durable on all nodes, including its
+    /// existing rows. A [local](Self::local) table becomes durable on this node only.
     #[doc(alias("persistent", "disc_copies"))]
     pub fn durable(mut self) -> Self {
         self.is_durable = true;
@@ -125,37 +129,55 @@ impl TableConfig {
 
     /// Sets the maximum size of the table, in bytes of encoded keys and values. Default: no limit.
     ///
-    /// The quota limits only the writes of this node: a write beyond it fails with
+    /// The quota limits only this node's writes: a write that would exceed it fails with
     /// [`StoreWriteError::Quota`](crate::error::StoreWriteError::Quota). Rows from other nodes are always accepted. So
-    /// if several nodes write at the same time, the table can exceed the quota by the writes that are in flight.
+    /// if several nodes write concurrently, the table can exceed the quota by the writes that are in flight.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// use unisono::error::{StoreWriteError, WriteError};
+    /// use unisono::{Lww, TableConfig};
+    ///
+    /// let notes = cluster.table::<u32, Lww<String>>(TableConfig::new("notes").quota(100))?;
+    /// let result = notes.insert(&1, &"x".repeat(200));
+    /// assert!(matches!(result, Err(WriteError::Store(StoreWriteError::Quota { .. }))));
+    /// # Ok(()) }).unwrap();
+    /// ```
     pub fn quota(mut self, bytes: u64) -> Self {
         self.quota = Some(bytes);
         self
     }
 
-    /// Sets how long a row stays after it was last put, unless the put has its own ttl. Default: until it is removed.
+    /// Sets the default time to live (TTL): a row expires this long after its last write, unless that write specifies
+    /// its own TTL. Default: rows do not expire.
     ///
-    /// Only tables of [`Lww`](crate::Lww) rows can have a ttl; other tables refuse it.
+    /// Only [`Lww`](crate::Lww) tables support this setting. Opening any other table with a TTL fails.
     pub fn ttl(mut self, ttl: Duration) -> Self {
         self.ttl = Some(ttl);
         self
     }
 
-    /// Sets the text by which nodes compare the types of this table. Default: the names of the types in this program.
+    /// Sets the schema identifier, which nodes compare to detect that they use different types for this table. Default:
+    /// the Rust names of the key and value types.
     ///
-    /// Change it when the meaning of the bytes changes. Set it if two programs use different names for the same type.
-    /// A data directory stores it, and [reports a change](crate::storage#changing-types).
+    /// Change the identifier when the meaning of the encoded bytes changes. Set it if two programs use different names
+    /// for the same type. A data directory stores the identifier, and [reports a
+    /// change](crate::storage#changing-types).
     pub fn schema(mut self, schema: impl Into<String>) -> Self {
         self.schema = Some(schema.into());
         self
     }
 
-    /// Declares that the present types read the durable rows that were stored with these types, as after a type was
-    /// renamed. The disk then stores the present types, and no change is reported. No row is converted.
+    /// Declares that the table's current types can read durable rows that were written with the types `stored`, for
+    /// example after renaming a type.
     ///
-    /// `stored` is the text of [`Table::former_types`](crate::Table::former_types), such as `u32 -> Lww<Order>` or
-    /// `u32 -> Lww<Order>, schema v1`. Call this once for each former text, where the node first opens the table. See
-    /// [changing types](crate::storage#changing-types).
+    /// The data directory then records the current types, and no type change is reported. Rows are not converted.
+    ///
+    /// `stored` is the text that [`Table::former_types`](crate::Table::former_types) returns, such as
+    /// `u32 -> Lww<Order>` or `u32 -> Lww<Order>, schema v1`. Call this method once for each such text, on the
+    /// configuration with which the node first opens the table. See [changing types](crate::storage#changing-types).
     pub fn accept_stored_types(mut self, stored: impl Into<String>) -> Self {
         self.accepted_types.push(stored.into());
         self

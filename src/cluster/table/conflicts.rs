@@ -20,21 +20,22 @@ use crate::values::{Encoding, Lww, RowError, decode_key};
 /// Maximum number of unread conflicts. Beyond it, the reader misses the oldest.
 const MAX_UNREAD_CONFLICTS: usize = 16_384;
 
-/// A write of another node that lost against a concurrent write of this node.
+/// A write conflict in an `Lww` table: another node's write lost to a concurrent write on this node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Conflict<K, V> {
     /// The key that both nodes wrote.
     pub key: K,
-    /// The value that this node had put, and that all nodes keep; `None` if a removal won.
+    /// The value that this node wrote, and that all nodes retain; `None` if the winning write was a removal.
     pub winner: Option<V>,
-    /// The value that the other node had put; `None` for a removal, or if the value is not of this table's type.
+    /// The value that the other node wrote; `None` if the losing write was a removal, or if its value fails to
+    /// deserialize.
     pub loser: Option<V>,
-    /// The author of the lost write.
+    /// The replica id of the node whose write lost.
     pub loser_by: ReplicaId,
 }
 
-/// The stream of [`Table::conflicts`].
+/// A stream of the write conflicts in a table, returned by [`Table::conflicts`].
 ///
 /// Implements [`futures_core::Stream`].
 pub struct Conflicts<K, V> {
@@ -46,18 +47,20 @@ pub struct Conflicts<K, V> {
     types: std::marker::PhantomData<fn() -> K>,
 }
 
+/// # Write conflicts
 impl<K, V, E> Table<K, Lww<V, E>>
 where
     K: Serialize + DeserializeOwned,
     V: Serialize + DeserializeOwned + 'static,
     E: Encoding,
 {
-    /// Writes of other nodes that lose against concurrent writes of this node, from now on.
+    /// Returns a stream of the writes of other nodes that lose to concurrent writes on this node from now on.
     ///
-    /// Only the node whose write won reports the conflict. To see all conflicts, read this stream on all nodes.
+    /// Only the node whose write won reports a conflict. To observe conflicts across the cluster, read this stream on
+    /// every node.
     ///
-    /// Every reported conflict is a real one: neither node had seen the write of the other. Some conflicts are not
-    /// reported, because one of the two writes was replaced before they met on this node.
+    /// There are no false positives: in each reported conflict, neither node had seen the other's write. A conflict is
+    /// not reported if one of the two writes was overwritten before both reached this node.
     pub fn conflicts(&self) -> Conflicts<K, V> {
         let (inlet, conflicts) = lossy_channel(MAX_UNREAD_CONFLICTS, self.context.membership_end_signal());
         self.stored_table().watch_conflicts(Arc::new(QueueingConflictSink(inlet)));
@@ -68,11 +71,15 @@ where
 }
 
 impl<K: DeserializeOwned, V: DeserializeOwned> Conflicts<K, V> {
-    /// The next conflict; `None` after the node has ended and all earlier conflicts were read.
+    /// Waits for the next conflict. Returns `None` once the node has stopped and all earlier conflicts have been read.
     ///
-    /// Returns [`Lagged`] if the reader was more than 16,384 conflicts behind.
+    /// # Errors
     ///
-    /// Cancel safe: no conflict is lost when the future is dropped.
+    /// Yields [`Lagged`] if the reader fell more than 16,384 conflicts behind.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe: dropping the future loses no conflict.
     pub async fn next(&mut self) -> Option<Result<Conflict<K, V>, Lagged>> {
         poll_fn(|context| Pin::new(&mut *self).poll_next(context)).await
     }

@@ -11,13 +11,26 @@ use crate::values::{
     replica_share_row_value,
 };
 
+/// # Counters
 impl<K: Serialize + DeserializeOwned> Table<K, Counter> {
-    /// Adds to a counter, or subtracts from it, and returns the new value as this node knows it.
+    /// Adds `amount`, which may be negative, to a counter, and returns the new total as seen by this node.
     ///
-    /// A counter without a value starts at 0. A counter that [expires](Self::add_for) keeps its end.
+    /// A new counter starts at 0. An [expiring](Self::add_for) counter keeps its existing expiry time.
     ///
     /// # Errors
-    /// [`WriteError::Overflow`] and others; nothing was changed.
+    ///
+    /// Returns [`WriteError::Overflow`] if this node's share of the counter would overflow an `i64`, or another
+    /// [`WriteError`] if the write is rejected. The counter is then unchanged.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// let passages = cluster.table::<String, unisono::Counter>("passages")?;
+    /// assert_eq!(passages.add("gate-1", 3)?, 3);
+    /// assert_eq!(passages.add("gate-1", -1)?, 2);
+    /// # Ok(()) }).unwrap();
+    /// ```
     pub fn add<Q>(&self, key: &Q, amount: i64) -> Result<i64, WriteError>
     where
         K: BorrowKey<Q>,
@@ -26,34 +39,35 @@ impl<K: Serialize + DeserializeOwned> Table<K, Counter> {
         self.add_to_own_share(key, amount, None)
     }
 
-    /// As [`add`](Self::add), for a counter that expires `ttl` after its first addition: a rate limit, a daily count.
+    /// Adds to a counter, like [`add`](Self::add), and makes a new counter expire `ttl` after this first addition. Use
+    /// it for rate limits or daily counts.
     ///
-    /// Only the first addition sets the end. Later ones keep it, on whichever node, and a counter that began with
-    /// `add` has none. After the end, readers and watchers see a removal, and the next addition starts at 0.
+    /// Only the first addition sets the expiry time. Later additions on any node keep that time, and a counter created
+    /// by `add` never expires. Readers and watchers see the expiry as a removal, and the next addition starts from 0.
     ///
-    /// If several nodes make a first addition without knowing of each other, all amounts count. What each of these nodes
-    /// adds expires at the end that this node has set, and what other nodes add expires at the earliest end that they
-    /// know. So such a counter expires in steps, which are as far apart as the first additions were.
+    /// If several nodes concurrently make a first addition, all amounts count. The additions of each of these nodes
+    /// expire at the time that the node itself set, and the additions of other nodes expire at the earliest expiry time
+    /// that they have seen. Such a counter expires in steps, which are as far apart as the first additions were.
     ///
-    /// Each node adds without asking the others. A limit that you check with the result can be exceeded by the
-    /// additions that are in flight, and holds on each side of a netsplit separately.
+    /// Nodes add without coordination. A limit that you check against the result can be exceeded by additions that are
+    /// in flight, and applies to each side of a network partition separately.
     ///
     /// # Errors
-    /// [`WriteError::ZeroTtl`], [`WriteError::Overflow`] and others; nothing was changed.
+    ///
+    /// Returns [`WriteError::ZeroTtl`] if `ttl` is zero, [`WriteError::Overflow`] if this node's share of the counter
+    /// would overflow an `i64`, or another [`WriteError`] if the write is rejected. The counter is then unchanged.
+    ///
+    /// # Examples
     ///
     /// ```
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let cluster = unisono::Cluster::builder().name("doc-add-for").port(0).start().await?;
-    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// # unisono::internal::example::with_node(async |cluster| {
     /// use std::time::Duration;
     ///
     /// let requests = cluster.table::<String, unisono::Counter>("requests")?;
     /// let is_allowed = |user| requests.add_for(user, 1, Duration::from_secs(60)).map(|count| count <= 2);
     /// assert!(is_allowed("harry")? && is_allowed("harry")? && !is_allowed("harry")?);
     /// assert!(requests.expires_at("harry").is_some());
-    /// # Ok(())
-    /// # }
+    /// # Ok(()) }).unwrap();
     /// ```
     #[doc(alias("add_with_ttl", "rate_limit"))]
     pub fn add_for<Q>(&self, key: &Q, amount: i64, ttl: Duration) -> Result<i64, WriteError>
@@ -67,8 +81,9 @@ impl<K: Serialize + DeserializeOwned> Table<K, Counter> {
         self.add_to_own_share(key, amount, Some(ttl))
     }
 
-    /// When a counter expires, or its first part does; see [`add_for`](Self::add_for). `None` if it does not expire or
-    /// does not exist.
+    /// Returns the time at which a counter expires, or `None` if the counter does not exist or has no TTL.
+    ///
+    /// If the counter expires in steps, returns the earliest expiry time; see [`add_for`](Self::add_for).
     pub fn expires_at<Q>(&self, key: &Q) -> Option<SystemTime>
     where
         K: BorrowKey<Q>,
@@ -80,15 +95,17 @@ impl<K: Serialize + DeserializeOwned> Table<K, Counter> {
         Some(timeline.time_of_day(end).into())
     }
 
-    /// Removes a counter and returns its value. The next addition starts at 0.
+    /// Removes a counter, and returns its previous value. The next addition starts from 0.
     ///
-    /// If another node adds at the same time, everything that it has counted itself comes back.
+    /// If another node adds to the counter concurrently, that node's whole contribution to the counter reappears.
     ///
-    /// In a [durable](crate::TableConfig::durable) table, the removal leaves a small row for ten days, so that an old
-    /// disk cannot bring the count back. Counters that expire leave none.
+    /// In a [durable](crate::TableConfig::durable) table, the removal leaves a small marker row for ten days, so that
+    /// an outdated disk cannot restore the count. Counters that expire leave no marker.
     ///
     /// # Errors
-    /// [`WriteError`]; nothing was changed.
+    ///
+    /// Returns a [`WriteError`] if the write is rejected, for example because the node is not ready or has stopped. The
+    /// table is then unchanged.
     pub fn remove<Q>(&self, key: &Q) -> Result<Option<i64>, WriteError>
     where
         K: BorrowKey<Q>,

@@ -78,18 +78,33 @@ fn decode_element_change<K: DeserializeOwned, E: DeserializeOwned>(
     Ok(Change { key: decode_key(key)?, old: decode(old)?, new: decode(new)?, origin: *origin })
 }
 
+/// # Sets
 impl<K, T> Table<K, Set<T>>
 where
     K: Serialize + DeserializeOwned,
     T: Serialize + DeserializeOwned + Ord + 'static,
 {
-    /// Adds an element to the set of a key.
+    /// Adds an element to the set stored under a key.
     ///
-    /// This is a write even if the element is already there. The element then stays if another node removes it
-    /// without having seen this write.
+    /// The insert is written even if the element is already present, so the element survives a concurrent removal on a
+    /// node that has not seen this write.
     ///
     /// # Errors
-    /// [`WriteError`]. Key and element together must fit into the key of a row.
+    ///
+    /// Returns a [`WriteError`] if the write is rejected, for example because the encoded key and element together
+    /// exceed [`TableConfig::MAX_SHARED_KEY`](crate::TableConfig::MAX_SHARED_KEY).
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// let parked = cluster.table::<String, unisono::Set<u32>>("parked")?; // level -> occupied spaces
+    /// parked.insert("roof", &417)?;
+    /// parked.insert("roof", &23)?;
+    /// assert!(parked.contains("roof", &417));
+    /// assert_eq!(parked.get("roof"), Some([23, 417].into()));
+    /// # Ok(()) }).unwrap();
+    /// ```
     pub fn insert<Q>(&self, key: &Q, element: &T) -> Result<(), WriteError>
     where
         K: BorrowKey<Q>,
@@ -99,10 +114,12 @@ where
         self.update_elements(key, |key, writer| self.put_replica_share(writer, key, &element, &[]))
     }
 
-    /// Removes an element from the set of a key; returns whether it was there.
+    /// Removes an element from the set stored under a key, and returns whether the element was present.
     ///
     /// # Errors
-    /// [`WriteError`]; nothing was changed.
+    ///
+    /// Returns a [`WriteError`] if the write is rejected, for example because the node is not ready or has stopped. The
+    /// table is then unchanged.
     pub fn remove<Q>(&self, key: &Q, element: &T) -> Result<bool, WriteError>
     where
         K: BorrowKey<Q>,
@@ -112,12 +129,14 @@ where
         self.update_elements(key, |key, writer| self.remove_element_rows(writer, key, Some(&element)))
     }
 
-    /// Removes all elements of a key that this node knows, and returns them.
+    /// Removes all elements that this node has seen from the set stored under a key, and returns them.
     ///
-    /// Each element is removed by a row of its own, so other nodes may see some elements go before the others.
+    /// Each element's removal replicates separately, so other nodes may see some elements disappear before others.
     ///
     /// # Errors
-    /// [`WriteError`]; nothing was changed.
+    ///
+    /// Returns a [`WriteError`] if the write is rejected, for example because the node is not ready or has stopped. The
+    /// table is then unchanged.
     pub fn remove_all<Q>(&self, key: &Q) -> Result<Option<BTreeSet<T>>, WriteError>
     where
         K: BorrowKey<Q>,
@@ -126,7 +145,7 @@ where
         self.remove_all_elements(key)
     }
 
-    /// Whether an element is in the set of a key.
+    /// Returns `true` if the set stored under a key contains the element.
     pub fn contains<Q>(&self, key: &Q, element: &T) -> bool
     where
         K: BorrowKey<Q>,
@@ -135,21 +154,21 @@ where
         self.contains_element(key, element)
     }
 
-    /// The elements that are added and removed from now on, by this node and by the others.
+    /// Returns a stream of the set elements that any node adds or removes from now on, under any key.
     ///
-    /// Each change is about one element: [`Change::new`] holds an added one, or [`Change::old`] holds a removed one. Its
-    /// cost does not depend on the number of other elements. An insertion of a present element is not reported.
-    /// Everything else is as in [`Table::watch`]. After [`Lagged`](super::Lagged), start again with
-    /// `watch_elements_with_rows`.
+    /// Each change describes one element: [`Change::new`] holds an added element, or [`Change::old`] holds a removed
+    /// one. The cost of a change does not depend on the size of the set. Inserting an element that is already present
+    /// is not reported. Otherwise the stream behaves like [`Table::watch`]. After [`Lagged`](super::Lagged),
+    /// resynchronize with `watch_elements_with_rows`.
     ///
     /// # Panics
-    /// If called in an `update` closure or an index function.
+    ///
+    /// Panics if called from an `update` closure or an index function.
+    ///
+    /// # Examples
     ///
     /// ```
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let cluster = unisono::Cluster::builder().name("doc-watch-elements").port(0).start().await?;
-    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// # unisono::internal::example::with_node(async |cluster| {
     /// use unisono::Set;
     ///
     /// let parked = cluster.table::<String, Set<u32>>("parked")?; // the occupied spaces of each level
@@ -157,31 +176,36 @@ where
     /// parked.insert("roof", &417)?;
     /// parked.remove("roof", &417)?;
     ///
-    /// let added = changes.next().await.expect("the node lives")?;
+    /// let added = changes.next().await.expect("the node is running")?;
     /// assert_eq!((added.key.as_str(), added.old, added.new), ("roof", None, Some(417)));
-    /// let removed = changes.next().await.expect("the node lives")?;
+    /// let removed = changes.next().await.expect("the node is running")?;
     /// assert_eq!((removed.old, removed.new), (Some(417), None));
-    /// # Ok(())
-    /// # }
+    /// # Ok(()) }).unwrap();
     /// ```
     pub fn watch_elements(&self) -> Watch<K, T> {
         self.watch_all_elements().1
     }
 
-    /// The present values of all keys, and the elements that are added and removed from now on, as in `watch_elements`.
-    /// Each write is in exactly one of the two.
+    /// Returns the current sets of all keys, and a stream of the elements added or removed afterwards, like
+    /// `watch_elements`.
+    ///
+    /// Each write appears either in the returned rows or in the stream, never in both.
     ///
     /// # Panics
-    /// If called in an `update` closure or an index function.
+    ///
+    /// Panics if called from an `update` closure or an index function.
     pub fn watch_elements_with_rows(&self) -> (Rows<K, BTreeSet<T>>, Watch<K, T>) {
         self.watch_all_elements()
     }
 
-    /// The present elements of a key, and those that are added and removed from now on, as in `watch_elements`. Each
-    /// write is in exactly one of the two.
+    /// Returns the current set of one key, and a stream of the elements added to or removed from it afterwards, like
+    /// `watch_elements`.
+    ///
+    /// Each write appears either in the returned set or in the stream, never in both.
     ///
     /// # Panics
-    /// If called in an `update` closure or an index function.
+    ///
+    /// Panics if called from an `update` closure or an index function.
     pub fn watch_elements_of<Q>(&self, key: &Q) -> (BTreeSet<T>, Watch<K, T>)
     where
         K: BorrowKey<Q>,
@@ -192,15 +216,18 @@ where
     }
 }
 
+/// # Bags
 impl<K, V> Table<K, Bag<V>>
 where
     K: Serialize + DeserializeOwned,
     V: Serialize + DeserializeOwned + 'static,
 {
-    /// Adds a row to a key.
+    /// Adds a value to the bag stored under a key. A bag holds each distinct value once.
     ///
     /// # Errors
-    /// [`WriteError`]; nothing was changed.
+    ///
+    /// Returns a [`WriteError`] if the write is rejected, for example because the node is not ready or has stopped. The
+    /// table is then unchanged.
     pub fn insert<Q>(&self, key: &Q, value: &V) -> Result<(), WriteError>
     where
         K: BorrowKey<Q>,
@@ -212,10 +239,12 @@ where
         })
     }
 
-    /// Removes one row of a key; returns whether it was there.
+    /// Removes a value from the bag stored under a key, and returns whether the value was present.
     ///
     /// # Errors
-    /// [`WriteError`]; nothing was changed.
+    ///
+    /// Returns a [`WriteError`] if the write is rejected, for example because the node is not ready or has stopped. The
+    /// table is then unchanged.
     pub fn remove<Q>(&self, key: &Q, value: &V) -> Result<bool, WriteError>
     where
         K: BorrowKey<Q>,
@@ -225,12 +254,14 @@ where
         self.update_elements(key, |key, writer| self.remove_element_rows(writer, key, Some(&value)))
     }
 
-    /// Removes all rows of a key that this node knows, and returns them.
+    /// Removes all values that this node has seen from the bag stored under a key, and returns them.
     ///
-    /// Each row has a removal of its own, so other nodes may see some rows go before the others.
+    /// Each value's removal replicates separately, so other nodes may see some values disappear before others.
     ///
     /// # Errors
-    /// [`WriteError`]; nothing was changed.
+    ///
+    /// Returns a [`WriteError`] if the write is rejected, for example because the node is not ready or has stopped. The
+    /// table is then unchanged.
     pub fn remove_all<Q>(&self, key: &Q) -> Result<Option<Vec<V>>, WriteError>
     where
         K: BorrowKey<Q>,
@@ -239,7 +270,7 @@ where
         self.remove_all_elements(key)
     }
 
-    /// Whether a key has this row.
+    /// Returns `true` if the bag stored under a key contains the value.
     pub fn contains<Q>(&self, key: &Q, value: &V) -> bool
     where
         K: BorrowKey<Q>,
@@ -248,33 +279,40 @@ where
         self.contains_element(key, value)
     }
 
-    /// The rows that are added and removed from now on, by this node and by the others.
+    /// Returns a stream of the bag values that any node adds or removes from now on, under any key.
     ///
-    /// Each change is about one row: [`Change::new`] holds an added one, or [`Change::old`] holds a removed one. Its
-    /// cost does not depend on the number of other rows. An insertion of a present row is not reported.
-    /// Everything else is as in [`Table::watch`]. After [`Lagged`](super::Lagged), start again with
-    /// `watch_elements_with_rows`.
+    /// Each change describes one value: [`Change::new`] holds an added value, or [`Change::old`] holds a removed one.
+    /// The cost of a change does not depend on the size of the bag. Inserting a value that is already present is not
+    /// reported. Otherwise the stream behaves like [`Table::watch`]. After [`Lagged`](super::Lagged), resynchronize
+    /// with `watch_elements_with_rows`.
     ///
     /// # Panics
-    /// If called in an `update` closure or an index function.
+    ///
+    /// Panics if called from an `update` closure or an index function.
     pub fn watch_elements(&self) -> Watch<K, V> {
         self.watch_all_elements().1
     }
 
-    /// The present values of all keys, and the rows that are added and removed from now on, as in `watch_elements`.
-    /// Each write is in exactly one of the two.
+    /// Returns the current bags of all keys, and a stream of the values added or removed afterwards, like
+    /// `watch_elements`.
+    ///
+    /// Each write appears either in the returned rows or in the stream, never in both.
     ///
     /// # Panics
-    /// If called in an `update` closure or an index function.
+    ///
+    /// Panics if called from an `update` closure or an index function.
     pub fn watch_elements_with_rows(&self) -> (Rows<K, Vec<V>>, Watch<K, V>) {
         self.watch_all_elements()
     }
 
-    /// The present rows of a key, and those that are added and removed from now on, as in `watch_elements`. Each
-    /// write is in exactly one of the two.
+    /// Returns the current values in the bag of one key, and a stream of the values added to or removed from it
+    /// afterwards, like `watch_elements`.
+    ///
+    /// Each write appears either in the returned values or in the stream, never in both.
     ///
     /// # Panics
-    /// If called in an `update` closure or an index function.
+    ///
+    /// Panics if called from an `update` closure or an index function.
     pub fn watch_elements_of<Q>(&self, key: &Q) -> (Vec<V>, Watch<K, V>)
     where
         K: BorrowKey<Q>,

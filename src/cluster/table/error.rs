@@ -14,147 +14,148 @@ use crate::values::RowError;
 /// Maximum number of tables on a node. Each table takes memory, and nodes whose copies differ compare it separately.
 pub(super) const MAX_TABLES: usize = 1_024;
 
-/// Why a table cannot be opened.
+/// The error returned when a table cannot be opened.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TableError {
-    /// The name is empty or too long.
+    /// The table name is empty or too long.
     #[error("the table name {name:?} has {} bytes; use 1 to {} bytes", name.len(), TableConfig::MAX_NAME)]
     Name {
-        /// The name.
+        /// The rejected table name.
         name: String,
     },
-    /// The name is reserved for the cluster itself.
+    /// The table name is reserved for internal use: it starts with `_` or `@`, or contains `|`.
     #[error(
         "the table name {name:?} is reserved for internal use; choose a name that does not start with '_' or '@' and \
          does not contain '|'"
     )]
     Reserved {
-        /// The name.
+        /// The rejected table name.
         name: String,
     },
     /// This node already uses 1,024 tables, the maximum. [Unused](TableConfig) tables do not count.
     #[error("a node can use at most {MAX_TABLES} tables; combine related tables into one with composite keys")]
     TooMany,
-    /// The table has a ttl, but only rows of [`Lww`](crate::Lww) expire.
+    /// The configuration sets a TTL, which only [`Lww`](crate::Lww) tables support.
     #[error(
         "the table {name:?} cannot have a TTL, because only `Lww` tables support one; for an expiring counter, use \
          `add_for`"
     )]
     Ttl {
-        /// The name.
+        /// The name of the table.
         name: String,
     },
-    /// The ttl of the table is 0.
+    /// The table's configured TTL is zero. A TTL must be greater than zero.
     #[error("the TTL of the table {name:?} must be greater than zero; set a positive `ttl`, or omit it")]
     ZeroTtl {
-        /// The name.
+        /// The name of the table.
         name: String,
     },
-    /// The table was opened by code that runs within a write to a table, such as a closure of `update`.
+    /// The table was opened during a table write, for example in an `update` closure.
     #[error(
         "the table {name:?} was opened during a write, for example in an `update` closure; open the table before the \
          write"
     )]
     Nested {
-        /// The name.
+        /// The name of the table.
         name: String,
     },
-    /// The table is already in use on this node with another schema or setting.
+    /// The table is already open on this node with different types or settings.
     #[error(
         "the table {name:?} is already open on this node with a different {what}: {first}, not {second}; use the same \
          setting everywhere, or another table name",
         first = Escaped(.first), second = Escaped(.second)
     )]
     Differs {
-        /// The name.
+        /// The name of the table.
         name: String,
-        /// What differs: `schema`, `form`, `scope`, `quota` or `ttl`.
+        /// The setting that differs: `schema`, `form` (the CRDT type or encoding), `scope`, `quota` or `ttl`.
         what: &'static str,
-        /// The value when the table was first opened.
+        /// The setting's value when the table was first opened.
         first: String,
-        /// The value in this call.
+        /// The setting's value in the rejected call.
         second: String,
     },
 }
 
-/// Why a write failed. Nothing was changed, unless the method says otherwise.
+/// The error returned when a table write fails. The table is unchanged, unless the method documents otherwise.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum WriteError {
-    /// The node has not joined yet. Other nodes with newer data could mistake its writes for newer ones.
+    /// The node has not joined a cluster yet; await [`Cluster::wait_ready`](crate::Cluster::wait_ready) first. Writes
+    /// are rejected until then, because other nodes could mistake them for newer than their own data.
     #[error("this node has not joined yet; await `Cluster::wait_ready` before the first write")]
     NotReady,
-    /// The node left the cluster, was dropped, or had to give its name to another process; see
+    /// The node has stopped: it left the cluster, was dropped, or lost its name to another process; see
     /// [`Event::NameTaken`](crate::Event::NameTaken).
     #[error("this node has stopped: {0}; start a new node to write")]
     Gone(Ended),
-    /// The key or value does not fit into a row, or the existing row is not of this table's type.
+    /// The key or value cannot be encoded or is too large, or the existing row does not match this table's types.
     #[error(transparent)]
     Row(#[from] RowError),
-    /// The ttl of the row is 0.
+    /// The row's TTL is zero. A TTL must be greater than zero.
     #[error("the TTL must be greater than zero; use a positive TTL, or remove the row")]
     ZeroTtl,
-    /// This node's share of a counter would leave the range of `i64`.
+    /// This node's share of a counter (the sum of its own additions) would overflow an `i64`.
     #[error("this node's share of the counter would overflow a 64-bit integer; remove the counter to reset it")]
     Overflow,
-    /// The store refused the write for another reason.
+    /// The node's store rejected the write for another reason, such as an exceeded quota or a nested write.
     #[error(transparent)]
     Store(store::StoreWriteError),
 }
 
-/// Why a wait failed: the error of all `wait_*` methods of nodes, tables and servers.
+/// The error returned by the `wait_*` methods of nodes, tables and servers.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum WaitError {
-    /// The condition did not become true in time. Call again to wait longer.
+    /// The condition was not met before the timeout. Call the method again to wait longer.
     #[error("timed out after {after:?}: {blocker}; fix the cause, or raise the timeout")]
     Timeout {
-        /// The timeout.
+        /// The timeout that elapsed.
         after: Duration,
-        /// What was still missing, such as a member that lags, a role that is not settled, or the caller's condition.
+        /// What the wait was still blocked on, such as a lagging member, an unsettled role, or the caller's condition.
         blocker: Blocker,
     },
-    /// Another live node has this node's name and keeps it. This node was not admitted, or had to give way.
+    /// Another live node already uses this node's name, so this node was not admitted to the cluster, or was displaced.
     ///
-    /// The name belongs to the process that was admitted first, by (stamp of the admission, id). This also holds if the
-    /// two processes were admitted on different sides of a partition. Another process gets the name only with proof
-    /// that the first one is gone: it left, it is Down, another process listens at its address, or it answered neither
-    /// a datagram nor a stream within 500 ms.
+    /// A name belongs to the process that was admitted first, ordered by admission timestamp and then by replica id.
+    /// This applies even if the two processes were admitted on different sides of a network partition. Another process
+    /// gets the name only with proof that the first is gone: the first process left, is Down, has been replaced by
+    /// another process at its address, or answered over neither UDP nor TCP within 500 ms.
     ///
-    /// A node that was not admitted asks again once a second, and is admitted when the other node is gone. So wait
-    /// before you call again. A node that had to give way has ended; start a new one.
+    /// A node that was not admitted retries once a second, and is admitted once the other node is gone, so pause before
+    /// you call the method again. A displaced node has stopped; start a new one.
     #[error(
         "a live node at {address} already uses the name {node}; stop that node, or give this node a different name",
         node = Escaped(.node)
     )]
     NameTaken {
-        /// The name.
+        /// The node name that both processes use.
         node: NodeId,
         /// The address of the other node.
         address: SocketAddr,
     },
-    /// These members went Down or left before they confirmed the writes. All other members hold them.
+    /// Some members went Down or left before they acknowledged the writes. All other members have the writes.
     #[error(
         "{} went Down or left before they confirmed the writes; all other members hold the writes",
         join_node_names(nodes)
     )]
     Down {
-        /// The members.
+        /// The members that did not acknowledge the writes.
         nodes: Vec<NodeId>,
     },
-    /// The server that was waited for has stopped or given up, so its state does not change any more.
+    /// The awaited server has stopped or has failed permanently, so its state no longer changes.
     #[error(
         "the server has stopped or has failed permanently (see `LocalServer::state`); start a new server with `serve`"
     )]
     ServerEnded,
-    /// The node has ended.
+    /// This node has stopped.
     #[error("this node has stopped: {why}; start a new node", why = Escaped(.why))]
     Stopped {
-        /// The reason.
+        /// The reason why the node stopped.
         why: Ended,
     },
-    /// This node has no data directory, so nothing that it writes reaches a disk here.
+    /// This node has no data directory, so its writes are never stored on a local disk.
     #[error("this node has no data directory; configure one with `Builder::data_dir`")]
     NoDataDir,
     /// This node cannot write to its data directory; see [`Event::StorageFailed`](crate::Event::StorageFailed).
@@ -164,7 +165,7 @@ pub enum WaitError {
     )]
     #[non_exhaustive]
     Storage {
-        /// What the operating system said.
+        /// The operating system's error message.
         why: String,
     },
 }

@@ -10,37 +10,37 @@ use crate::crdt::Value;
 use crate::store::RowUpdate;
 use crate::values::{BorrowKey, EncodedBytes, Encoding, Lww, RowError, ValueUsage, encode_key_inline};
 
+/// # Writing `Lww` rows
 impl<K, V, E> Table<K, Lww<V, E>>
 where
     K: Serialize + DeserializeOwned,
     V: Serialize + DeserializeOwned + 'static,
     E: Encoding,
 {
-    /// Puts a row, and replaces the row that was there.
+    /// Inserts a value for a key, replacing any existing value.
     ///
-    /// If several nodes put a row with the same key at the same time, the highest stamp wins on all nodes.
+    /// If several nodes write the same key concurrently, the write with the highest hybrid logical clock timestamp wins
+    /// on all nodes.
     ///
     /// # Errors
-    /// [`WriteError`]; nothing was changed.
+    ///
+    /// Returns a [`WriteError`] if the write is rejected, for example because the node is not ready or has stopped. The
+    /// table is then unchanged.
+    ///
+    /// # Examples
     ///
     /// ```
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let cluster = unisono::Cluster::builder().name("doc-insert").port(0).start().await?;
-    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// # unisono::internal::example::with_node(async |cluster| {
     /// use unisono::Lww;
     ///
     /// let cars = cluster.table::<String, Lww<u32>>("cars")?;
-    /// cars.insert("B-AB 123", &417)?;
-    /// assert_eq!(cars.get("B-AB 123"), Some(417));
-    /// assert_eq!(cars.remove("B-AB 123")?, Some(417));
-    /// assert!(cars.is_empty());
+    /// cars.insert("ABC 123", &417)?;
+    /// assert_eq!(cars.get("ABC 123"), Some(417));
     ///
-    /// // The value is a `&V`. For a `String`, the short form of a literal is `&"…".into()`.
+    /// // The value is passed by reference. For a `String` value, write a literal as `&"…".into()`.
     /// let settings = cluster.table::<String, Lww<String>>("settings")?;
     /// settings.insert("city", &"München".into())?;
-    /// # Ok(())
-    /// # }
+    /// # Ok(()) }).unwrap();
     /// ```
     pub fn insert<Q>(&self, key: &Q, value: &V) -> Result<(), WriteError>
     where
@@ -50,28 +50,27 @@ where
         self.put(key, value, self.shared.config.ttl)
     }
 
-    /// As [`Table::insert`], for a row that expires after `ttl` unless it is put again.
+    /// Inserts a value, like [`Table::insert`], that expires after `ttl` unless the key is written again.
     ///
-    /// The row expires on all nodes at the same time, within some milliseconds, as far as their clocks agree. Readers
-    /// and watchers see a removal.
+    /// The row expires on all nodes within milliseconds of each other, as far as their clocks agree. Readers and
+    /// watchers see the expiry as a removal.
     ///
     /// # Errors
-    /// [`WriteError`]; nothing was changed.
+    ///
+    /// Returns [`WriteError::ZeroTtl`] if `ttl` is zero, or another [`WriteError`] if the write is rejected. The table
+    /// is then unchanged.
+    ///
+    /// # Examples
     ///
     /// ```
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let cluster = unisono::Cluster::builder().name("doc-ttl").port(0).start().await?;
-    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// # unisono::internal::example::with_node(async |cluster| {
     /// use std::time::Duration;
-    /// use unisono::Lww;
     ///
-    /// let tickets = cluster.table::<u32, Lww<String>>("tickets")?;
-    /// tickets.insert_for(&1, &"B-AB 123".into(), Duration::from_secs(2))?;
-    /// assert!(tickets.contains_key(&1));
+    /// let tickets = cluster.table::<u32, unisono::Lww<String>>("tickets")?;
+    /// tickets.insert_for(&1, &"ABC 123".into(), Duration::from_millis(100))?;
     /// tickets.wait_until(|rows| rows.is_empty(), Duration::from_secs(10)).await?;
-    /// # Ok(())
-    /// # }
+    /// assert_eq!(tickets.get(&1), None);
+    /// # Ok(()) }).unwrap();
     /// ```
     #[doc(alias = "insert_with_ttl")]
     pub fn insert_for<Q>(&self, key: &Q, value: &V, ttl: Duration) -> Result<(), WriteError>
@@ -125,33 +124,32 @@ where
         E::encode_into(value, usage, value_bytes)
     }
 
-    /// Puts many rows in one step, and returns their number.
+    /// Inserts several rows in one batch, and returns the number of rows.
     ///
-    /// No other write of this node comes between them, and the engine wakes up only once.
+    /// No other write on this node interleaves with the batch, and the node's event loop wakes only once.
     ///
-    /// Rows that fit one datagram together are sent together, so another node gets all of them or none when that
-    /// datagram arrives or is lost. They fit if they take at most 1,000 bytes: the name of the table, the encoded keys
-    /// and values, and 32 bytes for each row. This is no atomic commit. Another node may see some rows before the
-    /// others:
+    /// Rows that fit into one datagram are sent together, so another node receives all or none of them with that
+    /// datagram. They fit if the table name, the encoded keys and values, and 32 bytes per row total at most 1,000
+    /// bytes. **The batch is not an atomic commit.** Another node may see some rows before the others:
     ///
-    /// - if the rows do not fit one datagram;
-    /// - if repair brings them, after a loss, an overflow of the send queue or a join, because a repair session divides
-    ///   rows anywhere;
-    /// - if it reads during the merge. A snapshot of the table waits for the merge of a datagram, but may come between
-    ///   the rows of a stream, which replaces datagrams under heavy writing;
-    /// - if a node of an earlier release forwards them, in a cluster of more than 257 nodes.
+    /// - if the rows do not fit into one datagram;
+    /// - if anti-entropy repair delivers them, after packet loss, a send queue overflow or a join, because repair can
+    ///   split a batch anywhere;
+    /// - if that node reads while it merges the rows. A table snapshot waits until a datagram is fully merged, but can
+    ///   fall between rows sent over TCP, which replaces datagrams under heavy write load;
+    /// - if a node running an earlier release forwards them, in a cluster of more than 257 nodes.
     ///
-    /// Each row still competes alone with concurrent writes of its key.
+    /// Conflicts with concurrent writes are still resolved separately for each key.
     ///
     /// # Errors
-    /// [`WriteError`]. If a key or a value does not fit, nothing was changed. If the [quota](super::TableConfig::quota)
-    /// is reached, the rows before that point are written.
+    ///
+    /// Returns a [`WriteError`] if the write is rejected. If a key or a value is invalid or too large, no row is
+    /// written. If the [quota](super::TableConfig::quota) is reached, the preceding rows remain written.
+    ///
+    /// # Examples
     ///
     /// ```
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let cluster = unisono::Cluster::builder().name("doc-many").port(0).start().await?;
-    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// # unisono::internal::example::with_node(async |cluster| {
     /// use unisono::Lww;
     ///
     /// let (cars, copy) = (cluster.table::<u32, Lww<u32>>("cars")?, cluster.table::<u32, Lww<u32>>("copy")?);
@@ -159,8 +157,7 @@ where
     /// copy.insert_many(cars.iter())?;
     /// assert_eq!(cars.clear()?, 1_000);
     /// assert_eq!((cars.len(), copy.len()), (0, 1_000));
-    /// # Ok(())
-    /// # }
+    /// # Ok(()) }).unwrap();
     /// ```
     pub fn insert_many(&self, rows: impl IntoIterator<Item = (K, V)>) -> Result<usize, WriteError> {
         let (mut key_bytes, mut value_bytes) = (EncodedBytes::new(), EncodedBytes::new());
@@ -177,16 +174,29 @@ where
         })
     }
 
-    /// Removes a row and returns its value.
+    /// Removes a key, and returns its previous value.
     ///
     /// Only the writes that this node has seen are removed. A concurrent insert on another node survives if it is newer
     /// than the removed row, even if it happened before the removal.
     ///
-    /// If there is no row, the call returns `None` and writes nothing. A row of another type is removed as well: the
-    /// call returns `None` and counts it, see [`Table::skipped`].
+    /// If the key has no value, returns `None` and writes nothing. A value that fails to deserialize is removed too:
+    /// the method then returns `None`, and [`Table::skipped`] counts the row.
     ///
     /// # Errors
-    /// [`WriteError`]; nothing was changed.
+    ///
+    /// Returns a [`WriteError`] if the write is rejected, for example because the node is not ready or has stopped. The
+    /// table is then unchanged.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// let cars = cluster.table::<String, unisono::Lww<u32>>("cars")?;
+    /// cars.insert("ABC 123", &417)?;
+    /// assert_eq!(cars.remove("ABC 123")?, Some(417));
+    /// assert_eq!(cars.remove("ABC 123")?, None);
+    /// # Ok(()) }).unwrap();
+    /// ```
     pub fn remove<Q>(&self, key: &Q) -> Result<Option<V>, WriteError>
     where
         K: BorrowKey<Q>,
@@ -201,13 +211,25 @@ where
         Ok(old.and_then(|bytes| self.skipped.decode_removed_value(|| E::value(&bytes))))
     }
 
-    /// Removes many rows in one step, and returns how many of them existed.
+    /// Removes several keys in one batch, and returns how many of them had a value.
     ///
     /// Like [`remove`](Self::remove), this method removes only the writes that this node has seen. Other nodes may
     /// receive the removals in several parts, and see some before the others.
     ///
     /// # Errors
-    /// [`WriteError`]; nothing was changed.
+    ///
+    /// Returns a [`WriteError`] if the write is rejected, for example because the node is not ready or has stopped. The
+    /// table is then unchanged.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// let cars = cluster.table::<String, unisono::Lww<u32>>("cars")?;
+    /// cars.insert("ABC 123", &417)?;
+    /// assert_eq!(cars.remove_many(["ABC 123", "XYZ 789"])?, 1);
+    /// # Ok(()) }).unwrap();
+    /// ```
     pub fn remove_many<'a, Q>(&self, keys: impl IntoIterator<Item = &'a Q>) -> Result<usize, WriteError>
     where
         K: BorrowKey<Q>,
@@ -221,34 +243,35 @@ where
         })
     }
 
-    /// Reads a row, writes the result of `change`, and returns the new value.
+    /// Replaces the value of a key with the result of `change`, and returns the new value.
     ///
-    /// No other write of this node comes between. `Some` puts the value, `None` removes the row, and an
+    /// `change` receives the current value. It returns `Some` to store a value, or `None` to remove the row. An
     /// unchanged value is not written.
     ///
-    /// The update is atomic on this node only. If two nodes update a row at the same time, neither sees the update of
-    /// the other, and only one result stays. For a number that several nodes add to, use a [`Counter`](crate::Counter).
+    /// The read-modify-write is atomic on this node only. If two nodes update a row concurrently, neither sees the
+    /// other's update, and only one result survives. For a number that several nodes increment, use a
+    /// [`Counter`](crate::Counter).
     ///
-    /// A row that expires keeps its expiry time. On a table with a [ttl](super::TableConfig::ttl), the
-    /// write starts the ttl again.
+    /// An expiring row keeps its expiry time, except in a table with a [TTL](super::TableConfig::ttl), where the write
+    /// restarts the TTL.
     ///
-    /// `change` runs while the store is locked: it must be quick, and a write in it fails. If it
-    /// panics, nothing is changed.
+    /// `change` runs while the node's tables are locked for writing: it must return quickly, and any table write inside
+    /// it fails. If `change` panics, the row is unchanged.
     ///
     /// # Errors
-    /// [`WriteError`]; nothing was changed.
+    ///
+    /// Returns a [`WriteError`] if the current value fails to deserialize, or if the write is rejected. The table is
+    /// then unchanged.
+    ///
+    /// # Examples
     ///
     /// ```
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let cluster = unisono::Cluster::builder().name("doc-update").port(0).start().await?;
-    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// # unisono::internal::example::with_node(async |cluster| {
     /// # use unisono::Lww;
     /// let visits = cluster.table::<String, Lww<u32>>("visits")?;
     /// visits.update("gate-1", |visits| Some(visits.unwrap_or(0) + 1))?;
     /// assert_eq!(visits.get("gate-1"), Some(1));
-    /// # Ok(())
-    /// # }
+    /// # Ok(()) }).unwrap();
     /// ```
     pub fn update<Q>(&self, key: &Q, change: impl FnOnce(Option<V>) -> Option<V>) -> Result<Option<V>, WriteError>
     where
@@ -258,29 +281,28 @@ where
         self.read_modify_write(key, self.shared.config.ttl, false, change)
     }
 
-    /// As [`Table::update`], for a row that expires after `ttl`.
+    /// Updates the value of a key, like [`Table::update`], and makes the row expire after `ttl`.
     ///
-    /// An unchanged value is written as well, which renews the row.
+    /// The value is written even if it is unchanged, which renews the TTL.
     ///
     /// # Errors
-    /// [`WriteError`]; nothing was changed.
+    ///
+    /// Returns [`WriteError::ZeroTtl`] if `ttl` is zero, and otherwise fails like [`Table::update`]. The table is then
+    /// unchanged.
+    ///
+    /// # Examples
     ///
     /// ```
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let cluster = unisono::Cluster::builder().name("doc-renew").port(0).start().await?;
-    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// # unisono::internal::example::with_node(async |cluster| {
     /// use std::time::Duration;
-    /// use unisono::Lww;
     ///
-    /// let sessions = cluster.table::<u32, Lww<String>>("sessions")?;
+    /// let sessions = cluster.table::<u32, unisono::Lww<String>>("sessions")?;
     /// sessions.insert_for(&1, &"harry".into(), Duration::from_secs(60))?;
     /// let before = sessions.expires_at(&1);
-    /// // One that has ended meanwhile is not brought back.
+    /// // Renews the session, unless it has already expired.
     /// assert!(sessions.update_for(&1, Duration::from_secs(600), |session| session)?.is_some());
     /// assert!(sessions.expires_at(&1) > before);
-    /// # Ok(())
-    /// # }
+    /// # Ok(()) }).unwrap();
     /// ```
     #[doc(alias = "update_with_ttl")]
     pub fn update_for<Q>(
@@ -299,27 +321,24 @@ where
         self.read_modify_write(key, Some(ttl), true, change)
     }
 
-    /// When a row expires, by the clock of the cluster; `None` if it does not expire or does not exist.
+    /// Returns the time at which a row expires, or `None` if the row does not exist or has no TTL.
     ///
-    /// The clock of the cluster continues from the time that the clocks of the hosts showed when the nodes started. If
-    /// a host's clock was set since then, use [`Table::expires_in`] for the remaining time.
+    /// The time is on the cluster's clock, which continues from the hosts' system time when the nodes started. If a
+    /// host's system clock has been set since then, use [`Table::expires_in`] to get the remaining time.
+    ///
+    /// # Examples
     ///
     /// ```
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let cluster = unisono::Cluster::builder().name("doc-expires").port(0).start().await?;
-    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// # unisono::internal::example::with_node(async |cluster| {
     /// use std::time::{Duration, SystemTime};
-    /// use unisono::Lww;
     ///
-    /// let tickets = cluster.table::<u32, Lww<u32>>("tickets")?;
+    /// let tickets = cluster.table::<u32, unisono::Lww<u32>>("tickets")?;
     /// tickets.insert_for(&1, &0, Duration::from_secs(3_600))?;
-    /// let end = tickets.expires_at(&1).expect("it has an end");
-    /// assert!(end > SystemTime::now() + Duration::from_secs(3_000));
-    /// tickets.update(&1, |visits| visits.map(|visits| visits + 1))?; // leaves that as it is
-    /// assert_eq!(tickets.expires_at(&1), Some(end));
-    /// # Ok(())
-    /// # }
+    /// let expiry = tickets.expires_at(&1).expect("the row has a TTL");
+    /// assert!(expiry > SystemTime::now() + Duration::from_secs(3_000));
+    /// tickets.update(&1, |visits| visits.map(|visits| visits + 1))?; // keeps the expiry time
+    /// assert_eq!(tickets.expires_at(&1), Some(expiry));
+    /// # Ok(()) }).unwrap();
     /// ```
     pub fn expires_at<Q>(&self, key: &Q) -> Option<SystemTime>
     where
@@ -331,10 +350,11 @@ where
         Some(timeline.time_of_day(end).into())
     }
 
-    /// The time until a row expires if it is not written again; `None` if it does not expire or does not exist.
+    /// Returns a row's remaining time to live, or `None` if the row does not exist or has no TTL.
     ///
     /// # Panics
-    /// If called in an `update` closure or an index function. Use [`expires_at`](Self::expires_at) there.
+    ///
+    /// Panics if called from an `update` closure or an index function. Use [`expires_at`](Self::expires_at) there.
     pub fn expires_in<Q>(&self, key: &Q) -> Option<Duration>
     where
         K: BorrowKey<Q>,

@@ -17,23 +17,40 @@ use crate::values::{
     encode_value, merge_replica_shares,
 };
 
+/// # Custom CRDTs
 impl<K, C> Table<K, Merge<C>>
 where
     K: Serialize + DeserializeOwned,
     C: CvRDT + Default + Serialize + DeserializeOwned + 'static,
 {
-    /// Applies one operation to the value of a key. Use this for the [types of `crdts`](crate::table#the-crate-crdts).
+    /// Applies one CRDT operation to the value of a key. Use this method for the [`crdts`
+    /// types](crate::table#the-crate-crdts).
     ///
-    /// `operation` gets the present value, or the default of `C`, and the actor to use. That actor has no earlier
-    /// operations that the value lacks, also after a removal, a restart or a restore. It is not the id of a member.
+    /// The closure `operation` receives the current value (or `C::default()`) and an actor id, and returns the
+    /// operation to apply. The actor id is always safe to use: the value contains all of that actor's earlier
+    /// operations, even after a removal, a restart or a restore. The actor id is not the replica id of a member.
     ///
-    /// An operation that changes nothing is not written. So it does not keep the key from a concurrent
-    /// [`remove`](Self::remove).
+    /// An operation that changes nothing is not written, so it does not protect the key from a concurrent `remove`.
     ///
-    /// `operation` runs while the store is locked: it must be quick, and a write in it fails.
+    /// `operation` runs while the node's tables are locked for writing: it must return quickly, and any table write
+    /// inside it fails.
     ///
     /// # Errors
-    /// [`WriteError`]; nothing was changed.
+    ///
+    /// Returns a [`WriteError`] if the write is rejected, for example because the node is not ready or has stopped. The
+    /// table is then unchanged.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// use unisono::{ReplicaId, crdts::Orswot, table::Merge};
+    ///
+    /// let free = cluster.table::<String, Merge<Orswot<u32, ReplicaId>>>("free-spaces")?;
+    /// free.apply("deck-1", |spaces, actor| spaces.add_all([417, 418], spaces.read_ctx().derive_add_ctx(actor)))?;
+    /// assert_eq!(free.get("deck-1").unwrap().read().val, [417, 418].into());
+    /// # Ok(()) }).unwrap();
+    /// ```
     pub fn apply<Q>(&self, key: &Q, operation: impl FnOnce(&C, ReplicaId) -> C::Op) -> Result<(), WriteError>
     where
         K: BorrowKey<Q>,
@@ -53,23 +70,24 @@ where
         })
     }
 
-    /// Changes the value of a key with `change`, and returns the result of `change`.
+    /// Modifies the CRDT value of a key in place with `change`, and returns the result of `change`.
     ///
-    /// **For a type with actors, use [`apply`](Self::apply).** Here, an operation that `change` only returns is not
-    /// applied. And an actor that is used again after a removal or a restart loses data: that is so for the name of the
-    /// node, and for [`Cluster::replica`](crate::Cluster::replica).
+    /// **For a CRDT that needs actor ids, use [`apply`](Self::apply).** `update` does not apply an operation that
+    /// `change` only returns. Also, reusing an actor id after a removal or a restart loses data, so neither the node
+    /// name nor [`Cluster::replica`](crate::Cluster::replica) is a safe actor id.
     ///
-    /// An unchanged value is written too, so that it outlasts a concurrent [`remove`](Self::remove).
+    /// The value is written even if it is unchanged, so that it survives a concurrent `remove`.
     ///
-    /// A key without a value starts with the default of `C`. No other write of this node comes
-    /// between the read and the write.
+    /// A key without a value starts as `C::default()`. The read-modify-write is atomic on this node.
     ///
-    /// `change` runs while the store is locked: it must be quick, and a write in it fails. If it panics, nothing is
-    /// changed. It may use only the update operations of the CRDT. Anything that it removes in another way comes back
-    /// from the shares of other nodes.
+    /// `change` runs while the node's tables are locked for writing: it must return quickly, and any table write inside
+    /// it fails. If `change` panics, the value is unchanged. `change` must use only the CRDT's own update operations:
+    /// data that it removes in any other way reappears when the copies of other nodes are merged.
     ///
     /// # Errors
-    /// [`WriteError`]; nothing was changed.
+    ///
+    /// Returns a [`WriteError`] if the write is rejected, for example because the node is not ready or has stopped. The
+    /// table is then unchanged.
     pub fn update<Q, R>(&self, key: &Q, change: impl FnOnce(&mut C) -> R) -> Result<R, WriteError>
     where
         K: BorrowKey<Q>,
@@ -118,10 +136,12 @@ where
         Ok(())
     }
 
-    /// Merges `value` into the value of a key.
+    /// Merges the CRDT state `value` into the current value of a key.
     ///
     /// # Errors
-    /// [`WriteError`]; nothing was changed.
+    ///
+    /// Returns a [`WriteError`] if the write is rejected, for example because the node is not ready or has stopped. The
+    /// table is then unchanged.
     pub fn merge<Q>(&self, key: &Q, value: C) -> Result<(), WriteError>
     where
         K: BorrowKey<Q>,
@@ -130,12 +150,14 @@ where
         self.update(key, |whole| whole.merge(value))
     }
 
-    /// Removes the shares of a key that this node has seen, and returns their merged value.
+    /// Removes the CRDT state of a key that this node has seen, and returns the removed value.
     ///
-    /// If another node writes at the same time, everything that it knew comes back.
+    /// If another node writes the key concurrently, the whole state that the other node had seen reappears.
     ///
     /// # Errors
-    /// [`WriteError`]; nothing was changed.
+    ///
+    /// Returns a [`WriteError`] if the write is rejected, for example because the node is not ready or has stopped. The
+    /// table is then unchanged.
     pub fn remove<Q>(&self, key: &Q) -> Result<Option<C>, WriteError>
     where
         K: BorrowKey<Q>,

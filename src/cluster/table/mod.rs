@@ -11,35 +11,42 @@
 //! Input: keys and values of the application. Output: rows in the store, typed rows and typed changes. Nothing here
 //! knows the network: the engine takes the written rows from the store afterwards and sends them to the other nodes.
 
+// rustdoc lists the `impl Table` blocks in the order of these modules, and a link to a method name that several blocks
+// share leads to the first. The blank lines keep rustfmt from sorting the modules.
+mod reads;
+
+mod lww;
+
+mod counter;
+mod elements;
+mod merge;
+mod shares;
+
+mod waits;
+
+mod sorted;
+
+mod conflicts;
+
+// These modules add no public methods to `Table`.
 mod closed_tables;
 mod config;
-mod conflicts;
 mod context;
-mod counter;
 mod error;
 mod key_watchers;
 mod lagged;
-mod lww;
-mod merge;
 mod open_tables;
 mod panic_guard;
 pub(crate) mod pending_effects_index;
 mod queue;
 mod readable;
-mod reads;
 mod row_checks;
 mod rows;
 mod saved;
-mod shares;
 mod skipped_rows;
 mod snapshot;
-mod sorted;
 mod type_check;
-mod waits;
 mod watch;
-
-// After `lww`, so that the page of `Table` lists the methods for plain rows first.
-mod elements;
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -75,51 +82,96 @@ use self::open_tables::OpenTable;
 use crate::store::{LoneCreation, StoreTransaction};
 use crate::values::{KeyCodec, RowError, TableValue, ValueCodec, check_key_round_trip, is_always_decodable};
 
-/// A table with a full copy on every node of the cluster.
+/// A replicated, eventually consistent map, with a full copy on every node of the cluster.
 ///
-/// `K` is the type of the keys. `T` defines what a key holds, and how concurrent writes to one key combine:
+/// `K` is the key type. `T` is the CRDT type: it defines what a key holds, and how concurrent writes to one key merge:
 ///
-/// - [`Lww<V>`](crate::Lww): one value per key; the later write wins.
+/// - [`Lww<V>`](crate::Lww): one value per key; the last writer wins.
 /// - [`Set`](crate::Set), [`Bag`](crate::table::Bag), [`Counter`](crate::Counter),
-///   [`MultiValue`](crate::table::MultiValue) and [`Merge`](crate::table::Merge): values that several
-///   nodes write at the same time.
+///   [`MultiValue`](crate::table::MultiValue) and [`Merge`](crate::table::Merge): values that several nodes can write
+///   concurrently.
 ///
-/// Get a table from [`Cluster::table`](crate::Cluster::table). All handles to one name are the same table, and cloning
-/// is cheap. A table does not keep its node alive. After the node has ended, reads return the last state, and writes
-/// fail with [`WriteError::Gone`].
+/// Open a table with [`Cluster::table`](crate::Cluster::table). All handles with the same name refer to the same table,
+/// and cloning a handle is cheap. A handle does not keep its node alive. After the node has stopped, reads return the
+/// last state, and writes fail with [`WriteError::Gone`].
+///
+/// # Examples
+///
+/// ```
+/// # unisono::internal::example::with_node(async |cluster| {
+/// use unisono::{Lww, Table};
+///
+/// let cars: Table<String, Lww<u32>> = cluster.table("cars")?; // licence plate -> parking space
+/// cars.insert("ABC 123", &417)?;
+/// assert_eq!(cars.get("ABC 123"), Some(417));
+///
+/// cars.remove("ABC 123")?;
+/// assert!(cars.is_empty());
+/// # Ok(()) }).unwrap();
+/// ```
+///
+/// # Methods by task
+///
+/// All tables have the same methods for reading and watching. The methods for writing depend on `T`.
+///
+/// - [Reading rows](#reading-rows): [`get`](Self::get), [`try_get`](Self::try_get),
+///   [`contains_key`](Self::contains_key), [`snapshot`](Self::snapshot), [`iter`](Self::iter), [`select`](Self::select)
+/// - [Size and metadata](#size-and-metadata): [`len`](Self::len), [`is_empty`](Self::is_empty), [`bytes`](Self::bytes),
+///   [`name`](Self::name), [`scope`](Self::scope), [`is_durable`](Self::is_durable),
+///   [`former_types`](Self::former_types), [`digest`](Self::digest), [`skipped`](Self::skipped),
+///   [`left_out`](Self::left_out)
+/// - [Writing `Lww` rows](#writing-lww-rows): [`insert`](Self::insert), [`insert_many`](Self::insert_many),
+///   [`update`](Self::update), [`remove`](Self::remove), [`remove_many`](Self::remove_many); with a TTL:
+///   [`insert_for`](Self::insert_for), [`update_for`](Self::update_for), [`expires_at`](Self::expires_at),
+///   [`expires_in`](Self::expires_in)
+/// - [Counters](#counters): [`add`](Self::add), [`add_for`](Self::add_for), `expires_at`, `remove`
+/// - [Sets](#sets) and [bags](#bags): `insert`, `remove`, [`remove_all`](Self::remove_all),
+///   [`contains`](Self::contains), [`watch_elements`](Self::watch_elements),
+///   [`watch_elements_with_rows`](Self::watch_elements_with_rows), [`watch_elements_of`](Self::watch_elements_of)
+/// - [Custom CRDTs](#custom-crdts): [`apply`](Self::apply), `update`, [`merge`](Self::merge), `remove`
+/// - [Multi-value registers](#multi-value-registers): `insert`, `remove`
+/// - [Clearing a table](#clearing-a-table): [`clear`](Self::clear)
+/// - [Watching and waiting](#watching-and-waiting): [`watch`](Self::watch), [`watch_keys`](Self::watch_keys),
+///   [`watch_with_rows`](Self::watch_with_rows), [`watch_key`](Self::watch_key), [`watch_range`](Self::watch_range),
+///   [`wait_exists`](Self::wait_exists), [`wait_until`](Self::wait_until)
+/// - [Ordered views and indexes](#ordered-views-and-indexes): [`ordered`](Self::ordered), [`index`](Self::index)
+/// - [Write conflicts](#write-conflicts): [`conflicts`](Self::conflicts)
+/// - [Inspecting rows as JSON](#inspecting-rows-as-json): [`readable`](Self::readable)
 ///
 /// # Concurrent reads and writes
 ///
-/// Reads are local. They never wait for the network or the engine, and they see every write of this node at once.
-/// [`Table::get`] costs a hash and a clone; it sees a row before or after a write, never half of the write.
-/// [`Table::iter`], [`Table::select`] and [`Table::snapshot`] see the table at one instant: if this node writes two
-/// rows one after the other, they never see only the second. While such a snapshot exists, the first write to each part
-/// of the table copies that part (for [`Lww`](crate::Lww) rows, one sixteenth of the table). The elements of a
-/// [`Set`](crate::Set) or a [`Bag`](crate::table::Bag) are not copied.
+/// Reads are local. They never wait for the network or the node's event loop, and they see this node's writes
+/// immediately. [`Table::get`] costs a hash lookup and a clone, and never sees a partially written row.
+/// [`Table::iter`], [`Table::select`] and [`Table::snapshot`] read a point-in-time snapshot: if this node writes two
+/// rows in sequence, a snapshot never contains only the second. Snapshots are copy-on-write: while one exists, the
+/// first write to each part of the table copies that part (one sixteenth of the table for [`Lww`](crate::Lww) rows).
+/// The elements of a [`Set`](crate::Set) or a [`Bag`](crate::table::Bag) are not copied.
 ///
-/// Writes are applied on this node before they return. They reach the other nodes in the background, usually within
-/// milliseconds; [`Cluster::wait_replicated`](crate::Cluster::wait_replicated) waits for that. After concurrent writes
-/// to one key, all nodes keep the same result, as `T` defines.
+/// A write is applied on this node before the method returns. It replicates to the other nodes in the background,
+/// usually within milliseconds; [`Cluster::wait_replicated`](crate::Cluster::wait_replicated) waits for replication.
+/// After concurrent writes to one key, all nodes converge on the result that `T` defines.
 ///
-/// Other nodes receive rows, not calls. A call that writes several rows is one batch on this node, but other nodes may
-/// see any part of it until the rest arrives. These calls are `insert_many`, `remove_many`, [`Table::clear`], and
-/// `remove` and `remove_all` of a [`Set`](crate::Set) or a [`Bag`](crate::table::Bag), in which each element is a row
-/// for each node that inserted it. So another node may see `{a, b, c}`, then `{b}`, and then no value. In the other
-/// forms, a write to one key is seen completely or not at all on every node.
+/// Replication is per row. A method that writes several rows is one batch on this node, but other nodes may see any
+/// subset of the rows until the rest arrives. This applies to `insert_many`, `remove_many` and [`Table::clear`]. It
+/// also applies to `remove` and `remove_all` of a [`Set`](crate::Set) or a [`Bag`](crate::table::Bag), which store one
+/// row per element and inserting node: another node may see `{a, b, c}`, then `{b}`, and then no value. With the other
+/// CRDT types, every node sees a write to one key either completely or not at all.
 ///
 /// # Types
 ///
-/// All nodes must use the same types for a name. If two nodes use different types, both report an event
-/// ([`Event::SchemaDiffers`](crate::Event::SchemaDiffers)), and no data is damaged. Tables whose `T` has another form
-/// are separate tables. Rows that do not decode are kept and replicated, but reads and watches skip and count them; see
-/// [`Table::skipped`]. A node that does not know a table also keeps and replicates its rows.
+/// All nodes must use the same types for a table name. If two nodes use different types, both emit
+/// [`Event::SchemaDiffers`](crate::Event::SchemaDiffers), and no data is corrupted. Tables of different CRDT types,
+/// such as `Lww` and `Counter`, are stored separately even if they share a name. Rows that fail to deserialize are
+/// still stored and replicated, but reads and watches skip and count them; see [`Table::skipped`]. A node stores and
+/// replicates the rows of a table even if it has never opened that table.
 ///
-/// The default encoding, [`Compact`](crate::table::Compact), has no field names. So a type cannot gain a field while
-/// the cluster runs, and a write is refused if its value needs `#[serde(tag)]`, `untagged`, `flatten` or
-/// `skip_serializing_if`, or is a `serde_json::Value`. [`Named`](crate::table::Named) has none of these limits.
+/// The default encoding, [`Compact`](crate::table::Compact), is positional: it stores no field names. A type therefore
+/// cannot gain a field while the cluster runs, and a write is rejected if its value needs `#[serde(tag)]`, `untagged`,
+/// `flatten` or `skip_serializing_if`, or is a `serde_json::Value`. The self-describing encoding,
+/// [`Named`](crate::table::Named), has none of these limits.
 ///
-/// Only [`Lww`](crate::Lww) can choose its encoding, and only for its values. Keys, and the values of all other forms,
-/// always have the compact encoding and its limits.
+/// Only the values of an [`Lww`](crate::Lww) table can use `Named`. Keys, and the values of all other CRDT types,
+/// always use the compact encoding.
 pub struct Table<K, T> {
     context: Arc<TableContext>,
     shared: Arc<OpenTable>,
@@ -175,39 +227,39 @@ impl<K, T: TableValue> Table<K, T> {
     }
 }
 
+/// # Inspecting rows as JSON
 impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
-    /// Hands the types of this table to its node, so that operators and tests see its rows as JSON.
+    /// Registers the table's key and value types with the node, so that operators and tests can see its rows as JSON.
     ///
-    /// Call it once on each node. It costs reads and writes nothing, and exposes nothing by itself: the inspector still
-    /// needs `show_rows` to show rows, and `allow_changes` for `unisono set` and `unisono remove`. In tests, it applies
-    /// to [`Cluster::snapshot_with_rows`](crate::Cluster::snapshot_with_rows) and to `TestCluster::assert_converged`.
+    /// Call this method once on each node. It adds no cost to reads and writes, and exposes nothing by itself: the
+    /// inspector still needs `show_rows` to show rows, and `allow_changes` for `unisono set` and `unisono remove`. In
+    /// tests, it affects [`Cluster::snapshot_with_rows`](crate::Cluster::snapshot_with_rows) and
+    /// `TestCluster::assert_converged`.
+    ///
+    /// Some data is readable without this call: the table of a [server](crate::server), on a node that runs the server;
+    /// and [`Counter`](crate::Counter) sums and [`Named`](crate::table::Named) values, together with their keys if
+    /// those are a `String` or a common integer type. `unisono set` of a `Named` value still needs the call.
+    ///
+    /// Rows are converted with `serde_json`. Data that JSON cannot represent is shown as a string: `"NaN"`, a number
+    /// wider than 64 bits, or a tuple used as a map key. Of these, `unisono set` accepts only the number, without
+    /// quotes. A row that fails to deserialize, or whose serde code panics, is shown as bytes together with the reason.
+    ///
+    /// | CRDT type | Argument of `unisono set` | Effect |
+    /// |---|---|---|
+    /// | `Lww` | the whole value | Replaces the value. The row keeps its expiry time, or gets the table's TTL. |
+    /// | `Counter` | the new sum | Adds the difference. |
+    /// | `Set`, `Bag` | an array | Adds these elements, and removes the others that this node has seen. |
+    /// | `MultiValue`, `Merge` | one value | Replaces the values that this node has seen. |
+    ///
+    /// # Examples
     ///
     /// ```
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let cluster = unisono::Cluster::builder().name("doc-readable").port(0).start().await?;
-    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// # unisono::internal::example::with_node(async |cluster| {
     /// let cities = cluster.table::<u32, unisono::Lww<String>>("cities")?.readable();
     /// cities.insert(&417, &"München".into())?;
     /// assert_eq!(cluster.snapshot_with_rows().rows("cities")[0].to_string(), r#"417 = "München""#);
-    /// # Ok(())
-    /// # }
+    /// # Ok(()) }).unwrap();
     /// ```
-    ///
-    /// The table of a [server](crate::server) needs no call on a node that runs the server. The sums of a
-    /// [`Counter`](crate::Counter) and [`Named`](crate::table::Named) values need none either, and their keys need none
-    /// if they are a `String` or a usual integer. Only `set` of a `Named` value still needs it.
-    ///
-    /// The JSON is that of `serde_json`. What JSON cannot hold is shown as a string: `"NaN"`, a number beyond 64 bits,
-    /// a tuple as the key of a map. Of these, `set` takes only the number, without quotes. A row that does not decode,
-    /// or whose serde code panics, is shown as bytes with the reason.
-    ///
-    /// | Form | What `unisono set` takes, and what it does |
-    /// |---|---|
-    /// | `Lww` | the whole value, as `insert` does; the row keeps its expiry, or gets the ttl of the table |
-    /// | `Counter` | the new sum; it adds the difference |
-    /// | `Set`, `Bag` | an array; it adds these members and removes the others that this node knows |
-    /// | `MultiValue`, `Merge` | one value; it replaces what this node knows |
     #[doc(alias("json", "describe", "inspect", "register_types"))]
     pub fn readable(self) -> Self {
         self.shared.types.get_or_init(|| TableTypes { keys: KeyCodec::of::<K>(), values: ValueCodec::of::<T>() });

@@ -11,81 +11,26 @@ use crate::values::{
     BorrowKey, RowError, TableValue, decode_key, encode_key_for_layout, encode_key_inline, merge_replica_shares,
 };
 
-impl<K, T: TableValue> Table<K, T> {
-    /// The name of the table.
-    pub fn name(&self) -> &str {
-        &self.shared.name
-    }
-
-    /// Which nodes hold a copy.
-    pub fn scope(&self) -> Scope {
-        self.shared.config.scope.unwrap_or_default()
-    }
-
-    /// Whether the table is [durable](super::TableConfig::durable), as far as this node knows.
-    pub fn is_durable(&self) -> bool {
-        self.shared.store.is_durable(&self.shared.name)
-    }
-
-    /// The types that this node's disk has for the rows, if they differ from those of this table. Then the rows may be
-    /// unreadable, or read as wrong values; see [changing types](crate::storage#changing-types).
-    pub fn former_types(&self) -> Option<String> {
-        Some(self.shared.store.type_change(&self.shared.name)?.stored)
-    }
-
-    /// How many keys have a value, including values of another type.
-    pub fn len(&self) -> usize {
-        match (&self.shared.groups, &self.shared.elements) {
-            (Some(groups), _) => groups.len(),
-            (_, Some(elements)) => elements.key_count(),
-            _ => self.stored_table().len(),
-        }
-    }
-
-    /// Whether no key has a value.
-    pub fn is_empty(&self) -> bool {
-        self.len() == 0
-    }
-
-    /// The size of all encoded keys and values in bytes; the [quota](super::TableConfig::quota) limits it.
-    pub fn bytes(&self) -> u64 {
-        self.stored_table().bytes()
-    }
-
-    /// A checksum of all rows: two nodes with equal digests hold the same rows. Takes constant time.
-    pub fn digest(&self) -> u64 {
-        self.stored_table().digest()
-    }
-
-    /// How often the readers and watches of this table on this node skipped a row that is not of the table's type.
-    ///
-    /// A number above 0 means that some node writes another schema under this name. Give the new
-    /// schema a table of its own.
-    #[doc(alias = "undecodable_rows")]
-    pub fn skipped(&self) -> u64 {
-        self.skipped.undecodable_row_count()
-    }
-
-    /// How often a row was left out of an order, an index or a watch of this table because application code panicked,
-    /// for example the `Ord` of a key. The log contains the first panic.
-    #[doc(alias = "panicked_rows")]
-    pub fn left_out(&self) -> u64 {
-        self.skipped.panic_count()
-    }
-
-    pub(super) fn stored_table(&self) -> &StoredTable {
-        &self.shared.stored
-    }
-}
-
+/// # Reading rows
 impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
-    /// The value of a key; `None` if there is none.
+    /// Returns the value of a key, or `None` if the key has no value.
     ///
-    /// Also returns `None` if the key is too long to exist, or if the value is not of this table's type. The latter is
-    /// counted; see [`Table::skipped`].
+    /// Also returns `None` if the key is too long to be stored, or if the value fails to deserialize as this table's
+    /// type. [`Table::skipped`] counts deserialization failures, and [`Table::try_get`] returns them as errors.
     ///
-    /// Reading the n elements of a `Set` or a `Bag` costs n log n, here and wherever a whole value is returned: they
-    /// are stored by hash, and returned in order. `contains` takes constant time.
+    /// Reading a whole `Set` or `Bag` of n elements takes O(n log n) time, with this or any other method, because the
+    /// elements are stored by hash and returned sorted. `contains` takes constant time.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// let cars = cluster.table::<String, unisono::Lww<u32>>("cars")?;
+    /// cars.insert("ABC 123", &417)?;
+    /// assert_eq!(cars.get("ABC 123"), Some(417));
+    /// assert_eq!(cars.get("XYZ 789"), None);
+    /// # Ok(()) }).unwrap();
+    /// ```
     pub fn get<Q>(&self, key: &Q) -> Option<T::Value>
     where
         K: BorrowKey<Q>,
@@ -95,11 +40,13 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
         self.skipped.ok_or_count_decode_error(self.read(&encode_key_inline(key).ok()?))?
     }
 
-    /// The value of a key, or an error if the value is not of this table's type. [`Table::get`]
-    /// returns `None` in that case.
+    /// Returns the value of a key, like [`Table::get`], but reports an invalid key or value as an error instead of
+    /// `None`.
     ///
     /// # Errors
-    /// [`RowError`]: the key does not fit into a row, or the row has another schema.
+    ///
+    /// Returns a [`RowError`] if the key cannot be encoded or is too long, or if the stored value fails to deserialize
+    /// as this table's type.
     pub fn try_get<Q>(&self, key: &Q) -> Result<Option<T::Value>, RowError>
     where
         K: BorrowKey<Q>,
@@ -108,7 +55,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
         self.read(&encode_key_for_layout(key, T::SHARES)?)
     }
 
-    /// Whether a key has a value, of any type.
+    /// Returns `true` if the key has a value, even one that fails to deserialize as this table's type.
     pub fn contains_key<Q>(&self, key: &Q) -> bool
     where
         K: BorrowKey<Q>,
@@ -129,43 +76,162 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
         }
     }
 
-    /// A snapshot of the table at this instant. Later writes do not change it. Cheap, however many rows there are.
+    /// Returns a point-in-time snapshot of the table, which later writes do not change.
     ///
-    /// While a snapshot exists, the first write to each sixteenth of the table copies the references to the rows of
-    /// that part. So a write under a new snapshot costs time in proportion to the table.
+    /// Taking a snapshot is cheap, regardless of the number of rows. But while a snapshot exists, the first write to
+    /// each sixteenth of the table copies the row references of that part. So the first write after a snapshot takes
+    /// time proportional to the size of the table.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// let cars = cluster.table::<String, unisono::Lww<u32>>("cars")?;
+    /// cars.insert("ABC 123", &417)?;
+    /// let snapshot = cars.snapshot();
+    /// cars.remove("ABC 123")?;
+    /// assert_eq!(snapshot.get("ABC 123"), Some(417));
+    /// # Ok(()) }).unwrap();
+    /// ```
     pub fn snapshot(&self) -> TableSnapshot<K, T> {
         self.shared.check_key.get_or_init(|| |key| decode_key::<K>(key).map(drop));
         TableSnapshot::capture(&self.shared, self.skipped.clone())
     }
 
-    /// All keys and values at this instant, in no particular order. Later writes do not change the result.
+    /// Returns an iterator over all keys and values, in arbitrary order.
     ///
-    /// The first row is available at once, however many rows there are. See [`Table::ordered`] for rows
-    /// in order, and for ranges.
+    /// The iterator reads a point-in-time snapshot, so later writes do not affect it. The first row is available
+    /// immediately, regardless of the number of rows. For key order and key ranges, use [`Table::ordered`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// let bills = cluster.table::<u32, unisono::Lww<u32>>("bills")?;
+    /// bills.insert_many([(1, 150), (2, 300)])?;
+    /// assert_eq!(bills.iter().map(|(_, cents)| cents).sum::<u32>(), 450);
+    /// # Ok(()) }).unwrap();
+    /// ```
     pub fn iter(&self) -> Rows<K, T::Value> {
         self.snapshot().into_rows()
     }
 
-    /// The keys and values for which `wanted` is true, at one instant, ordered by the encoded keys.
+    /// Returns the keys and values for which the predicate `wanted` returns `true`, sorted by encoded key.
     ///
-    /// This reads all rows. [`Table::index`] avoids that.
+    /// This method scans a point-in-time snapshot of the whole table. To avoid the scan, use [`Table::index`].
+    ///
+    /// # Examples
     ///
     /// ```
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let cluster = unisono::Cluster::builder().name("doc-select").port(0).start().await?;
-    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
-    /// use unisono::{Lww, Table};
-    ///
-    /// let levels: Table<String, Lww<u32>> = cluster.table("levels")?; // where each car stands
-    /// levels.insert_many([("B-AB 123".to_owned(), 2), ("B-CD 456".to_owned(), 1)])?;
-    /// assert_eq!(levels.select(|_, level| *level > 1), [("B-AB 123".to_owned(), 2)]);
-    /// # Ok(())
-    /// # }
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// let levels = cluster.table::<String, unisono::Lww<u32>>("levels")?; // licence plate -> parking level
+    /// levels.insert_many([("ABC 123".to_owned(), 2), ("XYZ 789".to_owned(), 1)])?;
+    /// assert_eq!(levels.select(|_, level| *level > 1), [("ABC 123".to_owned(), 2)]);
+    /// # Ok(()) }).unwrap();
     /// ```
     pub fn select(&self, mut wanted: impl FnMut(&K, &T::Value) -> bool) -> Vec<(K, T::Value)> {
         let mut rows: Vec<_> = self.iter().filter(|(key, value)| wanted(key, value)).collect();
         rows.sort_by_cached_key(|(key, _)| encode_key_inline(key).map(|bytes| bytes.to_vec()).ok());
         rows
+    }
+}
+
+/// # Size and metadata
+impl<K, T: TableValue> Table<K, T> {
+    /// Returns the name of the table.
+    pub fn name(&self) -> &str {
+        &self.shared.name
+    }
+
+    /// Returns whether the table is replicated to all nodes or local to this node.
+    pub fn scope(&self) -> Scope {
+        self.shared.config.scope.unwrap_or_default()
+    }
+
+    /// Returns `true` if this node knows the table to be [durable](super::TableConfig::durable), that is, stored on
+    /// disk.
+    pub fn is_durable(&self) -> bool {
+        self.shared.store.is_durable(&self.shared.name)
+    }
+
+    /// Returns the key and value types recorded in this node's data directory, if they differ from the table's current
+    /// types.
+    ///
+    /// If the result is `Some`, the stored rows may fail to deserialize, or deserialize to wrong values; see [changing
+    /// types](crate::storage#changing-types).
+    pub fn former_types(&self) -> Option<String> {
+        Some(self.shared.store.type_change(&self.shared.name)?.stored)
+    }
+
+    /// Returns the number of keys that have a value, including values that fail to deserialize as this table's type.
+    pub fn len(&self) -> usize {
+        match (&self.shared.groups, &self.shared.elements) {
+            (Some(groups), _) => groups.len(),
+            (_, Some(elements)) => elements.key_count(),
+            _ => self.stored_table().len(),
+        }
+    }
+
+    /// Returns `true` if no key has a value.
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// Returns the total size of the encoded keys and values in bytes, which the [quota](super::TableConfig::quota)
+    /// limits.
+    pub fn bytes(&self) -> u64 {
+        self.stored_table().bytes()
+    }
+
+    /// Returns a checksum of all rows, in constant time. Two nodes with equal digests hold the same rows.
+    pub fn digest(&self) -> u64 {
+        self.stored_table().digest()
+    }
+
+    /// Returns how many times this node's reads and watches of the table have skipped a row that failed to deserialize.
+    ///
+    /// A nonzero count means that some node writes a different schema under this table's name. Give the new schema its
+    /// own table.
+    #[doc(alias = "undecodable_rows")]
+    pub fn skipped(&self) -> u64 {
+        self.skipped.undecodable_row_count()
+    }
+
+    /// Returns how many times a row was omitted from an ordered view, an index or a watch because application code
+    /// panicked, such as a key's `Ord` implementation.
+    ///
+    /// The first panic is logged.
+    #[doc(alias = "panicked_rows")]
+    pub fn left_out(&self) -> u64 {
+        self.skipped.panic_count()
+    }
+
+    pub(super) fn stored_table(&self) -> &StoredTable {
+        &self.shared.stored
+    }
+}
+
+/// Iterates over a snapshot of the keys and values, in arbitrary order, like [`Table::iter`].
+///
+/// # Examples
+///
+/// ```
+/// # unisono::internal::example::with_node(async |cluster| {
+/// let bills = cluster.table::<u32, unisono::Lww<u32>>("bills")?;
+/// bills.insert_many([(1, 150), (2, 300)])?;
+///
+/// let mut total = 0;
+/// for (_number, cents) in &bills {
+///     total += cents;
+/// }
+/// assert_eq!(total, 450);
+/// # Ok(()) }).unwrap();
+/// ```
+impl<K: Serialize + DeserializeOwned, T: TableValue> IntoIterator for &Table<K, T> {
+    type Item = (K, T::Value);
+    type IntoIter = Rows<K, T::Value>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        self.iter()
     }
 }

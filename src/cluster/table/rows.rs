@@ -7,10 +7,10 @@ use crate::values::RowError;
 
 type BoxedRows<K, V> = Box<dyn DoubleEndedIterator<Item = Result<(K, V), RowError>> + Send>;
 
-/// The keys and values of a table at one instant, as an iterator; see [`Table::iter`](super::Table::iter).
+/// An iterator over a point-in-time snapshot of a table's keys and values; see [`Table::iter`](super::Table::iter).
 ///
-/// It can be read from both ends, and decodes each row on demand. Writers do not wait for it. While it exists, they
-/// copy each part of the table that they change, once.
+/// The iterator is double-ended, and deserializes each row on demand. It does not block writers. While it exists, the
+/// first write to each part of the table copies that part.
 pub struct Rows<K, V> {
     rows: BoxedRows<K, V>,
     skipped: SkippedRowCounters,

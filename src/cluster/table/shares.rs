@@ -14,20 +14,71 @@ use crate::values::{
     merge_replica_shares, replica_share_row_key, replica_share_row_value,
 };
 
-impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
-    /// Removes all rows in one step, and returns how many keys had a value.
-    ///
-    /// Rows that other nodes write at the same time stay. Other nodes may receive the removals in several parts, and
-    /// see some keys, or some elements of a [`Set`](crate::Set) or a [`Bag`](crate::table::Bag),
-    /// go before the others.
-    ///
-    /// To delete a table, clear it and drop the last handle. When this node next opens a new table, only the tombstones
-    /// of its rows remain, until every member has seen the removals. The memory is free for this process; its allocator
-    /// decides when to return it to the system. The allocator of glibc may keep free memory between other allocations
-    /// until `malloc_trim` is called.
+/// # Multi-value registers
+impl<K, V> Table<K, MultiValue<V>>
+where
+    K: Serialize + DeserializeOwned,
+    V: Serialize + DeserializeOwned + 'static,
+{
+    /// Writes a value for a key, replacing all values that this node has seen. Values that other nodes write
+    /// concurrently are retained alongside the new value.
     ///
     /// # Errors
-    /// [`WriteError`]; rows that were removed before it stay removed.
+    ///
+    /// Returns a [`WriteError`] if the write is rejected, for example because the node is not ready or has stopped. The
+    /// table is then unchanged.
+    pub fn insert<Q>(&self, key: &Q, value: &V) -> Result<(), WriteError>
+    where
+        K: BorrowKey<Q>,
+        Q: Serialize + ?Sized,
+    {
+        let value = encode_compact_checked(value)?;
+        self.update_replica_shares(key, |key, writer, all| {
+            self.replace_replica_shares(writer, key, all, |_| true, &value)
+        })
+    }
+
+    /// Removes all values of a key that this node has seen, and returns them.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`WriteError`] if the write is rejected, for example because the node is not ready or has stopped. The
+    /// table is then unchanged.
+    pub fn remove<Q>(&self, key: &Q) -> Result<Option<Vec<V>>, WriteError>
+    where
+        K: BorrowKey<Q>,
+        Q: Serialize + ?Sized,
+    {
+        self.remove_replica_shares(key)
+    }
+}
+
+/// # Clearing a table
+impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
+    /// Removes all rows in one batch, and returns the number of keys that had a value.
+    ///
+    /// Rows that other nodes write concurrently survive. Other nodes may receive the removals in several parts, and see
+    /// some keys, or some elements of a [`Set`](crate::Set) or a [`Bag`](crate::table::Bag), disappear before others.
+    ///
+    /// To delete a table, clear it and drop its last handle. Once this node opens another new table, only the rows'
+    /// tombstones remain, until every member has seen the removals. The allocator decides when to return the freed
+    /// memory to the operating system; glibc may retain it until `malloc_trim` is called.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`WriteError`] if a removal is rejected, for example because the node is not ready or has stopped.
+    /// Rows removed before the error stay removed.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// let bills = cluster.table::<u32, unisono::Lww<u32>>("bills")?;
+    /// bills.insert_many([(1, 150), (2, 300)])?;
+    /// assert_eq!(bills.clear()?, 2);
+    /// assert!(bills.is_empty());
+    /// # Ok(()) }).unwrap();
+    /// ```
     pub fn clear(&self) -> Result<usize, WriteError> {
         self.transact(|writer| {
             let held = self.len();
@@ -152,38 +203,5 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     ) -> Result<(), WriteError> {
         let lineage = shares.lineage_for_new_share(key, (self.stored_table(), &mut *writer), replaces);
         self.put_replica_share(writer, key, &[], &lineage.encode_with_payload(payload)?)
-    }
-}
-
-impl<K, V> Table<K, MultiValue<V>>
-where
-    K: Serialize + DeserializeOwned,
-    V: Serialize + DeserializeOwned + 'static,
-{
-    /// Replaces all values of a key that this node has seen by one value.
-    ///
-    /// # Errors
-    /// [`WriteError`]; nothing was changed.
-    pub fn insert<Q>(&self, key: &Q, value: &V) -> Result<(), WriteError>
-    where
-        K: BorrowKey<Q>,
-        Q: Serialize + ?Sized,
-    {
-        let value = encode_compact_checked(value)?;
-        self.update_replica_shares(key, |key, writer, all| {
-            self.replace_replica_shares(writer, key, all, |_| true, &value)
-        })
-    }
-
-    /// Removes all values of a key that this node has seen, and returns them.
-    ///
-    /// # Errors
-    /// [`WriteError`]; nothing was changed.
-    pub fn remove<Q>(&self, key: &Q) -> Result<Option<Vec<V>>, WriteError>
-    where
-        K: BorrowKey<Q>,
-        Q: Serialize + ?Sized,
-    {
-        self.remove_replica_shares(key)
     }
 }

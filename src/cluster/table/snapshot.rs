@@ -14,7 +14,7 @@ use crate::values::{
     BorrowKey, ElementSnapshot, ReplicaShareSnapshot, TableValue, decode_key, encode_key, merge_replica_shares,
 };
 
-/// A table as it was when [`Table::snapshot`](super::Table::snapshot) was called. Later writes do not change it.
+/// An immutable, point-in-time view of a table, returned by [`Table::snapshot`](super::Table::snapshot).
 pub struct TableSnapshot<K, T> {
     state: SnapshotRows,
     skipped: SkippedRowCounters,
@@ -46,7 +46,7 @@ impl<K, T> TableSnapshot<K, T> {
         Self { state, skipped, types: PhantomData }
     }
 
-    /// How many keys had a value, including values of another type.
+    /// Returns the number of keys in the snapshot, including those whose values fail to deserialize.
     pub fn len(&self) -> usize {
         match &self.state {
             SnapshotRows::Rows(snapshot) => snapshot.len(),
@@ -55,14 +55,14 @@ impl<K, T> TableSnapshot<K, T> {
         }
     }
 
-    /// Whether no key had a value.
+    /// Returns `true` if the snapshot contains no keys.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 }
 
 impl<K: Serialize + DeserializeOwned, T: TableValue> TableSnapshot<K, T> {
-    /// The value that a key had; see [`Table::get`](super::Table::get).
+    /// Returns the value that a key had when the snapshot was taken; see [`Table::get`](super::Table::get).
     pub fn get<Q>(&self, key: &Q) -> Option<T::Value>
     where
         K: BorrowKey<Q>,
@@ -76,7 +76,8 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> TableSnapshot<K, T> {
         })?
     }
 
-    /// All keys and values, in no particular order; see [`Table::iter`](super::Table::iter).
+    /// Returns an iterator over the snapshot's keys and values, in arbitrary order; see
+    /// [`Table::iter`](super::Table::iter).
     pub fn iter(&self) -> Rows<K, T::Value> {
         Self { state: self.state.shallow_clone(), skipped: self.skipped.clone(), types: PhantomData }.into_rows()
     }
@@ -102,6 +103,33 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> TableSnapshot<K, T> {
                 Rows::new(rows, self.skipped)
             }
         }
+    }
+}
+
+/// Iterates over the keys and values, in arbitrary order, like [`TableSnapshot::iter`].
+///
+/// # Examples
+///
+/// ```
+/// # unisono::internal::example::with_node(async |cluster| {
+/// let bills = cluster.table::<u32, unisono::Lww<u32>>("bills")?;
+/// bills.insert_many([(1, 150), (2, 300)])?;
+/// let snapshot = bills.snapshot();
+/// bills.clear()?;
+///
+/// let mut total = 0;
+/// for (_number, cents) in &snapshot {
+///     total += cents;
+/// }
+/// assert_eq!(total, 450);
+/// # Ok(()) }).unwrap();
+/// ```
+impl<K: Serialize + DeserializeOwned, T: TableValue> IntoIterator for &TableSnapshot<K, T> {
+    type Item = (K, T::Value);
+    type IntoIter = Rows<K, T::Value>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        self.iter()
     }
 }
 

@@ -16,36 +16,36 @@ use crate::crdt::Value;
 use crate::store::{self, ChangeSink, RowKey};
 use crate::values::{Compact, Encoding, Lww, RowError, SortedView, SortedViewRow, decode_key};
 
+/// # Ordered views and indexes
 impl<K, V, E> Table<K, Lww<V, E>>
 where
     K: Serialize + DeserializeOwned,
     V: Serialize + DeserializeOwned + 'static,
     E: Encoding,
 {
-    /// The table with its rows in the order of their keys, for ranges and for the first and last row.
+    /// Creates a view of the table sorted by key, for range queries and for the first and last row.
     ///
-    /// Every write updates the order from now on. Setting it up sorts all n rows, which costs n log n, so do it
-    /// once, at the start. Other threads can write meanwhile. The order takes about 30 bytes per row, in addition to
-    /// the key.
+    /// Every later write updates the view. Creating the view sorts all n rows in O(n log n) time, so create it once, at
+    /// startup. Other threads can write meanwhile. The view needs about 30 bytes per row, plus the key.
     ///
-    /// A key whose `Ord` panics is in the table, but not in this order. The first such panic is logged.
+    /// A key whose `Ord` implementation panics stays in the table, but is omitted from the view. The first such panic
+    /// is logged.
     ///
     /// # Panics
-    /// If called in an `update` closure or an index function.
+    ///
+    /// Panics if called from an `update` closure or an index function.
+    ///
+    /// # Examples
     ///
     /// ```
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let cluster = unisono::Cluster::builder().name("doc-ordered").port(0).start().await?;
-    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// # unisono::internal::example::with_node(async |cluster| {
     /// use unisono::Lww;
     ///
     /// let queue = cluster.table::<i32, Lww<String>>("queue")?.ordered();
     /// queue.table().insert_many([(30, "c".to_owned()), (-1, "a".to_owned()), (7, "b".to_owned())])?;
     /// assert_eq!(queue.first(), Some((-1, "a".to_owned())));
     /// assert_eq!(queue.range(0..30).count(), 1);
-    /// # Ok(())
-    /// # }
+    /// # Ok(()) }).unwrap();
     /// ```
     pub fn ordered(&self) -> Ordered<K, V, E>
     where
@@ -56,35 +56,33 @@ where
         Ordered { table: self.clone(), view }
     }
 
-    /// An index of the rows by the result of `of`: for example, to read all cars of one colour, or all
-    /// bills between two dates.
+    /// Creates a secondary index of the rows, by the index key that the function `of` computes for each row.
     ///
-    /// Setting it up sorts all n rows, which costs n log n.
+    /// Use an index to find, for example, all cars of one colour, or all bills between two dates. Creating it sorts all
+    /// n rows in O(n log n) time.
     ///
-    /// Every write updates the index, as with [`Table::ordered`]. `of` runs while the store is locked: it must be quick
-    /// and must not use any table. If it panics, the row is left out and counted; see [`Index::left_out`].
+    /// Every later write updates the index, as with [`Table::ordered`]. `of` runs while the node's tables are locked
+    /// for writing: it must return quickly, and must not use any table. If `of` panics, the row is omitted from the
+    /// index and counted; see [`Index::left_out`].
     ///
-    /// `of` must be a pure function of the key and the value. The index calls `of` again to find the entry of a row
-    /// that is changed or removed, so if the result differs, the index keeps the removed row or the old value.
+    /// `of` must be a pure function of the key and the value. The index calls `of` again to find the entry of a changed
+    /// or removed row. If the result differs, the index retains the removed row or the old value.
     ///
     /// # Panics
-    /// If called in an `update` closure or an index function.
+    ///
+    /// Panics if called from an `update` closure or an index function.
+    ///
+    /// # Examples
     ///
     /// ```
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let cluster = unisono::Cluster::builder().name("doc-index").port(0).start().await?;
-    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
-    /// use unisono::Lww;
-    ///
-    /// let cars = cluster.table::<String, Lww<(u32, String)>>("cars")?; // where, and which colour
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// let cars = cluster.table::<String, unisono::Lww<(u32, String)>>("cars")?; // plate -> (space, colour)
     /// let by_colour = cars.index(|_, (_, colour)| colour.clone());
-    /// cars.insert("B-AB 123", &(417, "red".into()))?;
-    /// cars.insert("B-CD 456", &(23, "blue".into()))?;
-    /// assert_eq!(by_colour.get(&"red".into()).next().unwrap().0, "B-AB 123");
+    /// cars.insert("ABC 123", &(417, "red".into()))?;
+    /// cars.insert("XYZ 789", &(23, "blue".into()))?;
+    /// assert_eq!(by_colour.get(&"red".into()).next().unwrap().0, "ABC 123");
     /// assert_eq!(by_colour.keys(), ["blue", "red"]);
-    /// # Ok(())
-    /// # }
+    /// # Ok(()) }).unwrap();
     /// ```
     pub fn index<I>(&self, of: impl Fn(&K, &V) -> I + Send + Sync + 'static) -> Index<K, V, I>
     where
@@ -128,7 +126,7 @@ impl<I: Ord + Clone + Send + Sync> ChangeSink for WeakSortedViewSink<I> {
     }
 }
 
-/// A table whose rows can be read in the order of their keys; see [`Table::ordered`].
+/// A live view of a table, sorted by key. Created by [`Table::ordered`].
 pub struct Ordered<K, V, E = Compact> {
     table: Table<K, Lww<V, E>>,
     view: Arc<SortedView<K>>,
@@ -140,18 +138,17 @@ where
     V: Serialize + DeserializeOwned + 'static,
     E: Encoding,
 {
-    /// The rows whose keys lie in a range, in order, at one instant.
+    /// Returns an iterator over a point-in-time snapshot of the rows in a key range, in ascending key order.
     ///
-    /// The first row is available at once, however many rows there are. Use [`rev`](Iterator::rev) to
-    /// start with the last row.
+    /// The first row is available immediately, regardless of the number of rows. Use [`rev`](Iterator::rev) for
+    /// descending order.
     ///
-    /// To read page by page while writes continue:
+    /// # Examples
+    ///
+    /// Paginate through a table while writes continue:
     ///
     /// ```
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let cluster = unisono::Cluster::builder().name("doc-range").port(0).start().await?;
-    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// # unisono::internal::example::with_node(async |cluster| {
     /// use std::ops::Bound;
     /// use unisono::Lww;
     ///
@@ -165,33 +162,62 @@ where
     ///     pages.push(page.len());
     /// }
     /// assert_eq!(pages, [100, 100, 50]);
-    /// # Ok(())
-    /// # }
+    /// # Ok(()) }).unwrap();
     /// ```
     pub fn range(&self, range: impl RangeBounds<K>) -> Rows<K, V> {
         Rows::new(self.view.range(range, row_decoder(E::value)), self.table.skipped.clone())
     }
 
-    /// All rows in the order of their keys, at one instant.
+    /// Returns an iterator over a point-in-time snapshot of all rows, in ascending key order.
     pub fn iter(&self) -> Rows<K, V> {
         self.range(..)
     }
 
-    /// The row with the lowest key.
+    /// Returns the row with the lowest key, or `None` if the view is empty.
     pub fn first(&self) -> Option<(K, V)> {
         self.iter().next()
     }
 
-    /// The row with the highest key.
+    /// Returns the row with the highest key, or `None` if the view is empty.
     pub fn last(&self) -> Option<(K, V)> {
         self.iter().next_back()
     }
 }
 
 impl<K, V, E> Ordered<K, V, E> {
-    /// The table, for writes and for all other reads.
+    /// Returns the underlying table, for writes and for all other reads.
     pub fn table(&self) -> &Table<K, Lww<V, E>> {
         &self.table
+    }
+}
+
+/// Iterates over a snapshot of the rows, in ascending key order, like [`Ordered::iter`].
+///
+/// # Examples
+///
+/// ```
+/// # unisono::internal::example::with_node(async |cluster| {
+/// let bills = cluster.table::<u32, unisono::Lww<u32>>("bills")?.ordered();
+/// bills.table().insert_many([(30, 150), (10, 300), (20, 450)])?;
+///
+/// let mut numbers = Vec::new();
+/// for (number, _cents) in &bills {
+///     numbers.push(number);
+/// }
+/// assert_eq!(numbers, [10, 20, 30]);
+/// # Ok(()) }).unwrap();
+/// ```
+impl<K, V, E> IntoIterator for &Ordered<K, V, E>
+where
+    K: Serialize + DeserializeOwned + Ord + Clone + Send + Sync + 'static,
+    V: Serialize + DeserializeOwned + 'static,
+    E: Encoding,
+{
+    type Item = (K, V);
+    type IntoIter = Rows<K, V>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        self.iter()
     }
 }
 
@@ -207,9 +233,9 @@ impl<K, V, E: Encoding> fmt::Debug for Ordered<K, V, E> {
     }
 }
 
-/// An index of the rows of a table by a function of the row; see [`Table::index`].
+/// A secondary index of a table, sorted by an index key of type `I`. Created by [`Table::index`].
 ///
-/// It stays up to date until it and all its clones are dropped.
+/// The index is kept up to date until it and all its clones are dropped.
 pub struct Index<K, V, I> {
     view: Arc<SortedView<I>>,
     skipped: SkippedRowCounters,
@@ -223,12 +249,25 @@ where
     V: DeserializeOwned + 'static,
     I: Ord + Clone + Send + Sync + 'static,
 {
-    /// The rows for which the function returns `of`, ordered by their encoded keys, at one instant.
+    /// Returns an iterator over a point-in-time snapshot of the rows whose index key equals `of`, sorted by encoded
+    /// table key.
     pub fn get(&self, of: &I) -> Rows<K, V> {
         self.range((Bound::Included(of), Bound::Included(of)))
     }
 
-    /// The rows for which the function returns a result in `range`, ordered by that result, at one instant.
+    /// Returns an iterator over a point-in-time snapshot of the rows whose index key is in `range`, sorted by index
+    /// key.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// let bills = cluster.table::<u32, unisono::Lww<u32>>("bills")?;
+    /// let by_amount = bills.index(|_, cents| *cents);
+    /// bills.insert_many([(1, 450), (2, 150), (3, 300)])?;
+    /// assert_eq!(by_amount.range(&200..&500).collect::<Vec<_>>(), [(3, 300), (1, 450)]);
+    /// # Ok(()) }).unwrap();
+    /// ```
     pub fn range<'a>(&self, range: impl RangeBounds<&'a I>) -> Rows<K, V>
     where
         I: 'a,
@@ -238,25 +277,25 @@ where
         Rows::new(self.view.range(range, row_decoder(self.decode)), self.skipped.clone())
     }
 
-    /// The results of the function, each once, in order.
+    /// Returns the distinct index keys, in ascending order.
     ///
-    /// One search skips all rows with the same result, so k results among n rows cost k log n.
+    /// Takes O(k log n) time for k distinct index keys among n rows.
     pub fn keys(&self) -> Vec<I> {
         self.view.distinct_sort_keys()
     }
 
-    /// How many rows there are in the index.
+    /// Returns the number of rows in the index.
     pub fn len(&self) -> usize {
         self.view.len()
     }
 
-    /// Whether the index has no rows.
+    /// Returns `true` if the index contains no rows.
     pub fn is_empty(&self) -> bool {
         self.view.is_empty()
     }
 
-    /// How often a row was left out because the function, or the `Ord` of its result, panicked. Such rows are in the
-    /// table, but not in the index.
+    /// Returns how many times a row was omitted from the index because the index function, or the index key's `Ord`
+    /// implementation, panicked. Such rows remain in the table.
     #[doc(alias = "panicked_rows")]
     pub fn left_out(&self) -> u64 {
         self.view.panicked_row_count()

@@ -18,60 +18,60 @@ use crate::engine::Blocker;
 use crate::store::{self, ChangeSink, RowsSnapshot};
 use crate::values::{BorrowKey, TableValue, decode_key, encode_key};
 
+/// # Watching and waiting
 impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
-    /// All changes from now on, by this node and by the others.
+    /// Returns a stream of all changes that any node makes to the table from now on.
     ///
-    /// A watcher never blocks a writer. If it falls more than 16,384 changes behind, or more than its
-    /// [capacity](Watch::with_capacity), it misses the oldest changes and receives their number as
-    /// [`Lagged`](super::Lagged).
+    /// A watcher never blocks a writer. If the watcher falls behind by more than its [capacity](Watch::with_capacity),
+    /// 16,384 changes by default, it misses the oldest changes and receives [`Lagged`](super::Lagged) with the number
+    /// missed.
     ///
-    /// Each batch reports a changed key once. A batch is one call that writes, however many rows it writes, or the rows
-    /// that arrived together from another node. A write that leaves the value unchanged is reported as well.
+    /// Each changed key is reported once per batch. A batch is one call of a write method, however many rows it writes,
+    /// or the rows that arrived together from another node. A write is reported even if it leaves the value unchanged.
     ///
     /// # Panics
-    /// If called in an `update` closure or an index function.
+    ///
+    /// Panics if called from an `update` closure or an index function.
+    ///
+    /// # Examples
     ///
     /// ```
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let cluster = unisono::Cluster::builder().name("doc-watch").port(0).start().await?;
-    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// # unisono::internal::example::with_node(async |cluster| {
     /// # use unisono::Lww;
     /// let cars = cluster.table::<String, Lww<u32>>("cars")?;
     /// let mut changes = cars.watch();
     /// cars.insert("B-AB 123", &417)?;
     ///
-    /// let change = changes.next().await.expect("the node lives")?;
+    /// let change = changes.next().await.expect("the node is running")?;
     /// assert_eq!((change.old, change.new), (None, Some(417)));
-    /// # Ok(())
-    /// # }
+    /// # Ok(()) }).unwrap();
     /// ```
     pub fn watch(&self) -> Watch<K, T::Value> {
         self.watch_filtered(None, decode_table_change::<K, T>).1
     }
 
-    /// All changes from now on, without their values.
+    /// Returns a stream of all changes to the table from now on, with keys but without values.
     ///
-    /// Each change says whether the key had a value, and whether it has one now. No value is decoded. Use this for
-    /// tables with large values, or with values of a type that this program does not know.
+    /// Each change reports only whether the key had a value before, and whether it has one now. No value is
+    /// deserialized, so use this method for tables with large values, or with a value type that this program does not
+    /// know.
     ///
     /// # Panics
-    /// If called in an `update` closure or an index function.
+    ///
+    /// Panics if called from an `update` closure or an index function.
+    ///
+    /// # Examples
     ///
     /// ```
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let cluster = unisono::Cluster::builder().name("doc-watch-keys").port(0).start().await?;
-    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// # unisono::internal::example::with_node(async |cluster| {
     /// # use unisono::Lww;
     /// let pictures = cluster.table::<String, Lww<Vec<u8>>>("pictures")?;
     /// let mut changes = pictures.watch_keys();
     /// pictures.insert("B-AB 123", &vec![7; 60_000])?;
     ///
-    /// let change = changes.next().await.expect("the node lives")?;
+    /// let change = changes.next().await.expect("the node is running")?;
     /// assert_eq!((change.key.as_str(), change.old, change.new), ("B-AB 123", None, Some(())));
-    /// # Ok(())
-    /// # }
+    /// # Ok(()) }).unwrap();
     /// ```
     pub fn watch_keys(&self) -> Watch<K, ()> {
         let (watch, mut sink) = Watch::new(
@@ -84,34 +84,50 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
         self.attach_watch(watch, sink).1
     }
 
-    /// The present rows, and all changes from now on. Each write is in exactly one of the two.
+    /// Returns the current rows, and a stream of all later changes.
+    ///
+    /// Each write appears either in the returned rows or in the stream, never in both.
     ///
     /// # Panics
-    /// If called in an `update` closure or an index function.
+    ///
+    /// Panics if called from an `update` closure or an index function.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// let bills = cluster.table::<u32, unisono::Lww<u32>>("bills")?;
+    /// bills.insert(&1, &150)?;
+    /// let (rows, mut changes) = bills.watch_with_rows();
+    /// bills.insert(&2, &300)?;
+    ///
+    /// assert_eq!(rows.collect::<Vec<_>>(), [(1, 150)]);
+    /// assert_eq!(changes.next().await.expect("the node is running")?.key, 2);
+    /// # Ok(()) }).unwrap();
+    /// ```
     pub fn watch_with_rows(&self) -> (Rows<K, T::Value>, Watch<K, T::Value>) {
         let (snapshot, watch) = self.watch_filtered(None, decode_table_change::<K, T>);
         (snapshot.into_rows(), watch)
     }
 
-    /// The present value of a key, and its changes from now on.
+    /// Returns the current value of a key, and a stream of that key's later changes.
     ///
     /// # Panics
-    /// If called in an `update` closure or an index function.
+    ///
+    /// Panics if called from an `update` closure or an index function.
+    ///
+    /// # Examples
     ///
     /// ```
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let cluster = unisono::Cluster::builder().name("doc-watch-key").port(0).start().await?;
-    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// # unisono::internal::example::with_node(async |cluster| {
     /// use unisono::Counter;
     ///
     /// let passages = cluster.table::<String, Counter>("passages")?;
     /// let (now, mut changes) = passages.watch_key("gate-1");
     /// passages.add("gate-2", 1)?;
     /// passages.add("gate-1", 2)?;
-    /// assert_eq!((now, changes.next().await.expect("the node lives")?.new), (None, Some(2)));
-    /// # Ok(())
-    /// # }
+    /// assert_eq!((now, changes.next().await.expect("the node is running")?.new), (None, Some(2)));
+    /// # Ok(()) }).unwrap();
     /// ```
     pub fn watch_key<Q>(&self, key: &Q) -> (Option<T::Value>, Watch<K, T::Value>)
     where
@@ -161,13 +177,26 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
         (result, watch.with_unsubscribe(unhook))
     }
 
-    /// The present rows of a range of keys, in no particular order, and their changes from now on.
+    /// Returns the current rows in a key range, in arbitrary order, and a stream of later changes in that range.
     ///
-    /// Each write to the table decodes its key once for each such watch. For thousands of watches, prefer
+    /// Each write to the table deserializes its key once per range watch. For thousands of watches, prefer
     /// [`watch_key`](Self::watch_key).
     ///
     /// # Panics
-    /// If called in an `update` closure or an index function.
+    ///
+    /// Panics if called from an `update` closure or an index function.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// let bills = cluster.table::<u32, unisono::Lww<u32>>("bills")?;
+    /// let (_rows, mut changes) = bills.watch_range(100..200);
+    /// bills.insert(&7, &150)?; // outside the range
+    /// bills.insert(&107, &300)?;
+    /// assert_eq!(changes.next().await.expect("the node is running")?.key, 107);
+    /// # Ok(()) }).unwrap();
+    /// ```
     pub fn watch_range(
         &self,
         range: impl RangeBounds<K> + Clone + Send + Sync + 'static,
@@ -216,12 +245,29 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
 
     /// Waits until a key has a value, and returns the value.
     ///
-    /// Checks at once and after every change of this key. Writes to other keys do not wake the wait.
+    /// The key is checked immediately, and after each of its changes. Writes to other keys do not wake the task.
     ///
     /// # Errors
-    /// [`WaitError`]: the key had no value within `timeout`, or the node has ended.
     ///
-    /// Cancel safe: a cancelled wait changes nothing.
+    /// Returns [`WaitError::Timeout`] if the key has no value within `timeout`, or [`WaitError::Stopped`] if the node
+    /// stops.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe: it only reads the table.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// use std::time::Duration;
+    ///
+    /// let cars = cluster.table::<String, unisono::Lww<u32>>("cars")?;
+    /// let writer = cars.clone();
+    /// tokio::spawn(async move { writer.insert("ABC 123", &417) });
+    /// assert_eq!(cars.wait_exists("ABC 123", Duration::from_secs(10)).await?, 417);
+    /// # Ok(()) }).unwrap();
+    /// ```
     pub async fn wait_exists<Q>(&self, key: &Q, timeout: Duration) -> Result<T::Value, WaitError>
     where
         K: BorrowKey<Q>,
@@ -253,20 +299,23 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
         with_timeout(timeout, wait).await
     }
 
-    /// Waits until `condition` is true for a snapshot of the table, and returns that snapshot.
+    /// Waits until `condition` returns `true` for a snapshot of the table, and returns that snapshot.
     ///
-    /// Checks at once and after every change, or after several changes if they come faster.
+    /// The condition is checked immediately, and after each change. Changes in quick succession may share one check.
     ///
     /// # Errors
-    /// [`WaitError`]: the condition was not true within `timeout`, or the node has ended.
     ///
-    /// Cancel safe: a cancelled wait changes nothing.
+    /// Returns [`WaitError::Timeout`] if the condition is not met within `timeout`, or [`WaitError::Stopped`] if the
+    /// node stops.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe: it only reads the table.
+    ///
+    /// # Examples
     ///
     /// ```
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let cluster = unisono::Cluster::builder().name("doc-table-until").port(0).start().await?;
-    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// # unisono::internal::example::with_node(async |cluster| {
     /// use std::time::Duration;
     /// use unisono::Lww;
     ///
@@ -275,8 +324,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     /// tokio::spawn(async move { (0..10).try_for_each(|number| other.insert(&number, &417)) });
     /// let rows = cars.wait_until(|rows| rows.len() == 10, Duration::from_secs(10)).await?;
     /// assert_eq!(rows.get(&9), Some(417));
-    /// # Ok(())
-    /// # }
+    /// # Ok(()) }).unwrap();
     /// ```
     pub async fn wait_until(
         &self,

@@ -26,20 +26,20 @@ use crate::values::{ReplicaShareRows, RowError, TableValue, WatchedElements, dec
 /// Default maximum number of unread changes. Beyond it, the watcher misses the oldest.
 const DEFAULT_WATCH_CAPACITY: usize = 16_384;
 
-/// A change of the value of one key.
+/// A change to the value of one key, as reported by a [`Watch`].
 ///
-/// In a watch of the elements of a [`Set`](crate::Set) or a [`Bag`](crate::table::Bag), it is the change of one element:
+/// When watching the elements of a [`Set`](crate::Set) or a [`Bag`](crate::table::Bag), a change describes one element:
 /// `new` holds an added element, or `old` holds a removed one.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Change<K, V> {
-    /// The key.
+    /// The key whose value changed.
     pub key: K,
-    /// The value before; `None` if there was none, or if it was not of this table's type.
+    /// The previous value; `None` if the key had no value, or if that value fails to deserialize.
     pub old: Option<V>,
-    /// The value now; `None` if it was removed or has expired.
+    /// The new value; `None` if the value was removed or has expired.
     pub new: Option<V>,
-    /// The author of the change: this node, another node, or none if the row expired.
+    /// The cause of the change: a write on this node, a write on another node, or the row's expiry.
     pub origin: Origin,
 }
 
@@ -87,17 +87,18 @@ impl WatchedValue for WatchedElements {
 /// Whether a watcher wants the changes of a key, given the encoded key.
 pub(super) type KeyFilter = Box<dyn Fn(&[u8]) -> bool + Send + Sync>;
 
-/// A stream of the changes of a table, a range or a key; see [`Table::watch`](super::Table::watch).
+/// A stream of the changes to a table, a key range or a single key; see [`Table::watch`](super::Table::watch).
 ///
-/// The changes come in the order in which this node applied them.
+/// Changes arrive in the order in which this node applied them. `Watch` implements [`futures_core::Stream`].
 ///
-/// An idle watch takes less than a kilobyte. Unread changes stay in memory together with their rows: up to 16,384
+/// An idle watch uses less than a kilobyte. Unread changes stay in memory together with their rows: up to 16,384
 /// changes, or the number set with [`Self::with_capacity`]. The unread changes of a [`Set`](crate::Set) or a
-/// [`Bag`](crate::table::Bag) share their elements, so they take memory in proportion to the elements plus the changes.
-/// Reading such a change decodes all elements of its key twice; `watch_elements` decodes only the one that changed.
+/// [`Bag`](crate::table::Bag) share their elements, so their memory use is proportional to the number of elements plus
+/// the number of changes. Reading such a change deserializes all elements of its key twice; `watch_elements`
+/// deserializes only the changed element.
 ///
-/// A watch never yields to tokio while it has changes, so `now_or_never` drains it. A task that may fall behind should
-/// spend its cooperative budget, or it starves the other tasks of its thread:
+/// A watch never yields to the tokio scheduler while changes are queued, so `now_or_never` can drain it. A task that
+/// may fall behind should consume its cooperative budget, or it starves the other tasks on its thread:
 ///
 /// ```
 /// # async fn follow(mut watch: unisono::table::Watch<u32, u32>) {
@@ -107,8 +108,6 @@ pub(super) type KeyFilter = Box<dyn Fn(&[u8]) -> bool + Send + Sync>;
 /// }
 /// # }
 /// ```
-///
-/// Implements [`futures_core::Stream`].
 pub struct Watch<K, V> {
     changes: LossyReceiver<UndecodedTableChange>,
     decode: ChangeDecoder<K, V>,
@@ -151,7 +150,8 @@ impl<K: DeserializeOwned, V> Watch<K, V> {
         self
     }
 
-    /// Sets the maximum number of unread changes, at least 1. Beyond it the oldest are dropped.
+    /// Sets the maximum number of unread changes, at least 1. When the limit is exceeded, the oldest changes are
+    /// dropped. Default: 16,384.
     #[must_use]
     pub fn with_capacity(self, changes: usize) -> Self {
         self.changes.set_capacity(changes);
@@ -163,15 +163,19 @@ impl<K: DeserializeOwned, V> Watch<K, V> {
         poll_fn(|context| self.changes.poll_next(context)).await.is_some()
     }
 
-    /// The next change; `None` after the node has ended and all earlier changes were read.
+    /// Waits for the next change. Returns `None` once the node has stopped and all earlier changes have been read.
     ///
-    /// Skips and counts rows that are not of this table's type.
+    /// Rows that fail to deserialize are skipped and counted.
     ///
-    /// Returns [`Lagged`] if the reader fell further behind than its [capacity](Self::with_capacity). After that,
-    /// [`Table::watch_with_rows`](super::Table::watch_with_rows) returns the present rows and a stream that continues
-    /// from there without a gap.
+    /// # Errors
     ///
-    /// Cancel safe: no change is lost when the future is dropped.
+    /// Yields [`Lagged`] if the reader fell behind by more than the watch's [capacity](Self::with_capacity). To
+    /// resynchronize, call [`Table::watch_with_rows`](super::Table::watch_with_rows), which returns the current rows
+    /// and a watch that continues from them without a gap.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe: dropping the future loses no change.
     pub async fn next(&mut self) -> Option<Result<Change<K, V>, Lagged>> {
         poll_fn(|context| Pin::new(&mut *self).poll_next(context)).await
     }

@@ -17,23 +17,24 @@ use crate::store::state::durable::{CREATION_RECORDS, DURABLE_TABLES, application
 use crate::store::{Record, Row, RowsSnapshot, Store, StoreWriteError, StoredTable, TableName};
 use crate::time::{Now, Stamp};
 
-/// What an [import](crate::Cluster::import) did with the rows of a backup.
+/// The numbers of rows that an [import](crate::Cluster::import) of a backup applied or skipped.
 ///
-/// The numbers count stored rows: an element of a set is one row, and so is the share of one process in a counter.
+/// The numbers count stored rows: each element of a set is one row, and so is each process's contribution to a counter.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ImportCounts {
-    /// Rows that were taken.
+    /// The number of rows that were imported.
     pub imported: u64,
-    /// Rows that were skipped, because the node holds the same write or a newer one.
+    /// The number of rows skipped because the node already holds the same write or a newer one.
     pub not_newer: u64,
-    /// Rows that were skipped, because the node still holds the tombstone of their removal.
+    /// The number of rows skipped because they were removed, and the node still holds their tombstones.
     pub removed: u64,
-    /// Rows that were skipped, because their time to live is over.
+    /// The number of rows skipped because their TTL has expired.
     pub expired: u64,
-    /// Keys of counters that were skipped with all their rows, because their present value may contain these rows.
+    /// The number of counters skipped entirely, because their current value may already include the backed-up counts.
     pub skipped_counters: u64,
-    /// States of saved entities that were not newer, and are [kept versions](crate::Cluster::kept_versions) now.
+    /// The number of saved entity states that were not newer than the current state, and were retained as [conflicting
+    /// versions](crate::Cluster::kept_versions).
     #[serde(default)]
     pub kept_states: u64,
 }

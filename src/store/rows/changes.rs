@@ -13,14 +13,14 @@ use crate::crdt::{RowKey, Value};
 use crate::id::ReplicaId;
 use crate::util::sync::IgnorePoison as _;
 
-/// The author of a change.
+/// The cause of a change to a table: a local write, a remote write or an expiry.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Origin {
-    /// This replica.
+    /// This node made the write.
     Local,
-    /// Another replica.
+    /// The node with this replica id made the write.
     Remote(ReplicaId),
-    /// No replica: the row expired.
+    /// The row's TTL expired.
     Expired,
 }
 

@@ -24,11 +24,13 @@ pub(in crate::store) fn parse_departed_author_key(key: &[u8]) -> Option<ReplicaI
     Some(ReplicaId(u64::from_be_bytes(key.try_into().ok()?)))
 }
 
-/// The name of a table, 1 to 128 bytes.
+/// The name of a table in a node's store, 1 to 128 bytes long.
 ///
-/// A table whose name starts with `@` is an *owner table*: its keys begin with a [`ReplicaId`], and only
-/// that replica writes them. All other tables are ordinary replicated tables. Names that start with `_` or
-/// `@` are reserved for the system.
+/// A table whose name starts with `@` is an *owner table*: each key starts with a [`ReplicaId`], and only that replica
+/// writes the key. All other tables are ordinary replicated tables. Names that start with `_` or `@` are reserved for
+/// internal use.
+///
+/// # Examples
 ///
 /// ```
 /// # #[cfg(feature = "testkit")] {
@@ -43,29 +45,33 @@ pub(in crate::store) fn parse_departed_author_key(key: &[u8]) -> Option<ReplicaI
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TableName(Arc<str>);
 
-/// Why a text is not a [`TableName`].
+/// The error returned when a string is not a valid [`TableName`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TableNameError {
-    /// The text is empty.
+    /// The name is empty.
     #[error("the table name is empty; use 1 to {} bytes", TableName::MAX_BYTES)]
     Empty,
-    /// The text is longer than [`TableName::MAX_BYTES`].
+    /// The name is longer than [`TableName::MAX_BYTES`].
     #[error("the table name has {bytes} bytes; shorten it to at most {} bytes", TableName::MAX_BYTES)]
     TooLong {
-        /// Its length.
+        /// The length of the name, in bytes.
         bytes: usize,
     },
 }
 
 impl TableName {
-    /// The longest name, in bytes of UTF-8.
+    /// The maximum length of a table name, in bytes of UTF-8.
     pub const MAX_BYTES: usize = 128;
 
     /// Follows the name of a presence in the names of its owner tables.
     pub(crate) const PRESENCE_SUFFIX: &str = "|live";
 
-    /// Creates a name from a text, after checking its length.
+    /// Creates a table name from a string.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`TableNameError`] if the string is empty, or longer than [`TableName::MAX_BYTES`].
     pub fn new(name: impl AsRef<str>) -> Result<Self, TableNameError> {
         let name = name.as_ref();
         match name.len() {
@@ -80,7 +86,7 @@ impl TableName {
         Self(name.into())
     }
 
-    /// The name as text.
+    /// Returns the name as a string slice.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -91,13 +97,14 @@ impl TableName {
         Arc::ptr_eq(&self.0, &other.0) || self == other
     }
 
-    /// Whether each key belongs to one replica, and only that replica writes it.
+    /// Returns `true` if the name starts with `@`, which marks an owner table: each key belongs to one replica, and
+    /// only that replica writes it.
     #[inline]
     pub fn is_owner(&self) -> bool {
         self.0.as_bytes().first() == Some(&b'@')
     }
 
-    /// Whether applications must not use this name.
+    /// Returns `true` if the name is reserved for internal use, because it starts with `_` or `@`.
     #[inline]
     pub fn is_reserved(&self) -> bool {
         matches!(self.0.as_bytes().first(), Some(b'@' | b'_'))

@@ -3,57 +3,58 @@
 use crate::store::rows::row::{MAX_KEY, MAX_VALUE, TableName};
 use crate::util::text::Escaped;
 
-/// Why a write was refused.
+/// The error returned when a node's store, which holds all its tables, rejects a write.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StoreWriteError {
     /// The node is not ready: it has not finished its initial sync.
     #[error("this node is not ready to write; wait until the node is ready")]
     NotReady,
-    /// The node has left or is about to leave, so no other node would keep the write.
+    /// The node has left the cluster or is about to leave, so the write could not be replicated.
     #[error("this node has left the cluster; start a new node to write")]
     Closed,
-    /// The write came from code that runs within another write to a table.
+    /// The write was made during another table write, for example in an `update` closure.
     #[error(
         "a table was written to during another write, for example in an `update` closure; write after the outer write \
          has finished"
     )]
     Nested,
-    /// The key is empty.
+    /// The encoded key is empty.
     #[error("the key is empty; use 1 to {MAX_KEY} bytes")]
     KeyEmpty,
-    /// The key is longer than [`MAX_KEY`].
+    /// The encoded key is longer than [`TableConfig::MAX_KEY`](crate::TableConfig::MAX_KEY).
     #[error("the key has {bytes} bytes; shorten it to at most {MAX_KEY} bytes")]
     KeyTooLong {
-        /// Its encoded length.
+        /// The length of the encoded key, in bytes.
         bytes: usize,
     },
-    /// The value is longer than [`MAX_VALUE`].
+    /// The encoded value is longer than [`TableConfig::MAX_VALUE`](crate::TableConfig::MAX_VALUE).
     #[error("the value has {bytes} bytes; shorten it to at most {MAX_VALUE} bytes, or split it across several keys")]
     ValueTooLong {
-        /// Its encoded length.
+        /// The length of the encoded value, in bytes.
         bytes: usize,
     },
-    /// The table is full.
+    /// The write would exceed the table's [quota](crate::TableConfig::quota).
     #[error(
         "the table {table} has no room for {needed} more bytes: it holds {bytes} bytes and its quota is {quota}; \
          remove rows, or open it with a larger quota",
         table = Escaped(.table)
     )]
     Quota {
-        /// The table.
+        /// The name of the table.
         table: TableName,
-        /// How many more bytes the row takes.
+        /// The number of additional bytes that the write needs.
         needed: u64,
-        /// How many bytes its keys and values take.
+        /// The current size of the table's encoded keys and values, in bytes.
         bytes: u64,
-        /// The quota, in bytes.
+        /// The table's quota, in bytes.
         quota: u64,
     },
-    /// Only `put_own` and `remove_own` write to owner tables, and they write to no other table.
+    /// An ordinary write targeted an internal owner table (one whose name starts with `@`), or an internal owner write
+    /// (`put_own` or `remove_own`) targeted an ordinary table.
     #[error("the table {table} is reserved; choose a name that does not start with '@'", table = Escaped(.table))]
     Reserved {
-        /// The table.
+        /// The name of the table.
         table: TableName,
     },
 }

@@ -17,10 +17,10 @@ use super::round_trip::{ValueUsage, check_key, encode_checked, encode_for_compar
 use super::row_codec::{RowError, check_value_len, decode_value};
 use super::unknown_fields::{UnknownFieldPolicy, keep_unknown_fields};
 
-/// How a table of [`Lww`](crate::values::Lww) rows encodes its values: [`Compact`] or [`Named`].
+/// The serialization format of the values in an [`Lww`](crate::values::Lww) table: [`Compact`] or [`Named`].
 ///
-/// Only this crate implements it, because all nodes must use the same encodings. Both refuse a value that [could not be
-/// read again](crate::versions#values-that-do-not-round-trip).
+/// This trait is sealed, because all nodes must support the same encodings. Both encodings reject a value that [does
+/// not round-trip through serialization](crate::versions#values-that-do-not-round-trip).
 pub trait Encoding: sealed::SealedEncoding + 'static {
     /// The suffix of the name of the store table.
     #[doc(hidden)]
@@ -41,44 +41,46 @@ pub trait Encoding: sealed::SealedEncoding + 'static {
     fn update<V: Serialize + DeserializeOwned>(old: &[u8], value: &V) -> Result<Vec<u8>, RowError>;
 }
 
-/// The default encoding of values: [postcard](https://postcard.jamesmunns.com).
+/// The default, positional encoding of table values: [postcard](https://postcard.jamesmunns.com).
 ///
-/// It contains neither names nor types, so all nodes need the same type. A program whose type has one more
-/// field cannot read the rows.
+/// The encoding stores neither field names nor types, so all nodes must use the same type. A program whose type has an
+/// additional field cannot read the rows.
 ///
-/// A value that [could not be read again](crate::versions#values-that-do-not-round-trip) is refused with
-/// [`RowError::OneWay`]. So every written value is decoded once. The first hundred writes of a node to a table, and one
-/// in sixteen after that, are also refused if the result differs; all are if it has another variant. `insert` needs no
-/// check for a type that consists only of numbers, `bool`, `char`, `String`, `Vec`, `Box`, `Option`, tuples and arrays.
+/// A value that [does not round-trip through serialization](crate::versions#values-that-do-not-round-trip) is rejected
+/// with [`RowError::OneWay`]. To check this, every written value is deserialized once, and rejected if that fails or
+/// yields a different enum variant. A node's first hundred writes to a table, and one in sixteen after that, are also
+/// rejected if the result differs in any other way. `insert` skips the check for types that consist only of numbers,
+/// `bool`, `char`, `String`, `Vec`, `Box`, `Option`, tuples and arrays.
 #[doc(alias = "postcard")]
 #[derive(Debug)]
 pub enum Compact {}
 
-/// Values as [MessagePack](https://msgpack.org) with field names, for types that change while the cluster runs.
+/// The self-describing encoding of table values, for schema evolution: [MessagePack](https://msgpack.org) with field
+/// names.
 ///
-/// It also takes `#[serde(tag)]`, `untagged`, `flatten` and `serde_json::Value`, with [few
+/// This encoding also supports `#[serde(tag)]`, `untagged`, `flatten` and `serde_json::Value`, with [a few
 /// exceptions](crate::versions#values-that-do-not-round-trip). Rows contain the field names, so they are larger than
 /// with [`Compact`].
 ///
-/// Programs of two versions can read each other's rows. Unknown fields are ignored. A missing field takes its
-/// `#[serde(default)]`, or `None` if it is an `Option`. [`Table::update`](crate::Table::update) keeps the fields that
-/// this program does not know. [`Table::insert`](crate::Table::insert) writes the whole row, without them.
+/// Two versions of a program can read each other's rows. Unknown fields are ignored. A missing field takes its
+/// `#[serde(default)]`, or `None` if it is an `Option`. [`Table::update`](crate::Table::update) preserves the fields
+/// that this program does not know, whereas [`Table::insert`](crate::Table::insert) replaces the whole row and drops
+/// them.
 ///
-/// A table has the same encoding on all nodes. To change the encoding, open a table with another name. When all nodes
-/// know both tables, copy the rows: `new.insert_many(old.iter())`.
+/// A table must use the same encoding on all nodes. To change the encoding, open a table with a new name. Once all
+/// nodes use both tables, copy the rows with `new.insert_many(old.iter())`.
+///
+/// # Examples
 ///
 /// ```
-/// # #[tokio::main(flavor = "current_thread")]
-/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// # let cluster = unisono::Cluster::builder().name("doc-named").port(0).start().await?;
-/// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+/// # unisono::internal::example::with_node(async |cluster| {
 /// use serde::{Deserialize, Serialize};
 /// use unisono::{Lww, Table, table::Named};
 ///
 /// #[derive(Serialize, Deserialize)]
 /// struct Car {
 ///     space: u32,
-///     // Came with a later version, whose nodes run beside those of the former.
+///     // Added in a later version, whose nodes run alongside older ones.
 ///     #[serde(default, skip_serializing_if = "Option::is_none")]
 ///     colour: Option<String>,
 /// }
@@ -86,8 +88,7 @@ pub enum Compact {}
 /// let cars: Table<String, Lww<Car, Named>> = cluster.table("cars")?;
 /// cars.insert("B-AB 123", &Car { space: 417, colour: None })?;
 /// assert_eq!(cars.get("B-AB 123").unwrap().space, 417);
-/// # Ok(())
-/// # }
+/// # Ok(()) }).unwrap();
 /// ```
 #[doc(alias("MessagePack", "msgpack"))]
 #[derive(Debug)]

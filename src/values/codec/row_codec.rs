@@ -14,67 +14,69 @@ use super::value_error::{ValueCause, ValueError};
 use crate::store::{MAX_KEY, MAX_VALUE};
 use crate::util::text::Escaped;
 
-/// Why a key or a value does not fit into a row, or a row does not fit the types of this table.
+/// The error returned when a key or value cannot be stored in a table, or a stored row does not match the table's
+/// types.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RowError {
-    /// The key encodes to no bytes, as `()` does.
+    /// The key serializes to zero bytes, as `()` does.
     #[error("the key encodes to zero bytes; use a key type that holds data, such as `String`")]
     KeyEmpty,
-    /// The key is too long.
+    /// The encoded key exceeds the size limit.
     #[error("the encoded key has {bytes} bytes, which exceeds the limit of {most}; use a shorter key, or a hash of it")]
     KeyTooLong {
-        /// Its encoded length. For a set, this includes the element.
+        /// The length of the encoded key, in bytes. For a set, this includes the element.
         bytes: usize,
-        /// The maximum.
+        /// The maximum length, in bytes.
         most: usize,
     },
-    /// The value is too long.
+    /// The encoded value is longer than [`TableConfig::MAX_VALUE`](crate::TableConfig::MAX_VALUE).
     #[error(
         "the encoded value has {bytes} bytes, which exceeds the limit of {MAX_VALUE}; split it across several rows, or \
          store a reference (if a merge made it this large, shrink it below the limit in one write, or remove its key)"
     )]
     ValueTooLong {
-        /// Its encoded length.
+        /// The length of the encoded value, in bytes.
         bytes: usize,
     },
-    /// The `Serialize` of the key or value failed.
+    /// The key or value failed to serialize.
     #[error(
         "the {what} cannot be serialized ({why}); change the value, or its `Serialize` implementation",
         why = Escaped(.why)
     )]
     Encode {
-        /// `key` or `value`.
+        /// The part of the row that failed: `"key"` or `"value"`.
         what: &'static str,
-        /// The message of serde or postcard.
+        /// The serializer's error message.
         why: String,
     },
-    /// The encoded bytes [do not decode to the same](crate::versions#values-that-do-not-round-trip) key or value.
+    /// The key or value [does not round-trip](crate::versions#values-that-do-not-round-trip): its encoded bytes do not
+    /// deserialize to the original.
     #[error("the {what} does not round-trip through serialization: {why}", why = Escaped(.why))]
     #[doc(alias = "NoRoundTrip")]
     OneWay {
-        /// `key` or `value`.
+        /// The part of the row that failed: `"key"` or `"value"`.
         what: &'static str,
-        /// The place in the value, the reason and the remedy.
+        /// A description of where in the data the check failed, why, and how to fix it.
         why: String,
     },
-    /// An update would drop fields that a newer program has put into the row.
+    /// The update would drop fields that a newer version of the application wrote to the row.
     #[error(
         "the update would drop fields of the row that this version of the application does not know; run the update on \
          a node with the newer version, or replace the whole row with `insert`"
     )]
     #[doc(alias = "UnknownFields")]
     Unknown,
-    /// The bytes are not a key or a value of this type.
+    /// The stored key or value failed to deserialize as the table's type.
     #[error(
         "the {what} does not match this table's type ({why}), because some node writes a different schema under this \
          table's name; give the new schema its own table",
         why = Escaped(.why)
     )]
     Decode {
-        /// `key` or `value`.
+        /// The part of the row that failed: `"key"` or `"value"`.
         what: &'static str,
-        /// The message of serde or postcard.
+        /// The deserializer's error message.
         why: String,
     },
 }

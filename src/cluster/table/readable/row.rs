@@ -12,28 +12,32 @@ use crate::util::text::Escaped;
 /// How many bytes of a key or value are shown.
 const MAX_KEY_OR_VALUE_PREVIEW_BYTES: usize = 256;
 
-/// A key and its value as JSON; see [`Table::readable`](crate::Table::readable). It prints as `key = value`.
+/// A table row with its key and value as JSON; see [`Table::readable`](crate::Table::readable). Displays as
+/// `key = value`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ReadableRow {
-    /// The key.
+    /// The row's key as JSON.
     pub key: Value,
-    /// The value, as [`Table::get`](crate::Table::get) returns it: the sum of a counter, the members of a set.
+    /// The JSON of the value that [`Table::get`](crate::Table::get) returns, such as a counter's sum or a set's
+    /// elements.
     pub value: Value,
-    /// Whether `key` is only a string of escaped bytes, because its type is not known or does not fit.
+    /// Whether `key` is a string of escaped raw bytes, because the key type is unknown or the key failed to
+    /// deserialize.
     pub is_key_encoded: bool,
-    /// The same for `value`.
+    /// Whether `value` is a string of escaped raw bytes, because the value type is unknown or the value failed to
+    /// deserialize.
     pub is_value_encoded: bool,
-    /// Why the key or the value does not fit the types of the table.
+    /// The reason why the key or the value does not match the table's types, if there is a mismatch.
     pub problem: Option<String>,
-    /// How many members of a large set or bag `value` lacks. A snapshot has all.
+    /// The number of elements of a large set or bag that were omitted from `value`. Always 0 in a cluster snapshot.
     pub left_out: usize,
-    /// The node that wrote last, or the id of its process if that is no member any more.
+    /// The name of the node that last wrote the row, or its replica id if the writer is no longer a member.
     pub author: String,
-    /// When it wrote, by the clock of the cluster.
+    /// The time of the last write, on the cluster's clock.
     #[serde(rename = "at_ms")]
     pub written_at: WallTime,
-    /// When the value, or its first part, expires.
+    /// The time at which the value expires, if it has a TTL. For a value that expires in steps, the earliest such time.
     #[serde(rename = "expires_at_ms")]
     pub expires_at: Option<WallTime>,
     /// Whether the table is [durable](crate::TableConfig::durable).
