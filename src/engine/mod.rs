@@ -104,7 +104,10 @@ use timers::EngineTimer;
 /// suspended.
 const SUSPEND_DETECTION_THRESHOLD: Duration = HOUSEKEEPING_INTERVAL.saturating_add(Duration::from_millis(250));
 
-/// One node: membership, replication, convergence and roles as one state machine.
+/// Application tests do not need this type: it is the low-level state machine of one node.
+///
+/// An engine implements membership, replication, convergence and role placement, and performs no I/O. A driver passes
+/// it each [`Input`] and executes each [`Output`]. To test an application, use the test kit's `TestCluster`.
 pub struct Engine {
     cx: Context,
     backoff: backoff::TimerBackoff,
@@ -293,7 +296,7 @@ impl Engine {
         self.cx.outputs.pop_front()
     }
 
-    /// Returns when to call [`Self::handle`] with [`Input::Deadline`], unless another input comes first.
+    /// Returns when the engine next needs an [`Input::Deadline`], unless another input arrives first.
     pub fn poll_timeout(&self) -> Option<Instant> {
         [
             self.cx.timers.next_deadline(),
@@ -337,7 +340,7 @@ impl Engine {
         self.replication.packing = replication::deltas::RowPackingByteLimits::capped_at(datagram_bytes, frame_bytes);
     }
 
-    /// Returns the id of this replica.
+    /// Returns the node's replica id.
     pub fn replica(&self) -> ReplicaId {
         self.cx.own_id
     }

@@ -7,10 +7,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::NodeId;
 
-/// Why a member is considered dead, and which member reported it.
+/// Why a member was declared Down (dead), and which member reported it.
 ///
-/// This node's own evidence takes precedence over a report. So only [`ToldBy`](Self::ToldBy) rests on the report of
-/// another member alone.
+/// This node's own evidence takes precedence over a report, so only [`ToldBy`](Self::ToldBy) relies solely on another
+/// member.
+///
+/// # Examples
 ///
 /// ```
 /// use unisono::NodeId;
@@ -24,26 +26,26 @@ use crate::id::NodeId;
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum DownCause {
-    /// It did not answer this node's probes. Its host or the network between the two may have failed, or its process is
+    /// The member did not answer this node's probes. Its host or the network may have failed, or its process may be
     /// suspended.
     NoAnswer {
-        /// How long ago this node had received the last datagram from it. `None` if there was none.
+        /// How long ago this node received the member's last datagram. `None` if it never received one.
         last_heard: Option<Duration>,
     },
-    /// Its process has ended: its host refused connections from this node.
+    /// The member's process has exited: its host refused TCP connections from this node.
     Refused {
-        /// The other members that reported the same to this node by then. There may be none: in a cluster of two, or if
-        /// another member declared it Down first.
+        /// The other members that had also reported refused connections to this node. The list may be empty in a
+        /// cluster of two, or if another member declared the member Down first.
         others: Vec<NodeId>,
     },
-    /// Another process listens at its address, so its process has ended.
+    /// Another process is listening on the member's address, so the member's process has exited.
     Replaced,
-    /// It said itself that it leaves. [`Event::Left`](crate::Event::Left) reports that, so only events of earlier
-    /// versions have this cause.
+    /// The member announced that it is leaving. Only events from earlier versions have this cause; a graceful shutdown
+    /// is now reported as [`Event::Left`](crate::Event::Left).
     Left,
-    /// Another member says so, and this node has no evidence of its own.
+    /// The named member reported the failure, and this node has no evidence of its own.
     ///
-    /// In a large cluster, that member may pass on what it was told.
+    /// In a large cluster, the named member may only be forwarding another member's report.
     #[doc(alias = "ReportedBy")]
     ToldBy(NodeId),
 }
@@ -61,7 +63,7 @@ impl DownCause {
     }
 }
 
-/// A clause about the member, without a period at its end.
+/// Formats the reason as a clause about the member, without a final period.
 impl fmt::Display for DownCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

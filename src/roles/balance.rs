@@ -5,17 +5,17 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// Whether the cluster moves running roles so that its nodes host similar numbers:
-/// [`Config::balance`](crate::Config::balance).
+/// The rebalancing strategy: whether the cluster moves running roles to even out the nodes' instance counts. Set it
+/// with [`Config::balance`](crate::Config::balance).
 ///
-/// A *new* instance goes to the least busy node that can take it, except with [`Rendezvous`](Self::Rendezvous). No
-/// value prevents necessary moves: a role always moves if its node leaves, can no longer run it, or hosts a role that
-/// it must be kept apart from.
+/// A *new* instance goes to the least busy eligible node, except with [`Rendezvous`](Self::Rendezvous). No strategy
+/// prevents necessary moves: a role always moves if its node leaves, can no longer run it, or hosts a role that
+/// anti-affinity excludes.
 ///
-/// One value applies to all nodes: the value of the member in view that moves the least, in the order
-/// `Off`, `Sticky`, `Even`, `Rendezvous`. So the moves stop when the first node restarts with `Off`, and begin when the
-/// last node has restarted with `Even`. A node whose own value does not apply reports this
-/// ([`Event::BalanceDiffers`](crate::Event::BalanceDiffers)).
+/// One strategy applies to the whole cluster: the earliest of `Off`, `Sticky`, `Even` and `Rendezvous` that any member
+/// of the view is configured with. So rebalancing stops when the first node restarts with `Off`, and resumes when the
+/// last node has restarted with `Even`. A node whose own setting is overridden reports
+/// [`Event::BalanceDiffers`](crate::Event::BalanceDiffers).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
@@ -26,40 +26,44 @@ pub enum Balance {
     Off,
     /// Roles move only away from a node that runs about 25 % more instances than the mean.
     ///
-    /// A node gives roles up only if it hosts more than ⌈1.25 · mean⌉, and only if the new host then has at least a
-    /// quarter less than the old one had. Above ⌈1.25 · mean⌉ + 1, it gives roles up whenever that makes the numbers
-    /// more even. These moves happen at once, even while members join or leave.
+    /// A node hands over roles only if it hosts more than ⌈1.25 · mean⌉ instances, and only if the new host then has at
+    /// least a quarter fewer than the old host had. Above ⌈1.25 · mean⌉ + 1, a node hands over roles whenever that
+    /// makes the counts more even. These moves start immediately, even while members join or leave.
     Sticky,
     /// Roles are rebalanced until equally loaded nodes run the same number of instances, give or take one.
     ///
-    /// A role moves from a node to one that hosts at least two fewer and is not busier, until no such move is left.
-    /// Then, among nodes with equal loads that can run the same roles, no node hosts two more than another.
+    /// A role moves to a node that hosts at least two fewer instances and is not busier, until no such move remains.
+    /// Then, among equally loaded nodes that can run the same roles, no node hosts two more instances than another.
     ///
-    /// Roles move only while the cluster is calm: for [`Balance::CALM`], no node in view has joined, disappeared, left
-    /// or changed what it can run. At most a tenth of all instances move at a time ([`Balance::at_once`]), each at most
-    /// once a minute, and one of each role. A move counts towards the tenth until the new instance is up, or has been
-    /// starting for a minute. It holds back the role's other instances for at most five minutes; see
-    /// [rebalancing](crate::role#placement-and-rebalancing).
+    /// Roles move only while membership is stable: for [`Balance::CALM`], no node in the view has joined, failed, left
+    /// or changed what it can run. At most a tenth of all instances ([`Balance::at_once`]), and one per role, move at a
+    /// time. Each instance moves at most once a minute. A move counts towards the tenth until the new instance is up,
+    /// or has been starting for a minute. A move delays the moves of the role's other instances by at most five
+    /// minutes; see [rebalancing](crate::role#placement-and-rebalancing).
     #[default]
     Even,
     /// Rendezvous hashing alone places each role, regardless of load.
     ///
     /// A role runs on the first eligible nodes in the [`rendezvous_ranking`](crate::role::rendezvous_ranking) of its
-    /// name, whatever the history and the loads. Zones come before the ranking, and a stalled node gets no new
-    /// instance. Roles with `apart_from` can block each other, so their places also depend on the history.
+    /// name, regardless of earlier placements. Spreading over zones takes precedence over the ranking, and a stalled
+    /// node gets no new instance. Roles with `apart_from` can block each other, so their placement also depends on
+    /// earlier placements.
     ///
-    /// Running roles move under the conditions of [`Even`](Self::Even), so the last move can come over a minute after
-    /// a join. Each time that a role returns to a node and fails there again, its exclusion doubles, up to an hour.
+    /// Running roles move under the same conditions as with [`Even`](Self::Even), so the last move can happen over a
+    /// minute after a node joins. Each time that a role returns to a node and fails there again, the node's exclusion
+    /// period doubles, up to an hour.
     Rendezvous,
 }
 
 impl Balance {
-    /// How long no member may have joined or left before [`Balance::Even`] moves roles.
+    /// How long membership must be stable, with no member joining or leaving, before [`Balance::Even`] moves roles.
     #[doc(alias = "rebalance_delay")]
     pub const CALM: std::time::Duration = std::time::Duration::from_secs(10);
 
-    /// The maximum number of instances that [`Balance::Even`] moves at a time: a tenth of all `instances`, but
+    /// Returns the maximum number of instances that [`Balance::Even`] moves at a time: a tenth of all `instances`, but
     /// at least one.
+    ///
+    /// # Examples
     ///
     /// ```
     /// assert_eq!([4, 30, 500].map(unisono::role::Balance::at_once), [1, 3, 50]);

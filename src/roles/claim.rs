@@ -9,53 +9,57 @@ use crate::id::ReplicaId;
 use crate::time::Stamp;
 use crate::time::WallTime;
 
-/// Identifies one start of a role's task.
+/// Identifies one role instance, that is, one start of a role's task.
 ///
-/// A lower id means an older instance. The id never changes while the instance lives. If two parts of a cluster meet
-/// and run too many instances, those with the lowest ids stay.
+/// A lower id means an older instance. The id never changes during the instance's lifetime. If there are too many
+/// instances when a network partition heals, those with the lowest ids keep running.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub struct InstanceId {
-    /// When the task was started.
+    /// When the task started, as a timestamp of the hybrid logical clock.
     #[serde(with = "stamp")]
     pub stamp: Stamp,
-    /// The process of the node that started it.
+    /// The replica id of the node that started the task.
     pub replica: ReplicaId,
 }
 
-/// Lets a resource outside the cluster refuse a role instance that was replaced but does not know it yet.
+/// An increasing token with which an external resource, such as a database, can reject a role instance that has been
+/// replaced but is still running.
 ///
-/// The resource remembers the highest token that it has received, and refuses lower ones (Kleppmann, "How to do
+/// The resource remembers the highest token that it has received, and rejects lower tokens (Kleppmann, "How to do
 /// distributed locking", 2016).
 ///
-/// Each start gets a token above every token of the role that its node knows. If two parts of a cluster meet after a
-/// network partition, tokens do not decide which instance stays. The instance that has been running for longest stays
-/// ([`InstanceId`]), and the others are asked to end. That instance may have the lowest token of all. So, as soon as
-/// the members agree that it stays, its token is raised above every known token of the role, without a restart.
+/// Each new instance gets a token above all of the role's tokens that its node knows. When a network partition heals,
+/// tokens do not decide which instance survives. The oldest instance ([`InstanceId`]) keeps running, and the others are
+/// asked to stop. The survivor may have the lowest token of all. So, as soon as the members agree on the survivor, its
+/// token is raised above all of the role's known tokens, without a restart.
 ///
 /// [`RoleContext::token`](crate::RoleContext::token) returns the current token,
-/// [`RoleContext::token_changed`](crate::RoleContext::token_changed) waits for the next one, and
-/// [`Cluster::lookup`](crate::Cluster::lookup) shows it. The token of an instance only rises, and no two instances ever
-/// get the same token.
+/// [`RoleContext::token_changed`](crate::RoleContext::token_changed) waits for the next token, and
+/// [`Cluster::lookup`](crate::Cluster::lookup) shows each instance's token. An instance's token never decreases, and no
+/// two instances ever get the same token.
 ///
 /// # How to use it
 ///
 /// 1. Take one token for each read-modify-write, and use it for all requests of that operation.
-/// 2. Send it with the read already. From then on, the resource refuses an instance that read before with a
-///    lower token.
+/// 2. Send the token with the read too. From then on, the resource rejects any instance that read earlier with a lower
+///    token.
 /// 3. Write with the same token, even if the current token has changed. If the write succeeds, no other instance used
 ///    the resource in between.
-/// 4. After the token has changed, read any state that you keep between operations again, with the new token. Another
-///    instance may have written in the meantime, and a write computed from old state must not succeed with a new token.
+/// 4. After the token changes, use the new token to reread any state that you cache between operations. Another
+///    instance may have written in the meantime, and a write computed from stale state must not succeed with a new
+///    token.
 ///
-/// If the resource refuses an instance, that instance was replaced, or another one was started on the other side of a
-/// partition. The refused instance must not end immediately: that counts as a failure, and its next start would be the
-/// youngest instance. It must wait until it is asked to end ([`RoleContext::stopped`](crate::RoleContext::stopped)), or
-/// until it stays and its token is raised. While the partition lasts, neither may happen, and the instance on the other
-/// side has the resource.
+/// If the resource rejects an instance, that instance was replaced, or another instance started on the other side of a
+/// partition. The rejected instance must not exit immediately: that counts as a failure, and the restarted instance
+/// would be the youngest. Instead, wait until the instance is asked to stop
+/// ([`RoleContext::stopped`](crate::RoleContext::stopped)), or until it survives and its token is raised. While the
+/// partition lasts, it is possible that neither happens, and the instance on the other side keeps using the resource.
 ///
-/// The resource may also hold the token of another cluster, as after a blue-green rollback. Then neither ever happens,
-/// so let the instance fail after some minutes, as the [leader recipe](crate::recipes#leader-election) does. Its
-/// restart gets a higher token. Two live clusters on one resource then take turns.
+/// The resource may also hold a token from another cluster, for example after a blue-green rollback. Then the wait
+/// never finishes, so let the instance fail after a few minutes, as the [leader recipe](crate::recipes#leader-election)
+/// does. The restarted instance gets a higher token. Two live clusters that share a resource then take turns.
+///
+/// # Examples
 ///
 /// ```
 /// # use unisono::{RoleContext, role::{FencingToken, RoleResult}};
@@ -72,7 +76,7 @@ pub struct InstanceId {
 ///         let done = async { lot.write(token, lot.read(token).await? + 1).await };
 ///         match done.await {
 ///             Ok(()) => return,
-///             // Read it again under the new token. To be called beside `context.stopped()`, since there may be none.
+///             // Retry with the next token. It may never come, so the caller also awaits `context.stopped()`.
 ///             Err(Refused) => drop(context.token_changed(token).await),
 ///         }
 ///     }
@@ -92,10 +96,10 @@ pub struct InstanceId {
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub struct FencingToken {
-    /// When the token was issued.
+    /// When the token was issued, as a timestamp of the hybrid logical clock.
     #[serde(with = "stamp")]
     pub stamp: Stamp,
-    /// The process of the node whose instance got the token.
+    /// The replica id of the node whose instance received the token.
     pub replica: ReplicaId,
 }
 
@@ -117,7 +121,30 @@ mod stamp {
 }
 
 impl FencingToken {
-    /// The token as one number, which a resource can compare.
+    /// Returns the token as an integer with the same ordering, which an external resource can store and compare.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_builder(async |builder| {
+    /// use unisono::{RoleContext, RoleSpec};
+    ///
+    /// let (sender, mut tokens) = tokio::sync::mpsc::unbounded_channel();
+    /// let gate = move |context: RoleContext| {
+    ///     let _ = sender.send(context.token().as_u128());
+    ///     async move {
+    ///         context.stopped().await;
+    ///         Ok(())
+    ///     }
+    /// };
+    /// let cluster = builder.role_kind("gate", gate).role(RoleSpec::new("gate")).start().await?;
+    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// let first = tokens.recv().await.unwrap();
+    ///
+    /// cluster.add_role(RoleSpec::new("gate").arguments("north")).await?; // new arguments restart the role
+    /// assert!(tokens.recv().await.unwrap() > first);
+    /// # Ok(()) }).unwrap();
+    /// ```
     pub fn as_u128(self) -> u128 {
         u128::from(self.stamp.0) << 64 | u128::from(self.replica.0)
     }
@@ -135,40 +162,40 @@ impl fmt::Display for InstanceId {
     }
 }
 
-/// The state of a role at the owner of the claim.
+/// The lifecycle state of a role instance, as reported by the node that hosts it.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum ClaimState {
-    /// The task is being started.
+    /// The instance's task is starting.
     Starting,
-    /// The task runs.
+    /// The instance's task is running.
     Running,
-    /// The task runs until the task of `to` runs: make before break.
+    /// The task keeps running until its successor on `to` is running, in a make-before-break handover.
     Yielding {
-        /// The successor.
+        /// The successor's replica id.
         to: ReplicaId,
     },
-    /// The task was asked to end, so that `to` can start.
+    /// The task has been asked to stop, so that its successor on `to` can start.
     Draining {
-        /// The successor.
+        /// The successor's replica id, if there is a successor.
         to: Option<ReplicaId>,
     },
-    /// The task has ended; `to` may start.
+    /// The task has stopped, and its successor on `to` may start.
     Stopped {
-        /// The successor.
+        /// The successor's replica id, if there is a successor.
         to: Option<ReplicaId>,
     },
-    /// The task failed too often. This node does not get the role again before the exclusion ends.
+    /// The task failed too often, so its node is temporarily excluded from hosting the role.
     Failed {
-        /// The reason, in words.
+        /// The error message of the failure.
         why: String,
-        /// When the exclusion ends, in estimated time. Only the owner of the claim ends it; other nodes
-        /// only read this value.
+        /// When the exclusion expires, in cluster time. Only the excluded node lifts the exclusion; for other nodes,
+        /// this value is informational.
         #[serde(rename = "until_ms")]
         until: WallTime,
     },
-    /// The task failed, and is started again here after a pause.
+    /// The task failed, and restarts on the same node after a backoff.
     Backoff,
 }
 

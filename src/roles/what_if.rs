@@ -19,15 +19,24 @@ const MAX_WHAT_IF_STEPS: usize = 256;
 /// The maximum number of changes in one plan. Each new node makes every step longer.
 const MAX_WHAT_IF_CHANGES: usize = 256;
 
-/// The planned changes for [`Cluster::what_if`](crate::Cluster::what_if): one change, or up to 256 at once.
+/// A plan of up to 256 hypothetical changes, for a dry run of role placement with
+/// [`Cluster::what_if`](crate::Cluster::what_if).
+///
+/// # Examples
 ///
 /// ```
+/// # unisono::internal::example::with_builder(async |builder| {
 /// use unisono::{RoleSpec, role::WhatIf};
 ///
-/// let larry = "larry".parse()?;
-/// let change = WhatIf::new().without_node(larry).add_role(RoleSpec::new("gate-5").kind("gate"));
-/// # let _ = change;
-/// # Ok::<(), unisono::error::NodeIdError>(())
+/// # let gate = |context: unisono::RoleContext| async move { context.stopped().await; Ok(()) };
+/// # let cluster = builder.role_kind("gate", gate).start().await?;
+/// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+/// # cluster.converged().await?;
+/// let plan = WhatIf::new().add_role(RoleSpec::new("gate-5").kind("gate"));
+/// let moves = cluster.what_if(plan).await?;
+/// assert_eq!(moves[0].to.as_ref(), Some(cluster.node()));
+/// assert!(cluster.roles().is_empty()); // nothing has changed
+/// # Ok(()) }).unwrap();
 /// ```
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[must_use = "a plan changes nothing; pass it to Cluster::what_if"]
@@ -46,7 +55,7 @@ enum WhatIfChange {
     RemoveRole(String),
 }
 
-/// A planned node that is not in the cluster yet.
+/// A hypothetical node to add to a [`WhatIf`] plan.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[must_use = "pass it to WhatIf::with_node"]
 pub struct NewNode {
@@ -57,75 +66,78 @@ pub struct NewNode {
 }
 
 impl NewNode {
-    /// An idle node that can build these kinds.
+    /// Creates an idle hypothetical node that has registered these role kinds.
     pub fn new(node: NodeId, kinds: impl IntoIterator<Item = impl Into<String>>) -> Self {
         let kinds = kinds.into_iter().map(Into::into).collect();
         Self { node, kinds, labels: BTreeMap::new(), load: 0 }
     }
 
-    /// Gives it a label.
+    /// Adds a label to the hypothetical node.
     pub fn label(mut self, label: impl Into<String>, value: impl Into<String>) -> Self {
         self.labels.insert(label.into(), value.into());
         self
     }
 
-    /// Sets its load. Each bucket is a quarter above the one below; 0 is idle.
+    /// Sets the node's load, as a bucket on a logarithmic scale: 0 is idle, and each bucket is 25 % above the previous
+    /// one.
     pub fn load(mut self, load: u8) -> Self {
         self.load = load;
         self
     }
 }
 
-/// One move that a planned change would cause.
+/// The move, start or removal of one role instance that a [`WhatIf`] plan would cause.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub struct Move {
-    /// The role.
+    /// The role name.
     pub role: String,
-    /// The node that has the role now; `None` for an additional instance.
+    /// The node that hosts the instance now, or `None` for a new instance.
     pub from: Option<NodeId>,
-    /// The node that gets the role; `None` for an instance that is removed.
+    /// The node that would host the instance, or `None` if the instance would be removed.
     pub to: Option<NodeId>,
 }
 
-/// Why a planned change is refused.
+/// Why [`Cluster::what_if`](crate::Cluster::what_if) could not evaluate a plan.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize)]
 #[non_exhaustive]
 pub enum WhatIfError {
-    /// No node of that name is in view.
+    /// The plan names a node that is not an active member.
     #[error("no node {node} is in view; `Cluster::members` lists the members")]
     NoSuchNode {
-        /// The name.
+        /// The unknown node name.
         node: NodeId,
     },
-    /// A node of that name is in view already.
+    /// The plan adds a node whose name an active member already has.
     #[error("{node} is already in view; use another name, or remove that node first")]
     NodeExists {
-        /// The name.
+        /// The duplicate node name.
         node: NodeId,
     },
-    /// No role has that name.
+    /// The plan names a role that is not declared.
     #[error("no role {role:?} is declared; add the role first, or see `Cluster::roles` for the declared roles")]
     NoSuchRole {
-        /// The name.
+        /// The unknown role name.
         role: String,
     },
     /// The plan has more than 256 changes.
     #[error("the plan has {changes} changes; plan at most {MAX_WHAT_IF_CHANGES} at once")]
     TooManyChanges {
-        /// Their number.
+        /// The number of changes in the plan.
         changes: usize,
     },
-    /// A spec is wrong.
+    /// The plan contains or produces an invalid role spec.
     #[error(transparent)]
     Role(#[from] super::RoleSpecError),
-    /// The node that was asked does not run any more.
+    /// This node has stopped or is shutting down.
     #[error("this node has stopped (see `Cluster::ended` for the reason) or is shutting down; use another node")]
     Gone,
 }
 
 impl WhatIf {
-    /// Plans no change. The result shows the moves that happen anyway, such as those that wait until the cluster is
-    /// calm, or until a role that was moved less than a minute ago may move again.
+    /// Creates an empty plan.
+    ///
+    /// An empty plan predicts the moves that will happen anyway, such as those that wait for stable membership, or for
+    /// a role that moved less than a minute ago to become movable again.
     pub fn new() -> Self {
         Self::default()
     }
@@ -141,22 +153,23 @@ impl WhatIf {
         self
     }
 
-    /// Assumes that a node is gone.
+    /// Assumes that the named node has left the cluster.
     pub fn without_node(self, node: NodeId) -> Self {
         self.with_change(WhatIfChange::WithoutNode(node))
     }
 
-    /// Assumes that a node has joined.
+    /// Assumes that a new node has joined the cluster.
     pub fn with_node(self, node: NewNode) -> Self {
         self.with_change(WhatIfChange::WithNode(node))
     }
 
-    /// Assumes another count for a role; [`RoleSpec::EVERY_NODE`] for one instance on every node.
+    /// Assumes a different instance count for a role. Use [`RoleSpec::EVERY_NODE`] for one instance on every node.
     pub fn count(self, role: impl Into<String>, count: u32) -> Self {
         self.with_change(WhatIfChange::Count(role.into(), count))
     }
 
-    /// Assumes another load for a node. Each bucket is a quarter above the one below; 0 is idle.
+    /// Assumes a different load for a node, as a bucket on a logarithmic scale: 0 is idle, and each bucket is 25 %
+    /// above the previous one.
     pub fn load(self, node: NodeId, load: u8) -> Self {
         self.with_change(WhatIfChange::Load(node, load))
     }

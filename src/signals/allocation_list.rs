@@ -14,23 +14,24 @@ use super::score::{Part, total_load_score};
 use crate::id::{NodeId, ReplicaId};
 use crate::util::text::Escaped;
 
-/// How busy a member is, as far as it has published this.
+/// A member's load score and its components, based on the load signals that the member has published.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct NodeLoad {
-    /// The node.
+    /// The node's name.
     pub node: NodeId,
-    /// The current process of the node.
+    /// The node's replica id.
     pub replica: ReplicaId,
-    /// The address where it listens.
+    /// The address on which the node listens.
     pub address: SocketAddr,
-    /// The sum of its parts; a lower score is better. 0 for a node that has published nothing yet and hosts no role.
+    /// The node's load score: the sum of the scores of its `parts`. A lower score means less busy. The score is 0 for a
+    /// node that has published nothing yet and hosts no role.
     pub score: f64,
-    /// The parts of the score, by name: the signals of the application, `cpu` and `memory`, and last `roles`, if
-    /// it hosts any.
+    /// The components of the score: the application's signals, `cpu` and `memory`, sorted by name, followed by `roles`
+    /// if the node hosts any.
     pub parts: Arc<[Part]>,
-    /// Whether it is [stalled](crate::Member::stalled), [leaving](crate::Member::leaving) or
-    /// [cordoned](crate::Member::is_cordoned). It then comes last, whatever its score.
+    /// Whether the node is [stalled](crate::Member::stalled), [leaving](crate::Member::leaving) or
+    /// [cordoned](crate::Member::is_cordoned). An unavailable node is ranked last, regardless of its score.
     #[serde(default)]
     pub unavailable: bool,
     /// Whether only a cordon makes it unavailable. It then comes before stalled and leaving members.
@@ -39,8 +40,9 @@ pub struct NodeLoad {
 }
 
 impl NodeLoad {
-    /// The load of a member with this row, if it has published one, and this number of roles. If this version does not
-    /// understand the row, the member comes last, because it may be very busy.
+    /// Computes a member's load from its published load signals (`row`, in encoded form) and its number of roles.
+    ///
+    /// If `row` fails to deserialize, the member gets the maximum score, because it may be very busy.
     pub fn new(node: NodeId, replica: ReplicaId, address: SocketAddr, row: Option<&[u8]>, roles: u32) -> Self {
         let told = row.map_or(Some(Vec::new()), publish::decode_load_row);
         let unclear = told.is_none();
@@ -62,7 +64,7 @@ impl NodeLoad {
         self.tier().cmp(&other.tier()).then(self.score.total_cmp(&other.score))
     }
 
-    /// The part with this name.
+    /// Returns the score component for the named signal, or `None` if the node's load has no such component.
     pub fn part(&self, name: &str) -> Option<&Part> {
         self.parts.iter().find(|part| &*part.name == name)
     }
@@ -78,17 +80,24 @@ impl fmt::Display for NodeLoad {
     }
 }
 
-/// The members in the order of their load, the least busy first; equally busy ones by name.
+/// The cluster's members ranked by load, least busy first. Equally busy members are sorted by name.
 ///
-/// Nodes with the same information have the same list.
+/// Nodes with the same load information compute the same list. `Display` prints a table.
 ///
-/// Print it with `{}` for a readable table.
+/// # Examples
+///
+/// ```
+/// # unisono::internal::example::with_node(async |cluster| {
+/// let by_load = cluster.allocation_list();
+/// assert_eq!(by_load[0].node, *cluster.node()); // the only member is the least busy
+/// # Ok(()) }).unwrap();
+/// ```
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[doc(alias = "load_ranking")]
 pub struct AllocationList(Arc<[NodeLoad]>);
 
 impl AllocationList {
-    /// Sorts members by their load.
+    /// Creates a list by sorting the members by load, least busy first.
     pub fn new(members: impl IntoIterator<Item = NodeLoad>) -> Self {
         let mut members: Vec<NodeLoad> = members.into_iter().collect();
         members.sort_by(|one, other| {
@@ -102,8 +111,8 @@ impl AllocationList {
         &self[..self.partition_point(|load| load.tier() == self[0].tier())]
     }
 
-    /// Chooses a member at random, where less busy members are more likely. `draw` is any random number: it selects two
-    /// different members, and the less busy of the two is returned.
+    /// Returns the less busy of two different members, which the random number `draw` selects. Returns `None` if the
+    /// list is empty.
     ///
     /// The known loads are up to a second old. If every caller chose the least busy member until the next update, that
     /// member would become the busiest. With two random choices (Mitzenmacher, "The Power of Two Choices in Randomized

@@ -1,22 +1,24 @@
 //! [`signals!`](crate::signals!): turns a declaration into a struct with typed methods.
 
-/// Declares the signals of an application: a struct with typed methods, which
+/// Declares an application's load signals, as a struct with typed methods that
 /// [`Cluster::signals`](crate::Cluster::signals) returns.
 ///
-/// Each signal is a kind, a name and a weight:
+/// Each signal has a kind, a name and a weight, and contributes to its node's load score:
 ///
-/// | Declared | Methods | Counts |
+/// | Declared | Methods | Adds to the score |
 /// |---|---|---|
 /// | `count requests: 0.5` | `increment_requests()`, `decrement_requests()` (≥ 0), `hold_requests()` | value × weight |
 /// | `percent ram: 1.0` | `percent_ram(61.0)?` | weight × e^(0.05 × value) |
 /// | `amount queue: 0.1` | `set_amount_queue(3.0)?` | value × weight |
 /// | `pre_processed heat` | `pre_processed_heat(2.5)?` | value × weight; the default weight is 1 |
 ///
+/// # Examples
+///
 /// ```
 /// unisono::signals! {
 ///     /// What makes a node of this application busy.
 ///     pub struct Load {
-///         /// Requests under way.
+///         /// Requests in progress.
 ///         count http_requests: 0.5,
 ///         percent ram: 1.0,
 ///         amount queue: 0.1,
@@ -24,27 +26,24 @@
 ///     }
 /// }
 ///
-/// async fn handle(load: &Load) {
-///     // Counts until it is dropped, also if this future is cancelled.
-///     let _request = load.hold_http_requests();
-/// }
-///
-/// fn measure(load: &Load) -> Result<(), unisono::error::SampleError> {
-///     load.increment_http_requests();
-///     load.percent_ram(61.0)?;
-///     load.set_amount_queue(3.0)?;
-///     load.pre_processed_heat(2.5)?;
-///     load.decrement_http_requests();
-///     Ok(())
-/// }
+/// # unisono::internal::example::with_node(async |cluster| {
+/// let load: Load = cluster.signals()?;
+/// let _request = load.hold_http_requests(); // counts until dropped, even if the future is cancelled
+/// load.increment_http_requests();
+/// load.decrement_http_requests();
+/// load.set_amount_queue(3.0)?;
+/// load.pre_processed_heat(2.5)?;
+/// load.percent_ram(61.0)?;
+/// assert!(load.percent_ram(101.0).is_err());
+/// # Ok(()) }).unwrap();
 /// ```
 ///
 /// The struct is cheap to clone and can be used from any thread; each call costs one atomic operation. A sample that is
-/// not a number, infinite, negative or not a valid percentage is refused with a
-/// [`SampleError`](crate::error::SampleError), and the previous sample stays. A signal without a sample counts nothing.
+/// NaN, infinite, negative or not a valid percentage is rejected with a [`SampleError`](crate::error::SampleError), and
+/// the previous sample stays in effect. A signal without a sample adds nothing to the score.
 ///
-/// Weights are constants. A weight that is negative, infinite or not a number does not compile. Neither does a signal
-/// with the name of a built-in signal (`cpu`, `memory`, `roles`):
+/// Weights are constants. A weight that is negative, infinite or NaN does not compile. Neither does a signal with the
+/// name of a built-in signal (`cpu`, `memory`, `roles`):
 ///
 /// ```compile_fail
 /// unisono::signals! { struct Load { amount queue: -1.0 } }

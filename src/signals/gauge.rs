@@ -7,50 +7,50 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use super::spec::{SignalKind, SignalSpec};
 use crate::util::text::Escaped;
 
-/// Why a sample was refused. The previous sample still counts.
+/// Why a sample of a load signal was rejected. The previous sample stays in effect.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SampleError {
-    /// Not a number.
+    /// The sample is NaN.
     #[error(
         "{signal}: the sample is NaN (0 divided by 0?); skip the sample while there is nothing to measure",
         signal = Escaped(.signal)
     )]
     NotANumber {
-        /// The signal.
+        /// The signal name.
         signal: &'static str,
     },
-    /// Infinite.
+    /// The sample is infinite.
     #[error(
         "{signal}: an infinite sample would exclude this node from load-based work allocation; use the largest \
          meaningful finite value instead",
         signal = Escaped(.signal)
     )]
     Infinite {
-        /// The signal.
+        /// The signal name.
         signal: &'static str,
     },
-    /// Below 0.
+    /// The sample is negative.
     #[error(
         "{signal}: {value} is negative; use 0 or more, since a load signal measures how busy a node is, not its free \
          capacity",
         signal = Escaped(.signal)
     )]
     Negative {
-        /// The signal.
+        /// The signal name.
         signal: &'static str,
-        /// The sample.
+        /// The rejected sample.
         value: f64,
     },
-    /// A percentage above 100.
+    /// The sample of a `percent` signal is above 100.
     #[error(
         "{signal}: {value} is not a valid percentage; use 0 to 100, or declare the signal as an amount",
         signal = Escaped(.signal)
     )]
     Percent {
-        /// The signal.
+        /// The signal name.
         signal: &'static str,
-        /// The sample.
+        /// The rejected sample.
         value: f64,
     },
 }

@@ -10,38 +10,38 @@ use crate::util::sorted_map::SortedMap;
 use crate::util::sync::IgnorePoison as _;
 use crate::util::text::Escaped;
 
-/// Why signals could not be registered. None of them was added.
+/// Why a set of load signals could not be registered. None of the signals was added.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SignalsError {
-    /// A signal with this name exists already, with another kind or weight.
+    /// A signal with the same name is already registered on this node, with a different kind or weight.
     #[error(
         "the signal {name} is already declared on this node as {there}, not as {wanted}; rename one of the signals, or \
          make both declarations identical",
         name = Escaped(.name)
     )]
     Conflict {
-        /// The name.
+        /// The signal name.
         name: &'static str,
-        /// The existing signal.
+        /// The declaration that is already registered.
         there: SignalSpec,
-        /// The requested signal.
+        /// The rejected declaration.
         wanted: SignalSpec,
     },
-    /// There would be too many signals.
+    /// The node would have more than 256 signals.
     #[error(
         "{signals} signals on one node are too many; declare at most {}, and combine related signals",
         GaugeBoard::MAX_SIGNALS
     )]
     TooMany {
-        /// How many there would be.
+        /// The number of signals that the node would have.
         signals: usize,
     },
 }
 
-/// A set of signals with typed methods. [`signals!`](crate::signals!) declares one.
+/// A set of load signals with typed methods. The [`signals!`](crate::signals!) macro implements this trait.
 pub trait Signals: Sized {
-    /// The signals, in the order in which they were declared.
+    /// The name, kind and weight of each signal, in declaration order.
     const SPECS: &'static [SignalSpec];
 
     /// Connects the signals to their gauges: `next` returns the gauges of [`Self::SPECS`] in order.

@@ -7,17 +7,17 @@ use serde::{Deserialize, Serialize};
 
 use super::spec::{SignalKind, SignalSpec};
 
-/// The value of one signal of one node, and how it counts.
+/// One component of a node's load score: a load signal's value and weight.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[doc(alias = "LoadComponent")]
 pub struct Part {
     /// The name of the signal.
     pub name: Arc<str>,
-    /// Its kind.
+    /// The signal's kind, which determines how `value` is converted to a score.
     pub kind: SignalKind,
-    /// Its weight.
+    /// The factor by which the signal's score is multiplied.
     pub weight: f64,
-    /// Its value.
+    /// The signal's sampled value.
     pub value: f64,
 }
 
@@ -46,12 +46,13 @@ impl Part {
         Self { name: spec.name().into(), kind: spec.kind(), weight: spec.weight(), value }
     }
 
-    /// The part for this number of hosted roles.
+    /// Creates the score component for a node that hosts this number of roles. Each role adds 0.1.
     pub fn roles(hosted: u32) -> Self {
         Self::new(&HOSTED_ROLES_SIGNAL, hosted.into())
     }
 
-    /// Its score: weight × e^(0.05 × value) for a percentage, and value × weight for all other kinds. Never infinite.
+    /// Returns this component's contribution to the load score: weight × e^(0.05 × value) for a percentage, and value ×
+    /// weight for all other kinds. The result is never infinite.
     pub fn score(&self) -> f64 {
         let score = match self.kind {
             SignalKind::Percent => self.weight * (PERCENT_LOAD_SCORE_EXPONENT * self.value).exp(),

@@ -4,20 +4,22 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// The kind of a signal, which determines how its value adds to the load.
+/// The kind of a load signal, which determines how its value contributes to a node's load score.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum SignalKind {
-    /// A number that goes up and down by one and never below 0, such as requests in progress. It counts value × weight.
+    /// A count that changes in steps of one and never goes below 0, such as requests in progress. It adds value ×
+    /// weight to the load score.
     Count,
-    /// How much of a resource is used, from 0 to 100. It counts weight × e^(0.05 × value), because the last part of a
-    /// resource is the most valuable. With a weight of 1, that is 1 at 0 %, 12 at 50 %, 90 at 90 % and 148 at 100 %.
+    /// The utilization of a resource, from 0 to 100. It adds weight × e^(0.05 × value) to the load score, so that a
+    /// nearly exhausted resource dominates. With a weight of 1, that is 1 at 0 %, 12 at 50 %, 90 at 90 % and 148 at
+    /// 100 %.
     Percent,
-    /// Any amount of 0 or more, such as the length of a queue. It counts value × weight.
+    /// A non-negative amount, such as the length of a queue. It adds value × weight to the load score.
     Amount,
-    /// A number of 0 or more that the application has computed itself. It counts value × weight, so with a weight of 1
-    /// it counts unchanged.
+    /// A non-negative score that the application computes itself. It adds value × weight to the load score, so with a
+    /// weight of 1 it is added unchanged.
     PreProcessed,
 }
 

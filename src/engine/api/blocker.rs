@@ -14,9 +14,11 @@ use crate::id::NodeId;
 use crate::roles::{ClaimState, FencingToken};
 use crate::wire::Versions;
 
-/// What was missing when a wait ended with [`WaitError::Timeout`](crate::error::WaitError::Timeout).
+/// The unmet condition that made a wait fail with [`WaitError::Timeout`](crate::error::WaitError::Timeout).
 ///
-/// Printed, it is a sentence for the log. A program can match on it:
+/// `Display` prints a sentence for the log. A program can match on the variants.
+///
+/// # Examples
 ///
 /// ```no_run
 /// # async fn f(cluster: unisono::Cluster) {
@@ -36,211 +38,220 @@ use crate::wire::Versions;
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Blocker {
-    /// The condition of the caller did not come true.
+    /// The caller's condition did not become true.
     Condition,
-    /// This node is not ready: it belongs to no cluster yet, and cannot write.
+    /// This node is not ready: it does not belong to a cluster yet, and cannot write.
     NotReady {
-        /// The reason.
+        /// Why the node is not ready.
         why: NotReady,
     },
-    /// This node had to give its name to another live process, and takes no part in the cluster any more; see
+    /// This node lost its name to another live process, and no longer participates in the cluster; see
     /// [`WaitError::NameTaken`](crate::error::WaitError::NameTaken).
     NameTaken {
-        /// The name.
+        /// The contested node name.
         node: NodeId,
         /// The address of the other process.
         address: SocketAddr,
     },
-    /// A member of the view does not agree with the others, or does not hold the same tables as this node.
+    /// A member of the view disagrees with the other members, or its tables differ from this node's.
     Member {
-        /// The member. With [`MemberLag::NoFingerprint`] and [`MemberLag::OtherFingerprint`], it may be this node.
+        /// The member's name. With [`MemberLag::NoFingerprint`] and [`MemberLag::OtherFingerprint`], the member may be
+        /// this node.
         node: NodeId,
-        /// What it lacks, or how it differs.
+        /// What the member lacks, or how it differs.
         lag: MemberLag,
     },
-    /// All members of the view agree, but have not agreed for the
+    /// All members of the view agree, but the agreement has not lasted for the
     /// [settle time](crate::config::TimingConfig::settle) yet.
     Settling,
-    /// A role does not run where and as often as it should.
+    /// A role has not reached a steady state on exactly its assigned nodes.
     Role {
-        /// The role.
+        /// The role name.
         role: String,
-        /// How it differs from that.
+        /// How the role differs from its target state.
         lag: RoleLag,
     },
-    /// These members have not confirmed the writes yet. For [`ReplicateTo::All`](crate::member::ReplicateTo::All).
+    /// Some members have not acknowledged the writes that [`ReplicateTo::All`](crate::member::ReplicateTo::All) waits
+    /// for.
     Unconfirmed {
-        /// The members.
+        /// The members that have not acknowledged the writes.
         nodes: Vec<NodeId>,
     },
-    /// Too few members have confirmed the writes. For [`ReplicateTo::Count`](crate::member::ReplicateTo::Count).
+    /// Fewer members have acknowledged the writes than [`ReplicateTo::Count`](crate::member::ReplicateTo::Count)
+    /// requires.
     TooFewHolders {
-        /// How many members confirmed them.
+        /// The number of members that have acknowledged the writes.
         holders: usize,
-        /// How many members the caller asked for.
+        /// The number of acknowledgements that the caller requested.
         wanted: usize,
-        /// How many other members are not Down.
+        /// The number of other members that are not Down.
         alive: usize,
     },
-    /// This node itself did not answer the call. Its host may be overloaded.
+    /// The local node did not respond to the request. Its host may be overloaded.
     NoAnswer {
-        /// This node.
+        /// This node's name.
         node: NodeId,
     },
-    /// Too many calls of this kind are open on this node already.
+    /// Too many requests of this kind are already pending on this node.
     TooManyCalls {
-        /// This node.
+        /// This node's name.
         node: NodeId,
     },
-    /// The disk of this node has not confirmed the writes yet.
+    /// The writes have not been committed to this node's disk yet.
     Disk,
 }
 
-/// Why a node is not ready.
+/// Why a node is not ready, that is, has neither joined nor bootstrapped a usable cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum NotReady {
-    /// No member has admitted it yet, and it has not founded a cluster.
+    /// No member has admitted this node yet, and the node has not bootstrapped a cluster.
     NotAdmitted {
-        /// How many other nodes it knows that are not Down. It must reach them by UDP and TCP.
+        /// The number of other known nodes that are not Down. This node must be able to reach them by UDP and TCP.
         known: usize,
     },
-    /// A live node has its name and keeps it, so the cluster does not admit this one.
+    /// A live node already uses this node's name, so the cluster does not admit this node.
     NameTaken {
-        /// The name.
+        /// The contested node name.
         node: NodeId,
         /// The address of the other node.
         address: SocketAddr,
     },
-    /// It has no protocol version in common with a member; see
+    /// This node has no protocol version in common with a member; see
     /// [`Event::NoCommonProtocol`](crate::Event::NoCommonProtocol).
     NoCommonProtocol {
-        /// The address of that member.
+        /// The address of the incompatible member.
         address: SocketAddr,
-        /// The versions that the member speaks.
+        /// The protocol versions that the member supports.
         theirs: Versions,
-        /// The versions that this node speaks.
+        /// The protocol versions that this node supports.
         ours: Versions,
     },
-    /// The cluster has its maximum number of members.
+    /// The cluster has reached its maximum number of members.
     Full,
-    /// It knows no other node, and one that its discovery named shares no key with it. It waits for the first 30 s
-    /// after its start, and then founds a cluster of its own.
+    /// This node knows no other node, and a discovered node has no cluster key in common with it. This node waits until
+    /// 30 s after startup, and then bootstraps its own cluster.
     NoCommonKey {
-        /// The address of that node.
+        /// The address of the discovered node.
         address: SocketAddr,
-        /// The keys of this node. Empty if it has none.
+        /// The ids of this node's cluster keys. Empty if this node has no key.
         keys: Vec<crate::encryption::KeyId>,
     },
-    /// A lookup has not answered, so there may be a cluster that this node has not found. After
-    /// [`wait`](crate::config::FoundingConfig::wait), the node founds one and is
-    /// [unconfirmed](crate::Status::unconfirmed). This is then why its `Majority` roles do not start.
+    /// A discovery lookup is pending or failing, so this node may have missed a running cluster.
+    ///
+    /// After [`wait`](crate::config::FoundingConfig::wait), the node bootstraps a cluster and is
+    /// [unconfirmed](crate::Status::unconfirmed). This variant then explains why the node's `Majority` roles do not
+    /// start.
     Lookup {
-        /// The name of the strategy.
+        /// The name of the discovery strategy.
         strategy: String,
-        /// Why its last lookup failed. `None` while the first one is pending.
+        /// Why the strategy's last lookup failed. `None` while the first lookup is pending.
         error: Option<String>,
     },
-    /// It has found no other node, and waits for some seconds so that the members of a running cluster can find it.
+    /// This node has found no other node, and is waiting a few seconds for the members of a running cluster to contact
+    /// it.
     AwaitsMembers {
-        /// A strategy whose answer was empty, if there is one.
+        /// The name of a discovery strategy that found no nodes, if any.
         empty_strategy: Option<String>,
     },
-    /// It has found no cluster, and [founds none](crate::config::FoundingConfig::join_only).
+    /// This node has found no cluster, and [`join_only`](crate::config::FoundingConfig::join_only) forbids it to
+    /// bootstrap one.
     JoinOnly,
-    /// It has found no cluster, and knows [too few nodes](crate::config::FoundingConfig::min_nodes) to found one.
+    /// This node has found no cluster, and knows fewer nodes than
+    /// [`min_nodes`](crate::config::FoundingConfig::min_nodes) requires to bootstrap one.
     TooFewNodes {
-        /// How many nodes it knows, itself included.
+        /// The number of known nodes, including this node.
         known: usize,
-        /// How many it needs.
+        /// The number of nodes required to bootstrap a cluster.
         needed: usize,
     },
-    /// Its cluster was founded with [`min_nodes`](crate::config::FoundingConfig::min_nodes), and the rows of that many
-    /// live members are not merged yet.
+    /// The cluster was bootstrapped with [`min_nodes`](crate::config::FoundingConfig::min_nodes), and the stored data
+    /// of that many live members has not been merged yet.
     MergesDisks {
-        /// How many have joined, this node included.
+        /// The number of members that have joined, including this node.
         members: usize,
     },
 }
 
-/// How a member of the view differs from the others.
+/// How a member of the view differs from the other members, which prevents convergence.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum MemberLag {
-    /// It has not reported yet which members and roles it sees.
+    /// The member has not reported yet which members and roles it sees.
     NoFingerprint,
-    /// It sees other members or roles than most members do.
+    /// The member sees different members or roles than most members do.
     OtherFingerprint {
-        /// What it reports, in hexadecimal, as in [`Status::fingerprint`](crate::Status::fingerprint).
+        /// The member's hash of its members and roles, in hexadecimal, as in
+        /// [`Status::fingerprint`](crate::Status::fingerprint).
         fingerprint: String,
     },
-    /// It has not reported the state of its tables since the wait began.
+    /// The member has not reported the state of its tables since the wait started.
     Silent,
-    /// As [`MemberLag::Silent`], because it and this node do not reach each other; see
-    /// [`Event::LinkBroken`](crate::Event::LinkBroken).
+    /// The member has not reported the state of its tables, because the network link between it and this node is
+    /// broken; see [`Event::LinkBroken`](crate::Event::LinkBroken).
     LinkBroken {
-        /// This node.
+        /// This node's name.
         from: NodeId,
-        /// The member.
+        /// The member's name.
         to: NodeId,
-        /// A member that reaches both, if one was found.
+        /// A member that can reach both nodes, if one was found.
         over: Option<NodeId>,
     },
-    /// It counts other nodes among the members of the cluster.
+    /// The member has a different roster (list of all members) than this node.
     OtherRoster {
-        /// The checksum of its list.
+        /// The checksum of the member's roster.
         theirs: u64,
-        /// The checksum of the list of this node.
+        /// The checksum of this node's roster.
         ours: u64,
     },
-    /// It holds the same rows, but does not know the same writes yet.
+    /// The member has the same rows as this node, but has not seen the same set of writes yet.
     OtherWrites,
-    /// It holds other rows of a table.
+    /// The member's copy of a table has different rows than this node's copy.
     Table {
-        /// The table. A name that begins with `@` belongs to the cluster itself.
+        /// The table name. A name that starts with `@` denotes a system table.
         table: String,
-        /// The checksum of its copy, to compare with [`Table::digest`](crate::Table::digest).
+        /// The checksum of the member's copy, for comparison with [`Table::digest`](crate::Table::digest).
         digest: u64,
     },
-    /// It holds tables that this node does not have, or lacks some.
+    /// The member has a different set of tables than this node.
     OtherTables {
-        /// The checksum of all its tables.
+        /// The checksum of all the member's tables.
         digest: u64,
     },
 }
 
-/// How a role differs from what it should be.
+/// How a role differs from its target state, which prevents convergence.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum RoleLag {
-    /// An instance is starting, ending, or waiting for its next start.
+    /// An instance of the role is starting, stopping or waiting to restart.
     #[doc(alias = "transitioning")]
     Unsteady {
-        /// The node of the instance.
+        /// The node that hosts the instance.
         node: NodeId,
         /// The state of the instance.
         state: ClaimState,
     },
-    /// It does not run on exactly the nodes that should host it.
+    /// The role is not running on exactly its assigned nodes.
     Hosts {
-        /// How many of these nodes run it.
+        /// The number of assigned nodes that run the role.
         running: usize,
-        /// How many nodes should host it.
+        /// The number of nodes that should run the role.
         assigned: usize,
-        /// How many other nodes run it.
+        /// The number of nodes that run the role although it is not assigned to them.
         elsewhere: usize,
     },
     /// An instance is about to get a higher fencing token.
     TokenRise {
-        /// The node of the instance.
+        /// The node that hosts the instance.
         node: NodeId,
     },
-    /// A fencing token of an ended instance is about to be forgotten.
+    /// The fencing token of a stopped instance is about to be discarded.
     ObsoleteToken {
-        /// The token.
+        /// The obsolete fencing token.
         token: FencingToken,
     },
 }

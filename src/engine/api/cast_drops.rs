@@ -4,20 +4,21 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// Why a cast that had returned `Ok` was not carried out.
+/// Why a cast (a fire-and-forget message) was dropped after sending it had returned `Ok`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum CastDropReason {
-    /// A queue on its way was full.
+    /// A queue between the sender and the receiver was full.
     Full,
-    /// Its instance or server ended before it took the cast, and no successor got it.
+    /// The receiving role instance or server stopped before it read the cast, and no successor received the cast.
     Ended,
-    /// It was not sent: the node of the instance was gone, or could not be reached.
+    /// The cast was not sent, because the receiver's node was gone or unreachable.
     NotReachable,
-    /// It was sent, and the connection broke before the other node gave a sign of life. It may have arrived.
+    /// The cast was sent, but the connection broke before the receiver's node was heard from again. The cast may have
+    /// arrived.
     Interrupted,
-    /// The receiver expects another type, or takes no casts.
+    /// The receiver expects a different message type, or does not accept casts.
     NotUnderstood,
 }
 
@@ -31,7 +32,7 @@ impl CastDropReason {
     }
 }
 
-/// A clause about the casts, without a period at its end.
+/// Formats the reason as a clause about the casts, without a final period.
 impl fmt::Display for CastDropReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
@@ -44,25 +45,27 @@ impl fmt::Display for CastDropReason {
     }
 }
 
-/// How many casts a node has dropped, by [reason](CastDropReason). The node that drops a cast counts it, so add the
-/// counters of all nodes. A cast that returns an error is not counted.
+/// The number of casts (fire-and-forget messages) that a node has dropped, by [reason](CastDropReason).
+///
+/// Only the node that drops a cast counts it, so sum the counters of all nodes for a cluster total. A cast that returns
+/// an error is not counted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct CastDrops {
-    /// For [`CastDropReason::Full`].
+    /// Casts dropped because a queue was full ([`CastDropReason::Full`]).
     pub full: u64,
-    /// For [`CastDropReason::Ended`].
+    /// Casts dropped because the receiver had stopped ([`CastDropReason::Ended`]).
     pub ended: u64,
-    /// For [`CastDropReason::NotReachable`].
+    /// Casts dropped because the receiver's node was unreachable ([`CastDropReason::NotReachable`]).
     pub not_reachable: u64,
-    /// For [`CastDropReason::Interrupted`].
+    /// Casts that may have been lost because the connection broke ([`CastDropReason::Interrupted`]).
     pub interrupted: u64,
-    /// For [`CastDropReason::NotUnderstood`].
+    /// Casts dropped because the receiver does not accept their type ([`CastDropReason::NotUnderstood`]).
     pub not_understood: u64,
 }
 
 impl CastDrops {
-    /// The sum over all reasons.
+    /// Returns the number of dropped casts, summed over all reasons.
     pub fn total(&self) -> u64 {
         self.named_counters().iter().map(|(_, count)| count).sum()
     }

@@ -12,7 +12,7 @@ use crate::replication;
 use crate::roles::{Balance, PartitionPolicy, RoleSpec, ShardName};
 use crate::wire::Versions;
 
-/// The configuration of an engine.
+/// The configuration of an [`Engine`](crate::engine::Engine), the state machine of one node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct EngineConfig {
@@ -21,14 +21,14 @@ pub struct EngineConfig {
     /// The identity of this node.
     #[doc(hidden)]
     pub identity: membership::Identity,
-    /// All timers.
+    /// The node's timeouts and intervals.
     pub timing: Timing,
-    /// The kinds of roles that this node can build.
+    /// The role kinds that this node has registered.
     pub kinds: BTreeSet<String>,
-    /// The labels of this node. Roles can require them.
+    /// This node's labels, which roles can require.
     #[serde(default)]
     pub labels: BTreeMap<String, String>,
-    /// Whether the cluster moves running roles for balance.
+    /// The rebalancing strategy for running roles.
     #[serde(default)]
     pub balance: Balance,
     /// The roles that this node asks the cluster to run.
@@ -50,13 +50,13 @@ pub struct EngineConfig {
     #[serde(default)]
     #[doc(hidden)]
     pub protocol: Versions,
-    /// The seed of all randomness below the driver.
+    /// The seed for all of the engine's pseudo-random choices.
     pub seed: u64,
     /// The protocol features that this node announces. Only tests use anything other than [`Features::OURS`].
     #[serde(default)]
     #[doc(hidden)]
     pub features: Features,
-    /// When this node founds a cluster.
+    /// The conditions under which this node bootstraps a cluster.
     #[serde(default)]
     pub founding: FoundingConfig,
     /// The progress of the lookups at the start. `None` if this node founds a cluster without waiting for discovery.
@@ -189,37 +189,41 @@ impl EngineConfig {
     }
 }
 
-/// All timers of an engine. Start from a preset.
+/// The timeouts and intervals of a node's engine. Start from a preset, such as [`Timing::lan`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Timing {
     /// Failure detection.
     #[doc(hidden)]
     pub membership: membership::SwimTiming,
-    /// How long a new node looks for a cluster to join before it founds its own. The time is drawn between the two
-    /// values, so that one of several nodes started at once is first. Too short: they start as islands that have to
-    /// merge. Too long: a lone node waits for nothing.
+    /// The minimum and maximum time that a new node searches for a cluster before bootstrapping one.
+    ///
+    /// The actual time is random, so that one of several simultaneously started nodes bootstraps first. If the time is
+    /// too short, such nodes bootstrap separate clusters that must merge. If it is too long, a lone node waits
+    /// needlessly.
     #[doc(alias = "bootstrap_timeout")]
     pub alone_after: (Duration, Duration),
-    /// How long agreement must last to count as converged. It must be longer than a datagram
-    /// takes to reach all members.
+    /// How long the members must agree before the cluster counts as converged. `settle` must exceed the time that a
+    /// datagram takes to reach all members.
     pub settle: Duration,
-    /// How long to wait for agreement before roles that no member runs are started without it.
+    /// How long to wait for the members to agree before starting roles that have no running instance anyway.
     pub agreement_timeout: Duration,
-    /// The pause between digests while nothing changes. Each costs two datagrams of about 120 bytes, or 500 bytes
-    /// while tombstones wait to be collected.
+    /// The interval between anti-entropy digests while no data changes. Each digest costs two datagrams of about 120
+    /// bytes, or 500 bytes while tombstones await garbage collection.
     pub digest_idle: Duration,
-    /// The pause between digests shortly after a change. Two digests find a lost row whose author fell silent.
+    /// The interval between anti-entropy digests shortly after a change. A lost write whose author sends nothing
+    /// further is detected after two digests.
     pub digest_busy: Duration,
-    /// The minimum age of a gap in the causal context before it is repaired. Three round trips, if that is longer.
+    /// How long to wait for a missing write (a gap in the causal context) before repairing the gap. The node waits for
+    /// three round trips if that is longer.
     pub gap_timeout: Duration,
-    /// How long a member stays Down before it is evicted from the roster. Until then stable time
-    /// waits for it, and tombstones are kept.
+    /// How long a member stays Down before it is evicted from the roster. Until then, writes do not become causally
+    /// stable without the member, so tombstones are retained.
     pub evict_after: Duration,
 }
 
 impl Timing {
-    /// Timers for several nodes on one host.
+    /// Returns the timing preset for several nodes on one host.
     pub fn local() -> Self {
         Self {
             membership: membership::SwimTiming::local(),
@@ -233,7 +237,7 @@ impl Timing {
         }
     }
 
-    /// Timers for hosts on one network.
+    /// Returns the timing preset for hosts on a local network.
     pub fn lan() -> Self {
         Self {
             membership: membership::SwimTiming::lan(),
@@ -243,7 +247,7 @@ impl Timing {
         }
     }
 
-    /// Timers for hosts far from each other.
+    /// Returns the timing preset for hosts on a wide area network.
     pub fn wan() -> Self {
         Self {
             membership: membership::SwimTiming::wan(),

@@ -39,21 +39,22 @@ pub struct DiskSummary {
     pub set_aside: Option<(PathBuf, SetAsideReason)>,
 }
 
-/// Why a node does not use the file in its data directory; see [`Event::DataSetAside`](crate::Event::DataSetAside).
+/// Why a node quarantined the data file in its data directory; see [`Event::DataSetAside`](crate::Event::DataSetAside).
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum SetAsideReason {
-    /// It failed a check.
+    /// The file failed an integrity check.
     #[non_exhaustive]
     Damaged {
-        /// What is wrong.
+        /// A description of the damage.
         why: String,
     },
-    /// The cluster ran on without it for more than ten days, and may no longer know which of its rows were removed.
+    /// The cluster ran without the file for more than ten days, and may no longer know which of the file's rows were
+    /// removed.
     #[non_exhaustive]
     Stale {
-        /// How long ago it was last written, by the time of the cluster.
+        /// How long ago the file was last written, in cluster time.
         age: Duration,
     },
 }

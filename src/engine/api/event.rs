@@ -15,772 +15,827 @@ use crate::roles::{Balance, FencingToken, RoleOrigin, RoleSpec};
 use crate::time::WallTime;
 use crate::wire::Versions;
 
-/// Something that happened in the cluster.
+/// A change or a problem in the cluster, as observed by this node.
 ///
-/// Each event is also a line in the log of `tracing`, at `warn` if it needs an operator. The log, the command and the
-/// inspector escape control and direction characters in names and error texts, as `\n` or `\u{202e}`. In JSON, the
-/// fields with names are exact.
+/// [`Cluster::events`](crate::Cluster::events) subscribes to events. Each event is also logged through `tracing`, at
+/// the `warn` level if it needs an operator's attention. The log, the `unisono` command and the inspector escape
+/// control and text-direction characters in names and error messages, as `\n` or `\u{202e}`. In JSON, name fields keep
+/// their exact values.
+///
+/// # Examples
+///
+/// ```
+/// # unisono::internal::example::with_builder(async |builder| {
+/// use unisono::{Event, RoleSpec};
+///
+/// # let gate = |context: unisono::RoleContext| async move { context.stopped().await; Ok(()) };
+/// # let cluster = builder.role_kind("gate", gate).start().await?;
+/// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+/// let mut events = cluster.events();
+/// cluster.add_role(RoleSpec::new("gate")).await?;
+/// while let Some(event) = events.next().await {
+///     if let Ok(Event::RoleStarted { role, .. }) = event {
+///         assert_eq!(role, "gate");
+///         break;
+///     }
+/// }
+/// # Ok(()) }).unwrap();
+/// ```
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Event {
-    /// Another node joined the view for the first time: it declared itself ready.
+    /// Another node became ready, and entered the view (the set of active members) for the first time.
     Joined {
-        /// The node.
+        /// The node's name.
         node: NodeId,
-        /// Its replica id.
+        /// The node's replica id.
         replica: ReplicaId,
     },
-    /// A member does not answer. It may still refute the suspicion.
+    /// A member is not responding, and is suspected of having failed. The member may still refute the suspicion.
     Suspected {
-        /// The node.
+        /// The node's name.
         node: NodeId,
-        /// Its replica id.
+        /// The node's replica id.
         replica: ReplicaId,
     },
-    /// A member is considered dead. If another process takes its name, this comes before that one's [`Event::Joined`].
+    /// A member was declared dead. If another process takes over the member's name, this event precedes that process's
+    /// [`Event::Joined`].
     Down {
-        /// The node.
+        /// The node's name.
         node: NodeId,
-        /// Its replica id.
+        /// The node's replica id.
         replica: ReplicaId,
-        /// Why, and by whose word: this node found it out itself, or another member says so.
+        /// Why the member was declared dead, and whether this node detected the failure or another member reported it.
         cause: DownCause,
     },
-    /// A member left the cluster cleanly, or was evicted while it was leaving.
+    /// A member shut down gracefully, or was evicted while it was leaving.
     Left {
-        /// The node.
+        /// The node's name.
         node: NodeId,
-        /// Its replica id.
+        /// The node's replica id.
         replica: ReplicaId,
     },
     /// A member that was reported as Down is in the view again, with the same replica id.
     Rejoined {
-        /// The node.
+        /// The node's name.
         node: NodeId,
-        /// Its replica id.
+        /// The node's replica id.
         replica: ReplicaId,
     },
-    /// The application of a member is stalled: the runtime that runs its roles has not responded for some seconds.
+    /// A member's application is stalled: the async runtime that runs its roles has not responded for several seconds.
     ///
-    /// The member may be this node or another one. It gets a new instance only if no other member can host it, or
-    /// if the role is spread over zones and no other member can host it in an emptiest zone. Such an instance starts
-    /// when the application resumes. If the stall lasts, other members take over its roles.
+    /// The member may be this node. A stalled member gets a new role instance only if no other member can host the
+    /// instance, or if the role is spread over zones and no other member can host it in a zone with the fewest
+    /// instances. Such an instance starts when the application resumes. If the stall persists, other members take over
+    /// the member's roles.
     ///
-    /// Look for code that blocks where it should await, see
-    /// [`Builder::role_kind`](crate::Builder::role_kind).
+    /// Look for code that blocks instead of awaiting; see [`Builder::role_kind`](crate::Builder::role_kind).
     Stalled {
-        /// The node.
+        /// The node's name.
         node: NodeId,
-        /// Its replica id.
+        /// The node's replica id.
         replica: ReplicaId,
     },
-    /// The application of a [stalled](Event::Stalled) member responds again.
+    /// The application of a [stalled](Event::Stalled) member is responding again.
     Resumed {
-        /// The node.
+        /// The node's name.
         node: NodeId,
-        /// Its replica id.
+        /// The node's replica id.
         replica: ReplicaId,
     },
-    /// This node is ready: it may write. After [`Event::Unready`]: it takes roles again.
+    /// This node is ready, and can write. After [`Event::Unready`], this event means that the node accepts roles again.
     Ready,
-    /// This node takes no roles for a while, because it was found Down and came back repeatedly.
+    /// This node is flapping: it was repeatedly declared Down and rejoined, so it temporarily accepts no roles.
     ///
-    /// It still takes roles that no other member can run. The roles that run here move away. Look
-    /// for what kept the node from answering.
+    /// The node's running roles move to other members, but it still accepts roles that no other member can run. Check
+    /// what kept the node from responding.
     #[doc(alias = "flapping")]
     Unready {
-        /// For how long.
+        /// How long the node accepts no roles.
         wait: Duration,
     },
-    /// All members of the view agree, and have agreed for the settle time.
+    /// All members of the view have agreed on the members and roles for the
+    /// [settle time](crate::config::TimingConfig::settle).
     Converged {
         /// The members of the view.
         view: Vec<NodeId>,
     },
     /// A role started on this node.
     RoleStarted {
-        /// The role.
+        /// The role name.
         role: String,
-        /// Its fencing token.
+        /// The new instance's fencing token.
         token: FencingToken,
     },
-    /// The fencing token of a role that runs here was raised, without a restart.
+    /// A role instance on this node received a higher fencing token, without restarting.
     ///
-    /// This happens after a network partition: this instance stays, and instances that have ended, or are about to
-    /// end, had higher tokens. See [`FencingToken`].
+    /// This happens after a network partition, if this instance keeps running while instances with higher tokens have
+    /// stopped or are about to stop. See [`FencingToken`].
     RoleTokenRaised {
-        /// The role.
+        /// The role name.
         role: String,
-        /// Its fencing token from now on.
+        /// The instance's new fencing token.
         token: FencingToken,
     },
     /// A role stopped on this node.
     RoleStopped {
-        /// The role.
+        /// The role name.
         role: String,
-        /// The reason.
+        /// Why the role stopped.
         why: StopReason,
     },
-    /// The task of a role on this node was aborted, because it did not end in time.
+    /// A role's task on this node was aborted, because it did not stop in time.
     ///
-    /// It exceeded its stop grace, or the deadline of [`Cluster::leave_within`](crate::Cluster::leave_within). Work
-    /// that the task had not finished by then is not done.
+    /// The task exceeded its shutdown grace period, or the deadline of
+    /// [`Cluster::leave_within`](crate::Cluster::leave_within). Its unfinished work is abandoned.
     RoleAborted {
-        /// The role.
+        /// The role name.
         role: String,
-        /// How long the task had to end.
+        /// How long the task was given to stop.
         after: Duration,
     },
-    /// The spec of a role in force is not the one that this node declared.
+    /// A role's effective spec differs from the spec that this node declared.
     ///
-    /// The higher revision wins. Of equal revisions, a change at run time wins over a configuration, and then the later
-    /// write wins. Every node whose own spec differs reports each change once. Either an upgrade is under way, or an
-    /// operator changed the role at run time and the configurations have not followed yet. Give specs that differ
-    /// different [revisions](field@RoleSpec::revision): then the newer one wins, in whatever order they arrive.
+    /// Either an upgrade is in progress, or an operator changed the role at run time and the configurations have not
+    /// been updated yet. Every node with a differing spec reports each change once.
+    ///
+    /// The higher revision wins. At equal revisions, a change at run time wins over a configuration, and otherwise the
+    /// last write wins. Give each new spec a higher [revision](field@RoleSpec::revision), so that it wins regardless of
+    /// arrival order.
     RoleSpecDiffers {
-        /// The role.
+        /// The role name.
         role: String,
-        /// The spec in force, which the cluster runs.
+        /// The effective spec, which the cluster runs.
         standing: Box<RoleSpec>,
-        /// Where that spec came from.
+        /// Where the effective spec came from.
         origin: RoleOrigin,
         /// The spec that this node declared, in its configuration or by
         /// [`Cluster::add_role`](crate::Cluster::add_role).
         declared: Box<RoleSpec>,
     },
-    /// A role that this node declared is not run, because it was removed at run time.
+    /// A role that this node declared is not running, because it was removed at run time.
     ///
-    /// The removal may be older than the start of this node. A configuration with a higher revision
-    /// brings the role back, and so does [`Cluster::add_role`](crate::Cluster::add_role). The node
-    /// that removed the role does not report this event.
+    /// The removal may predate this node's startup. To restore the role, configure it with a higher revision, or call
+    /// [`Cluster::add_role`](crate::Cluster::add_role). The node that removed the role does not report this event.
     RoleRemoved {
-        /// The role.
+        /// The role name.
         role: String,
-        /// The revision of the removal.
+        /// The revision at which the role was removed.
         revision: u64,
         /// The spec that this node declared, in its configuration or by
         /// [`Cluster::add_role`](crate::Cluster::add_role).
         declared: Box<RoleSpec>,
     },
-    /// The [`Balance`] in force is not the one that this node is configured with.
+    /// The cluster's effective rebalancing strategy ([`Balance`]) differs from this node's setting.
     ///
-    /// The setting in force is the one of the member that moves the least. Every node whose own setting differs reports
-    /// each change once. Usually, a new configuration is being rolled out.
+    /// Of all members' settings, the one that moves the fewest roles is effective. Every node with a differing setting
+    /// reports each change once. The usual cause is the rollout of a new configuration.
     BalanceDiffers {
-        /// The setting in force.
+        /// The cluster's effective strategy.
         standing: Balance,
-        /// The setting of this node.
+        /// The strategy that this node is configured with.
         declared: Balance,
     },
-    /// No member of the view has a place for a role, or the reason for that has changed. Every node reports it.
+    /// A role cannot be placed on any member of the view, or the reason for that has changed. Every node reports this
+    /// event.
     #[doc(alias = "unschedulable")]
     RoleUnplaced {
-        /// The role.
+        /// The role name.
         role: String,
-        /// Its kind.
+        /// The role kind.
         kind: String,
-        /// The reason.
+        /// Why the role cannot be placed.
         why: Unplaced,
     },
-    /// A role that had no place has one again.
+    /// A role that [could not be placed](Event::RoleUnplaced) is assigned to a node again.
     RolePlaced {
-        /// The role.
+        /// The role name.
         role: String,
     },
-    /// A member gave up a role, because it failed there too often.
+    /// A member stopped restarting a role, because the role failed there too often.
     ///
-    /// The member is not asked to run it for a while. Every node reports it.
+    /// The member is temporarily excluded from hosting the role. Every node reports this event.
     #[doc(alias = "crash_loop")]
     RoleGaveUp {
-        /// The role.
+        /// The role name.
         role: String,
-        /// The node.
+        /// The node's name.
         node: NodeId,
-        /// Its replica id.
+        /// The node's replica id.
         replica: ReplicaId,
-        /// The last failure.
+        /// The error message of the last failure.
         why: String,
-        /// When it may be asked again, in estimated time.
+        /// When the member's exclusion expires, in cluster time.
         #[serde(rename = "until_ms")]
         until: WallTime,
     },
-    /// A member that gave up a role may be asked to run it again.
+    /// A member that [gave up on a role](Event::RoleGaveUp) is eligible to run the role again.
     RoleExclusionOver {
-        /// The role.
+        /// The role name.
         role: String,
-        /// The node.
+        /// The node's name.
         node: NodeId,
-        /// Its replica id.
+        /// The node's replica id.
         replica: ReplicaId,
     },
-    /// More instances of a role ran at the same time than its spec asks for.
+    /// More instances of a role ran simultaneously than its spec allows.
     ///
-    /// This happens after a network partition in which both sides ran the role. Every node that sees the claims of all
-    /// instances reports it when the overlap has been over for a second, and once before that if it has lasted 10 s. A
-    /// planned handover is not reported, and neither is a lowered count that is not reached yet. Nor is an overlap that
-    /// is shorter than the settle time and a busy digest pause together
-    /// ([`settle`](crate::config::TimingConfig::settle), [`digest_busy`](crate::config::TimingConfig::digest_busy)).
+    /// This happens after a network partition in which both sides ran the role. Every node that sees all the instances
+    /// reports the overlap one second after it is over, and once earlier if it lasts 10 s. These overlaps are not
+    /// reported:
+    ///
+    /// - a planned handover;
+    /// - surplus instances that are still running after the role's count was lowered;
+    /// - an overlap shorter than [`settle`](crate::config::TimingConfig::settle) plus
+    ///   [`digest_busy`](crate::config::TimingConfig::digest_busy).
     RoleOverlap {
-        /// The role.
+        /// The role name.
         role: String,
         /// The largest number of instances that ran at once.
         instances: u32,
-        /// How long it lasted, from the start of the first instance in excess. If this node could not see that start,
-        /// it is taken from the claim. The overlap may have lasted longer: a restart meanwhile makes it look shorter.
+        /// How long the overlap lasted, from the start of the first surplus instance. If this node did not observe that
+        /// start, it uses the start time that the instance's node published. A restart during the overlap makes the
+        /// duration appear shorter.
         lasted: Duration,
-        /// Whether it is over.
+        /// Whether the overlap is over.
         over: bool,
     },
-    /// Fewer instances of a role ran than before, although members had a place for more.
+    /// A role ran fewer instances than before, although members could have hosted more.
     ///
-    /// Every node reports it when as many run again, and once before that if the gap has lasted 10 s. A restart causes
-    /// a short gap, and so does a handover that ends the old instance first. An instance that never ran is not missing.
-    /// [`Event::RoleUnplaced`] reports a role without a place.
+    /// Every node reports the gap when the instance count has recovered, and once earlier if the gap lasts 10 s. A
+    /// restart causes a short gap, and so does a handover that stops the old instance first. An instance that never ran
+    /// does not count as missing. [`Event::RoleUnplaced`] reports a role that no member can host.
     RoleGap {
-        /// The role.
+        /// The role name.
         role: String,
         /// The largest number of missing instances.
         missing: u32,
-        /// How long it lasted, as this node saw it. For a host that vanished, it begins when the host was found Down.
+        /// How long the gap lasted, as this node saw it. If a host vanished, the gap starts when the host was declared
+        /// Down.
         lasted: Duration,
-        /// Whether it is over.
+        /// Whether the gap is over.
         over: bool,
     },
-    /// This node and a live member do not reach each other, though other members reach both.
+    /// This node and a live member cannot reach each other, although other members can reach both.
     ///
-    /// The link may be broken in one direction or in both. The cause may be a firewall, a route or a cable. Neither
-    /// node is Down because of it. Messages to the member go over a member that reaches both, if there is one. Tables
-    /// replicate by way of other members. Each of the two nodes that needs the link reports it, at most once a minute.
+    /// The link may be broken in one or both directions, for example by a firewall, a route or a cable. A broken link
+    /// makes neither node Down. Messages are relayed by a member that can reach both nodes, if there is one, and tables
+    /// replicate through other members. Each of the two nodes reports this event if it needs the link, at most once a
+    /// minute.
     LinkBroken {
-        /// This node.
+        /// This node's name.
         from: NodeId,
-        /// The member at the other end.
+        /// The name of the unreachable member.
         to: NodeId,
-        /// Its replica id.
+        /// The replica id of the unreachable member.
         replica: ReplicaId,
         /// The member that relays messages, if one was found.
         over: Option<NodeId>,
     },
-    /// A link that [`Event::LinkBroken`] reported works again.
+    /// A network link that [`Event::LinkBroken`] reported is working again.
     LinkRestored {
-        /// This node.
+        /// This node's name.
         from: NodeId,
-        /// The member at the other end.
+        /// The name of the member that is reachable again.
         to: NodeId,
-        /// Its replica id.
+        /// The replica id of the member that is reachable again.
         replica: ReplicaId,
-        /// How long it was broken, as far as this node knows.
+        /// How long the link was broken, as far as this node knows.
         lasted: Duration,
     },
-    /// The clock of a member is wrong: its entries have stamps too far ahead of estimated time.
+    /// A member's clock is wrong: the timestamps of its writes are too far ahead of cluster time.
     ///
     /// Reported once an hour for each replica.
     #[doc(alias = "clock_skew")]
     ClockAhead {
-        /// The replica that wrote them.
+        /// The replica id of the member whose clock is ahead.
         replica: ReplicaId,
-        /// By how much they are ahead.
+        /// How far the member's timestamps are ahead of cluster time.
         ahead: Duration,
     },
-    /// Two parts of the cluster that had run apart from each other met and merged.
+    /// Two parts of the cluster merged after running separately.
     #[doc(alias = "partition_healed")]
     IslandsMerged {
-        /// Number of rows that the application had removed on one side, and that came back from the other side.
+        /// The number of rows that the application had removed on one side, and that reappeared from the other side.
         resurrected: u64,
     },
-    /// A member was evicted from the roster.
+    /// A member was evicted, that is, removed from the cluster's roster.
     Evicted {
-        /// Its replica id.
+        /// The replica id of the evicted member.
         replica: ReplicaId,
-        /// The reason.
+        /// Why the member was evicted.
         why: EvictionReason,
     },
-    /// A strategy finished a lookup of other nodes.
+    /// A discovery strategy finished a lookup of other nodes.
     ///
-    /// [`Cluster::discovery`](crate::Cluster::discovery) returns what it found.
+    /// [`Cluster::discovery`](crate::Cluster::discovery) returns the results.
     LookedUp {
-        /// The name of the strategy.
+        /// The name of the discovery strategy.
         strategy: String,
-        /// How many addresses it found.
+        /// The number of addresses that the lookup found.
         found: usize,
         /// How long the lookup took.
         took: Duration,
-        /// Why it failed, if it did. The addresses that it found before are tried again.
+        /// Why the lookup failed, if it did. After a failure, the node retries the previously discovered addresses.
         error: Option<String>,
     },
-    /// The cloud provider will take this machine away, so the node leaves; see `Cluster::leave_when_taken`.
+    /// The cloud provider is about to reclaim this machine, so this node is leaving the cluster; see
+    /// `Cluster::leave_when_taken`.
     #[doc(alias = "preemption")]
     MachineTaken {
-        /// The source of the notice, and what will happen.
+        /// The source of the preemption notice, and what will happen to the machine.
         why: String,
-        /// The time left, if it is known.
+        /// The time until the machine is reclaimed, if known.
         left: Option<Duration>,
     },
-    /// This node is ready, but [unconfirmed](crate::Status::unconfirmed). Reported once.
+    /// This node is ready, but may have missed a running cluster: it is [unconfirmed](crate::Status::unconfirmed).
+    /// Reported once.
     Unconfirmed {
-        /// The strategy that has not answered. `None` if all have, and the nodes that they name are still being asked.
+        /// The discovery strategy that has not answered. `None` if all strategies have answered, and this node is still
+        /// contacting the discovered nodes.
         strategy: Option<String>,
-        /// Why its last lookup failed. `None` while the first one is pending.
+        /// Why the strategy's last lookup failed. `None` while the first lookup is pending.
         error: Option<String>,
     },
-    /// This node is no longer [unconfirmed](Event::Unconfirmed).
+    /// This node has confirmed its cluster membership, and is no longer [unconfirmed](Event::Unconfirmed).
     Confirmed,
-    /// This node founded a cluster alone, after a lookup had named no address, or a name that does not exist.
+    /// This node bootstrapped a cluster alone, after a discovery lookup returned no addresses or reported a nonexistent
+    /// name.
     ///
-    /// That is right for the first node of a cluster. For any other node, the name or the selector is wrong.
+    /// This is expected on the first node of a cluster. On any other node, the strategy's name or selector is wrong.
     FoundedAfterEmptyLookup {
-        /// The name of the strategy.
+        /// The name of the discovery strategy.
         strategy: String,
     },
-    /// This node has left with rows that no other node is known to hold. The result of
-    /// [`Cluster::leave`](crate::Cluster::leave) names them.
+    /// This node left the cluster with rows that no other node is known to hold. The result of
+    /// [`Cluster::leave`](crate::Cluster::leave) names the rows.
     RowsLost {
-        /// The number of rows.
+        /// The number of unreplicated rows.
         rows: u64,
     },
-    /// A node of another cluster was met. The two clusters ignore each other.
+    /// This node encountered a node of another cluster. The two clusters ignore each other.
     ///
-    /// Reported once an hour for each cluster. Give each cluster a port of its own if they are not to meet at all.
+    /// Reported once an hour for each cluster. To avoid any contact, give each cluster its own port.
     OtherCluster {
-        /// The address of the first node of that cluster that was met.
+        /// The address of the first node encountered from the other cluster.
         address: SocketAddr,
-        /// The name of that cluster, if it is known. Beacons and datagrams carry only a hash of it.
+        /// The other cluster's name, if known. Discovery beacons and datagrams carry only a hash of the name.
         name: Option<String>,
     },
-    /// A node of this cluster sends beacons on the subnet but does not answer this node, or it answers only small
-    /// datagrams. So the two cannot meet.
+    /// A node of this cluster sends discovery beacons on the subnet but does not answer this node, or answers only
+    /// small datagrams. The two nodes therefore cannot join each other.
     ///
     /// Reported once for each address. The cause may be a firewall, or a path that drops larger datagrams.
     Unanswered {
-        /// The address that its beacons give, or that a strategy found.
+        /// The other node's address, from its beacons or from a discovery strategy.
         address: SocketAddr,
-        /// Whether it answers small datagrams, so that only the hello of 1,200 bytes gets no answer.
+        /// Whether the other node answers small datagrams, so that only the 1,200-byte handshake goes unanswered.
         answers: bool,
     },
-    /// The host lost the address at which this node listens, so other nodes cannot reach it.
+    /// The host lost the address on which this node listens, so other nodes cannot reach this node.
     ///
-    /// This lasts until the address comes back, or until the host has another address in the subnets.
+    /// The node stays unreachable until the host regains the address, or gets another address in the cluster's subnets.
     AddressLost {
-        /// The address.
+        /// The address that the host lost.
         address: SocketAddr,
     },
-    /// This node listens at another address, because its host lost the old one, or because it was alone and its first
-    /// interface is back. The node keeps all its data.
+    /// This node now listens on a different address, because its host lost the old one, or because the node was alone
+    /// and its first network interface is available again. The node keeps all its data.
     AddressChanged {
         /// The old address.
         old: SocketAddr,
         /// The new address.
         new: SocketAddr,
     },
-    /// Another live node has this node's name, or claims its address. Both nodes report it, and no third node does.
+    /// Another live node has this node's name, or claims its address. Only the two conflicting nodes report this event.
     ///
-    /// A process that was started in place of a dead one is not reported. Each other replica is reported once, and
-    /// there is at most one event a minute, however often the other process restarts.
+    /// A process that replaces a dead one is not reported. Each conflicting replica is reported once, with at most one
+    /// event a minute, however often the other process restarts.
     ///
-    /// The name belongs to the replica that was admitted first. Another replica gets it only with proof that
-    /// the holder is gone: the holder left, is Down, another process listens at its address, or it answered
-    /// neither a datagram nor a stream within 500 ms. So a process that stood still for that long loses its
-    /// name to a process that was started in its place.
+    /// The name belongs to the replica that was admitted first. Another replica gets the name only with proof that the
+    /// holder is gone: the holder left, is Down, was replaced by another process at its address, or answered neither
+    /// UDP nor TCP within 500 ms. So a process that freezes for that long loses its name to a process started in its
+    /// place.
     #[doc(alias = "name_conflict")]
     NameTaken {
         /// The name of the other node.
         node: NodeId,
-        /// Its replica id.
+        /// The replica id of the other node.
         other: ReplicaId,
-        /// The address at which it listens.
+        /// The address on which the other node listens.
         address: SocketAddr,
-        /// Whether this node keeps the name. If not, it stops its roles and takes no further part, or it is not
-        /// admitted while the other node lives. Give it a name of its own, and an address of its own.
+        /// Whether this node keeps the name. If false, this node stops its roles and no longer participates in the
+        /// cluster, or is not admitted while the other node is alive. Give this node a unique name and address.
         keeps: bool,
     },
-    /// A member uses other types for a table than this node. Each of the two nodes reports the other.
+    /// A member uses different types for a table than this node does. Both nodes report this event.
     ///
-    /// No data is damaged: neither node reads the other's rows as its own. Give the new types a table
-    /// of their own. If the types mean the same, see
-    /// [`TableConfig::schema`](crate::TableConfig::schema). Reported once for each member and table.
+    /// No data is damaged, because neither node reads the other's rows. Use a new table for the new types. If the types
+    /// are equivalent, see [`TableConfig::schema`](crate::TableConfig::schema). Reported once for each member and
+    /// table.
     SchemaDiffers {
-        /// The table.
+        /// The table name.
         table: String,
-        /// The other node.
+        /// The name of the other node.
         node: NodeId,
-        /// Its replica id.
+        /// The replica id of the other node.
         replica: ReplicaId,
         /// The types that this node uses.
         ours: String,
         /// The types that the other node uses.
         theirs: String,
     },
-    /// Another node has no protocol version in common with this one.
+    /// Another node has no protocol version in common with this node.
     ///
-    /// Neither understands the other; both report it. The event also comes if this node was not admitted, because it
-    /// has no version in common with some member. Reported once an hour for each address. Update the older of the two.
+    /// The two nodes cannot communicate, and both report this event. A node also reports it if it was not admitted
+    /// because it has no version in common with some member. Reported once an hour for each address. Upgrade the older
+    /// node.
     NoCommonProtocol {
         /// The address of the other node.
         address: SocketAddr,
-        /// The versions that it speaks.
+        /// The protocol versions that the other node supports.
         theirs: Versions,
-        /// The versions that this node speaks.
+        /// The protocol versions that this node supports.
         ours: Versions,
     },
-    /// This node has a new replica id, because another process used the same one.
+    /// This node switched to a new replica id, because another process used the same id.
     ///
-    /// This happens if a virtual machine is cloned or restored while the node runs, or if rows were forged in its name.
-    /// The node keeps its rows, and the tasks of its roles go on. Writes that other nodes had dropped are sent again.
-    /// For the other nodes, this is a restart. At most once a minute.
+    /// This happens if a virtual machine is cloned or restored while the node is running, or if rows were forged in the
+    /// node's name. The node keeps its rows, and its role tasks keep running. Writes that other nodes had dropped are
+    /// sent again. The other nodes see the change as a restart. The id changes at most once a minute.
     ///
-    /// Of two copies that run at the same time, only one keeps the name of the node. The other one reports
-    /// [`Event::NameTaken`], and leaves when a member has its rows. Rows that were removed since the machine was saved
-    /// may come back, see [`Event::IslandsMerged`].
+    /// If two clones run simultaneously, only one keeps the node name. The other clone reports [`Event::NameTaken`],
+    /// and leaves once a member holds its rows. Rows that were removed after the machine's snapshot may reappear; see
+    /// [`Event::IslandsMerged`].
     ReplicaChanged {
         /// The former replica id.
         old: ReplicaId,
-        /// The replica id from now on.
+        /// The new replica id.
         new: ReplicaId,
     },
-    /// This node stops a role, because the role is to run on other nodes instead.
+    /// This node is stopping a role, because the role is moving to other nodes.
     RoleMoves {
-        /// The role.
+        /// The role name.
         role: String,
-        /// The nodes that take it over. There are several if several instances move at once.
+        /// The nodes that take over the role. There are several if several instances move at once.
         to: Vec<NodeId>,
     },
-    /// This node compared its tables with those of a member bucket by bucket, and took over rows that it lacked.
+    /// Anti-entropy repair compared this node's tables with a member's by hash bucket, and fetched missing rows.
     ///
-    /// This is usual after [`Event::IslandsMerged`].
+    /// This is normal after [`Event::IslandsMerged`].
     BucketsRepaired {
-        /// The member.
+        /// The replica id of the member that supplied the rows.
         replica: ReplicaId,
-        /// The number of rows.
+        /// The number of rows fetched.
         rows: u64,
     },
-    /// This node refuses the datagrams of another process, see [`security`](crate::security). Reported once an hour for
-    /// each address.
+    /// This node is rejecting another process's datagrams, because they fail authentication; see
+    /// [`security`](crate::security). Reported once an hour for each address.
     NotAuthentic {
-        /// Their source, which can be forged.
+        /// The source address of the datagrams, which may be spoofed.
         address: SocketAddr,
-        /// The reason.
+        /// Why authentication failed.
         why: NotAuthentic,
     },
-    /// Another process says that it shares no key with this node. Reported once an hour for each address.
+    /// Another process reports that it has no cluster key in common with this node. Reported once an hour for each
+    /// address.
     KeyRefused {
-        /// Its address.
+        /// The address of the other process.
         address: SocketAddr,
-        /// The keys of this node. Empty if it has none.
+        /// The ids of this node's cluster keys. Empty if this node has no key.
         keys: Vec<KeyId>,
     },
-    /// The keys of this node, their order or its mode have changed.
+    /// This node's cluster keys, their order or its encryption mode changed.
     KeysChanged {
-        /// The keys from now on, the most preferred one first.
+        /// The ids of the node's current keys, most preferred first.
         keys: Vec<KeyId>,
-        /// The mode from now on.
+        /// The node's current encryption mode.
         mode: crate::encryption::Mode,
     },
-    /// The key file cannot be used, so this node keeps its keys. Reported once for each reason.
+    /// This node cannot reload its key file, and keeps its current keys. Reported once for each reason.
     KeyFileIgnored {
-        /// The file, what is wrong with it, and what to do.
+        /// A message with the file's name, the problem and its remedy.
         why: String,
     },
-    /// This node has derived new secrets from its keys. Datagrams that were under way to it are lost.
+    /// This node derived new session keys from its cluster keys. Datagrams that were in flight to this node are lost.
     Rekeyed {
-        /// The reason.
+        /// Why the node needed new session keys.
         why: RekeyReason,
     },
-    /// Casts that had returned `Ok` were dropped on this node. Reported at most once a second for each reason.
+    /// This node dropped casts (fire-and-forget messages) after sending them had returned `Ok`. Reported at most once a
+    /// second for each reason.
     CastsDropped {
-        /// The role, or the table of the server, that the last of them was for. Empty if that is unknown.
+        /// The recipient of the last dropped cast: a role name, or a server's table name. Empty if unknown.
         to: String,
-        /// The reason.
+        /// Why the casts were dropped.
         why: CastDropReason,
-        /// How many were dropped for this reason since the last report.
+        /// The number of casts dropped for this reason since the last report.
         count: u64,
     },
-    /// This side of the cluster has no majority, and has evicted members that still count for
-    /// [`PartitionPolicy::Majority`](crate::role::PartitionPolicy::Majority). So such roles do not run here.
+    /// This node's side of the cluster has no majority, and evicted members still count as voters for
+    /// [`PartitionPolicy::Majority`](crate::role::PartitionPolicy::Majority). Roles with that policy therefore do not
+    /// run on this side.
     ///
-    /// If the nodes are gone permanently, call [`Cluster::forget`](crate::Cluster::forget) for each. If they may be
-    /// running behind a split, do not. Reported when a node is added to the list, and only if a role has this policy.
+    /// If the evicted nodes are permanently gone, call [`Cluster::forget`](crate::Cluster::forget) for each. Do not
+    /// forget a node that may still be running behind a network partition. Reported when a node is added to `nodes`,
+    /// and only if a role has the `Majority` policy.
     EvictedStillCount {
-        /// All evicted nodes that count.
+        /// All evicted nodes that still count as voters.
         nodes: Vec<NodeId>,
     },
-    /// A role starts on this node, although writes of its previous host may be missing here.
+    /// A role is starting on this node, although some writes from its previous host may not have arrived.
     ///
-    /// The start has waited for 60 times [`TimingConfig::gap_timeout`](crate::config::TimingConfig::gap_timeout):
-    /// 3 s in the preset `lan`. The new instance may read older rows than the old one wrote.
+    /// The node waited for 60 times [`TimingConfig::gap_timeout`](crate::config::TimingConfig::gap_timeout), which is
+    /// 3 s with the `lan` preset. The new instance may read stale rows.
     HandoverIncomplete {
-        /// The role.
+        /// The role name.
         role: String,
         /// The replica id of the previous host.
         replica: ReplicaId,
-        /// How long the start has waited.
+        /// How long the node waited for the writes.
         waited: Duration,
     },
-    /// A node of this cluster answers, but this node cannot join it. Until that changes, each may run all roles.
+    /// A node of this cluster answers, but this node cannot join it. Until the problem is fixed, both nodes may run all
+    /// roles (split brain).
     ///
     /// Reported within about 5 s, and at most once an hour for each address. This node keeps trying.
     CannotJoin {
-        /// The address at which it answers.
+        /// The address at which the other node answers.
         address: SocketAddr,
-        /// The reason.
+        /// What prevents this node from joining.
         why: JoinObstacle,
     },
-    /// This node cannot write to its data directory. It serves from memory, and tries again every few seconds.
+    /// This node cannot write to its data directory. The node serves from memory, and retries every few seconds.
     ///
     /// [`Cluster::wait_durable`](crate::Cluster::wait_durable) fails until [`Event::StorageResumed`].
     StorageFailed {
-        /// What the operating system said.
+        /// The operating system's error message.
         why: String,
     },
-    /// The data directory has all rows again.
+    /// The data directory is writable and up to date again, after [`Event::StorageFailed`].
     StorageResumed,
-    /// This node does not use the file in its data directory. It has renamed the file, and takes its rows from the
-    /// other members.
+    /// This node quarantined the data file in its data directory: it renamed the file, and fetches the rows from the
+    /// other members instead.
     DataSetAside {
-        /// The new name of the file.
+        /// The new path of the quarantined file.
         path: std::path::PathBuf,
-        /// The reason.
+        /// Why the file was quarantined.
         reason: crate::engine::SetAsideReason,
     },
-    /// The cluster has another number of shards of an [entity type](crate::entity) than this node.
+    /// This node is configured with a different shard count for an [entity type](crate::entity) than the cluster uses.
     ///
-    /// With two numbers, a key would have two entities. So this node does not declare its shards, and hosts and calls
-    /// those of the cluster. To change the number, stop all nodes.
+    /// With two shard counts, one key would have two entities. So this node does not declare its own shards, and hosts
+    /// and calls the cluster's shards instead. Changing the count requires a full-cluster restart.
     EntityShardsDiffer {
         /// The entity type.
         entity: String,
-        /// The number in force.
+        /// The cluster's effective shard count.
         standing: u32,
-        /// The number of this node.
+        /// The shard count that this node is configured with.
         declared: u32,
     },
     /// A role has been [starting](crate::RoleContext::starting) on this node for 30 s. Reported once for each start.
     ///
-    /// Calls to the role wait meanwhile, and no other node takes it over, unless the node has a
-    /// [deadline](crate::Builder::role_start_deadline).
+    /// Meanwhile, calls to the role wait, and no other node takes over the role unless this node has a
+    /// [start deadline](crate::Builder::role_start_deadline).
     RoleStartSlow {
-        /// The role.
+        /// The role name.
         role: String,
-        /// How long it has been starting.
+        /// How long the role has been starting.
         lasted: Duration,
     },
-    /// The [time of the cluster](crate::Cluster::now) has stepped on this node.
+    /// [Cluster time](crate::Cluster::now) jumped on this node.
     TimeCorrected {
-        /// What it would be without the step.
+        /// The cluster time before the jump.
         from: WallTime,
-        /// What it is.
+        /// The cluster time after the jump.
         to: WallTime,
     },
-    /// A [timer](crate::timer) begins anew, because the time of the cluster went back. Its slots may repeat.
+    /// A [timer](crate::timer) was rewound, because cluster time jumped backwards. The timer may repeat ticks.
     TimerRewound {
-        /// The role.
+        /// The name of the role that runs the timer.
         role: String,
         /// The name of the timer.
         name: String,
-        /// Up to when it had come.
+        /// The time that the timer had reached. Ticks scheduled up to this time may repeat.
         until: WallTime,
     },
-    /// This node ends before it is ready, because a live member has its data directory: one of the two is a copy.
+    /// This node is shutting down before it is ready, because it and a live member use copies of the same data
+    /// directory.
     DirectoryCopied {
-        /// That member.
+        /// The member that uses the other copy.
         node: NodeId,
     },
-    /// This node has opened a durable table with other type names or another schema than its disk has for the rows.
+    /// This node opened a durable table with different type names or a different schema than the rows on its disk were
+    /// stored with.
     ///
-    /// The rows may be unreadable, or read as wrong values; see [changing types](crate::storage#changing-types).
-    /// Reported once for each start and table.
+    /// The rows may fail to deserialize, or deserialize to wrong values; see
+    /// [changing types](crate::storage#changing-types). Reported once per table after each startup.
     StoredTypesDiffer {
-        /// The table.
+        /// The table name.
         table: String,
-        /// The types on the disk.
+        /// The types with which the rows were stored.
         stored: String,
         /// The types that this node uses.
         ours: String,
     },
-    /// [Saved entities](crate::entity) on this node had several versions, as after a netsplit. Reported at most once a
-    /// second for a type.
+    /// [Saved entities](crate::entity) on this node had conflicting versions, for example after a network partition.
+    /// Reported at most once a second for each entity type.
     EntityConflicts {
-        /// The type.
+        /// The entity type.
         entity: String,
-        /// The number of entities whose type resolved the versions.
+        /// The number of entities whose conflicts were resolved by their entity type.
         resolved: u64,
-        /// The number of versions that lost, and are kept for an operator.
+        /// The number of losing versions that are retained for an operator to review.
         kept: u64,
     },
-    /// A shard on this node does not move after all, because an entity is in a long call, or a job runs beside a node
-    /// of an earlier release.
+    /// The planned move of a shard from this node was cancelled, because an entity is handling a long call, or because
+    /// a job is running in a cluster that includes an earlier release.
     RoleStays {
-        /// The role.
+        /// The name of the shard's role.
         role: String,
     },
-    /// An entity on this node has not asked for its first call yet. It no longer counts against
-    /// [`max_starting`](crate::entity::EntitySpec::max_starting). Reported at most once a second for a type.
+    /// An entity on this node is slow to start: it has not asked for its first call yet. The entity no longer counts
+    /// against [`max_starting`](crate::entity::EntitySpec::max_starting). Reported at most once a second for each
+    /// entity type.
     EntityStartSlow {
-        /// The type.
+        /// The entity type.
         entity: String,
-        /// How long it has been starting.
+        /// How long the entity has been starting.
         lasted: Duration,
     },
-    /// An entity on this node was aborted, because it did not return after its mailbox had ended. Reported at most once
-    /// a second for a type.
+    /// An entity on this node was aborted, because it did not return in time after its mailbox closed. Reported at most
+    /// once a second for each entity type.
     EntityAborted {
-        /// The type.
+        /// The entity type.
         entity: String,
-        /// How long it had to return.
+        /// How long the entity was given to return.
         after: Duration,
     },
-    /// The [alarm](crate::entity#alarms) of an entity on this node has failed, or a job that it saved was not taken by
-    /// its queue. Both are tried again. Reported at most once a second for a type.
+    /// An entity's [alarm](crate::entity#alarms) failed on this node, or a job from the entity's outbox was not
+    /// accepted by its queue. Either operation is retried. Reported at most once a second for each entity type.
     EntityRetries {
-        /// The type.
+        /// The entity type.
         entity: String,
-        /// The error.
+        /// The error message.
         why: String,
     },
-    /// A [job](crate::job) has failed on this node for the last time. Reported at most once a second for a queue.
+    /// A [job](crate::job) failed permanently on this node, and was dead-lettered. Reported at most once a second for
+    /// each queue.
     JobFailed {
-        /// The queue.
+        /// The queue name.
         queue: String,
-        /// The error.
+        /// The error message.
         why: String,
     },
-    /// A member that was evicted is back. If it holds [jobs](crate::job) that were finished meanwhile, they may run
-    /// again.
+    /// An evicted member rejoined. If the member holds [jobs](crate::job) that were finished in its absence, those jobs
+    /// may run again.
     JobsMayRepeat {
-        /// The queue.
+        /// The queue name.
         queue: String,
     },
-    /// After a full-cluster restart, the cluster [waits for the disks](crate::guide#avoiding-divergent-histories) of
-    /// these nodes.
+    /// After a full-cluster restart, the cluster is
+    /// [waiting for nodes to rejoin with their disks](crate::guide#avoiding-divergent-histories).
     ///
-    /// Start them. If one is gone for good, call [`Cluster::forget`](crate::Cluster::forget). Reported when the names
-    /// change, and only if a saved entity, a queue or a role waits.
+    /// Start the missing nodes. If a node is permanently gone, call [`Cluster::forget`](crate::Cluster::forget).
+    /// Reported when the set of missing nodes changes, and only if a saved entity, a job queue or a role is waiting.
     DisksAwaited {
-        /// The nodes that are missing.
+        /// The nodes whose disks are missing.
         nodes: Vec<NodeId>,
-        /// [`wait_for_disks`](crate::config::FoundingConfig::wait_for_disks), or `None` if the disks that are here are
-        /// no majority and a role needs one. That wait has no bound.
+        /// The time limit of the wait, [`wait_for_disks`](crate::config::FoundingConfig::wait_for_disks). `None` if the
+        /// wait is unlimited, because a role needs a majority and a majority of the disks has not rejoined yet.
         within: Option<Duration>,
     },
-    /// Saved entities and jobs go on without the disks of these nodes. What only those have is a conflict later.
+    /// After a full-cluster restart, saved entities and jobs stopped waiting for missing disks, and resumed. Data that
+    /// exists only on those disks causes conflicts if the disks rejoin.
     DisksGivenUp {
-        /// The nodes that are missing.
+        /// The nodes whose disks are missing.
         nodes: Vec<NodeId>,
-        /// How long no listed disk has arrived.
+        /// How long the cluster waited without any awaited disk rejoining.
         waited: Duration,
     },
-    /// The disk of this node is slow to store that a new member has a disk. That member saves all the same, so a start
-    /// after a power cut at this moment would not wait for it.
+    /// This node's disk is slow to record that a new member has a disk. The new member saves data anyway, so a restart
+    /// after a power failure at this moment would not wait for that member's disk.
     DiskListLags {
         /// How long the new member has waited.
         waited: Duration,
     },
-    /// The disk of a node fails or hangs, and a type of saved entities or jobs
-    /// [waits for it](crate::entity::EntitySpec::wait_for_disk). Members whose disks work take its shards. Only that
-    /// node emits this; the doctor of each member reports it. The node takes shards again 10 s after the repair.
+    /// A node's disk is failing or hanging, and a saved entity type or job queue
+    /// [waits for that disk](crate::entity::EntitySpec::wait_for_disk).
+    ///
+    /// Members with healthy disks take over the node's shards. Only the affected node emits this event, but every
+    /// member's doctor reports the problem. The node accepts shards again 10 s after its disk recovers.
     #[non_exhaustive]
     HostDiskFails {
-        /// The node.
+        /// The node's name.
         node: NodeId,
-        /// The name of the type.
+        /// The name of the entity type or job queue.
         entity: String,
     },
-    /// Some rows have differed between this node and a live member for 30 s or more, and no repair has ended that. The
-    /// doctor reports it at once, and the node 10 s later.
+    /// Some rows have differed between this node and a live member for at least 30 s, despite anti-entropy repair. The
+    /// doctor reports the problem immediately, and the node emits this event 10 s later.
     #[non_exhaustive]
     TablesDiffer {
-        /// The member.
+        /// The member's name.
         node: NodeId,
-        /// For how long at least.
+        /// A lower bound on how long the rows have differed.
         lasted: Duration,
     },
-    /// Two nodes that were apart have both run [`created`](crate::DistrServer#when-the-table-is-new), and their tables
-    /// have met.
+    /// Two nodes both initialized a server's table with [`created`](crate::DistrServer#when-the-table-is-new) while
+    /// they were disconnected, and the two copies have now merged.
     #[non_exhaustive]
     TableCreatedTwice {
         /// The name of the table.
         table: String,
     },
-    /// Too many voters are Down, so the roles, entities and queues that need a majority do not run on this side.
+    /// Quorum is lost: too many voters are Down, so roles, entities and queues that need a majority do not run on this
+    /// node's side of the cluster.
     #[non_exhaustive]
     MajorityLost {
         /// The voters that are missing.
         nodes: Vec<NodeId>,
     },
-    /// After a full-cluster restart, a node has rejoined without its awaited disk. Data that only that disk holds is
+    /// After a full-cluster restart, a node rejoined without its previous disk. Data that only that disk holds is
     /// missing.
-    /// The doctor reports this until the disk is back, for at most `evict_after`.
+    ///
+    /// The doctor reports the problem until the disk is back, for at most `evict_after`.
     #[non_exhaustive]
     DiskReplaced {
-        /// The node.
+        /// The node's name.
         node: NodeId,
     },
-    /// Members without a data directory vote, beside a type that needs a majority and waits for the disk. A node
-    /// with that type reports this after 10 s.
+    /// Members without a data directory count as voters, although an entity type or job queue needs a majority and
+    /// waits for the disk. A node with such a type or queue reports this event after 10 s.
     #[non_exhaustive]
     VotersWithoutDisk {
-        /// These members.
+        /// The voters that have no data directory.
         nodes: Vec<NodeId>,
-        /// The name of one such type.
+        /// The name of one affected entity type or job queue.
         entity: String,
     },
-    /// [Non-voting members](crate::guide#non-voting-members) vote all the same. It is reported after 10 s.
+    /// [Non-voting members](crate::guide#non-voting-members) still count as voters, because some nodes run a release
+    /// older than 0.1.4. Reported after 10 s.
     #[non_exhaustive]
     NonVotersVote {
-        /// The nodes of releases before 0.1.4, which count all members.
+        /// The nodes that run a release older than 0.1.4, which counts all members as voters.
         released: Vec<NodeId>,
     },
-    /// The specs in force of these roles are from a configuration that no member has any more: a
-    /// [deployment](crate::role#deployments) has dropped them, or was rolled back.
+    /// The effective specs of some roles are no longer in any member's configuration, because a
+    /// [deployment](crate::role#deployments) dropped them or was rolled back.
     #[non_exhaustive]
     RolesUndeclared {
-        /// Their names.
+        /// The names of the affected roles.
         roles: Vec<String>,
-        /// Whether all members have `declarative_roles`, so that this ends by itself.
+        /// Whether all members set `declarative_roles`, so that the obsolete specs are replaced or removed
+        /// automatically.
         ends: bool,
     },
-    /// The task of a role returned an error or panicked after it was asked to stop. It counts as stopped.
+    /// A role's task returned an error or panicked after it was asked to stop. The role counts as stopped.
     #[non_exhaustive]
     RoleCleanupFailed {
-        /// The role.
+        /// The role name.
         role: String,
-        /// The error.
+        /// The error message.
         why: String,
     },
-    /// This node is leaving, and stops a [`MakeBeforeBreak`](crate::role::Handover::MakeBeforeBreak) role whose
-    /// successor is not up yet.
+    /// This node is leaving, and is stopping a [`MakeBeforeBreak`](crate::role::Handover::MakeBeforeBreak) role
+    /// although the role's successor is not running yet.
     #[non_exhaustive]
     HandoverTimedOut {
-        /// The role.
+        /// The role name.
         role: String,
-        /// How long the node waited.
+        /// How long the node waited for the successor.
         after: Duration,
     },
-    /// This node became ready while its network interface had no carrier. It may run `Majority` roles beside those of
-    /// the real cluster, which [`min_nodes`](crate::config::FoundingConfig::min_nodes) prevents.
+    /// This node became ready while its network interface had no carrier (the link was down). The node may
+    /// run duplicates of the real cluster's `Majority` roles; [`min_nodes`](crate::config::FoundingConfig::min_nodes)
+    /// prevents that.
     #[non_exhaustive]
     FoundedWithoutCarrier {
-        /// The name of the interface.
+        /// The name of the network interface.
         interface: String,
     },
-    /// This node listens on loopback, so it cannot reach a peer on another host. It reports only the first one.
+    /// This node listens on loopback, so it cannot reach a peer on another host. Only the first such peer is reported.
     #[non_exhaustive]
     LoopbackOnly {
-        /// The address that discovery has found.
+        /// The unreachable address that discovery found.
         peer: SocketAddr,
     },
-    /// Discovery finds only addresses of the other IP version, which this node cannot reach. It reports only the first.
+    /// Discovery finds only IPv6 addresses while this node listens on IPv4, or vice versa, so this node cannot reach
+    /// them. Only the first such address is reported.
     #[non_exhaustive]
     OtherIpVersion {
-        /// The address at which this node listens.
+        /// The address on which this node listens.
         own: SocketAddr,
-        /// The address that discovery has found.
+        /// The unreachable address that discovery found.
         peer: SocketAddr,
     },
-    /// A label has the name of a setting that is unset. In TOML, every key below `[labels]` is a label.
+    /// A node label has the name of a setting that is unset, which suggests a misplaced line: in TOML, every key below
+    /// `[labels]` is a label.
     #[non_exhaustive]
     SettingAsLabel {
-        /// `cluster` or `net`.
+        /// The name of the setting: `cluster` or `net`.
         setting: String,
     },
 }

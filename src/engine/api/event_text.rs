@@ -40,7 +40,7 @@ impl fmt::Display for Event {
 }
 
 impl Event {
-    /// What happened or what is wrong: the event's message without its [remedy](Self::remedy).
+    /// Returns a description of what happened or what is wrong: the event's message without its [remedy](Self::remedy).
     ///
     /// The text is for people, and may change in any version. It is one line without a final period. Control and
     /// direction characters are escaped, as in `Display`.
@@ -48,9 +48,20 @@ impl Event {
         self.describe().problem()
     }
 
-    /// What an operator can do about the event, or `None` if the event suggests no action.
+    /// Returns what an operator can do about the event, or `None` if the event suggests no action.
     ///
     /// The text is formatted and escaped like the [problem](Self::problem). `Display` prints `problem; remedy`.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// use unisono::Event;
+    ///
+    /// let event = Event::StorageFailed { why: "no space left on device".into() };
+    /// let remedy = event.remedy().unwrap();
+    /// assert_eq!(event.to_string(), format!("{}; {remedy}", event.problem()));
+    /// assert_eq!(Event::Ready.remedy(), None);
+    /// ```
     pub fn remedy(&self) -> Option<String> {
         self.describe().remedy()
     }

@@ -4,23 +4,28 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// When a node that finds no cluster founds one. In a file, this is the table `[founding]`.
+/// The conditions under which a node that finds no cluster bootstraps one. In TOML, this is the `[founding]` table.
 ///
-/// A node founds a cluster after all its lookups have answered and their addresses were asked three times. If it has
-/// found no other node by then, it waits until 3 s after its start, so that members of a running cluster can find it.
-/// After an empty answer it waits for all of [`wait`](Self::wait). A node does not wait for any of this if it has no
-/// peers and no strategies, and uses broadcast, the discovery `self` or the cluster port 0.
+/// A node bootstraps a cluster after all its discovery lookups have answered and it has tried the discovered addresses
+/// three times. If the node has found no other node by then, it waits until 3 s after startup, so that the members of a
+/// running cluster can contact it. After a lookup with an empty result, the node waits for the full
+/// [`wait`](Self::wait) period. A node skips these waits if it has no seed nodes and no discovery strategies, and uses
+/// broadcast, the discovery `self` or the cluster port 0.
 ///
-/// A node that founds while a lookup is pending or failing is [unconfirmed](crate::Status::unconfirmed).
+/// A node that bootstraps while a lookup is pending or failing is [unconfirmed](crate::Status::unconfirmed).
 ///
-/// Two waits can outlast [`wait`](Self::wait). A node founds no cluster while a busy member refuses it. And it founds
-/// one only after 33 s if a member is late to admit it, and then closes the stream or misses a probe.
+/// In two cases, a node waits longer than [`wait`](Self::wait). The node does not bootstrap while a busy member refuses
+/// it. And the node bootstraps only after 33 s if a member is slow to admit it, and then closes the TCP connection or
+/// misses a probe.
+///
+/// # Examples
 ///
 /// ```
 /// use unisono::config::FoundingConfig;
 ///
 /// let mut founding = FoundingConfig::default();
-/// founding.min_nodes = 3;
+/// assert_eq!(founding.min_nodes, 1);
+/// founding.min_nodes = 3; // never bootstrap a cluster of fewer than three nodes
 /// let builder = unisono::Cluster::builder().founding(founding);
 /// ```
 #[doc(alias = "bootstrap")]

@@ -11,28 +11,30 @@ use crate::engine::{AppMessage, DiskInput, ImportBatch, LookupProgress};
 use crate::id::{NodeId, ReplicaId};
 use crate::roles::{RoleReport, RoleSpec};
 
-/// The number that a node gives to one of its streams.
+/// Identifies one of a node's TCP connections.
 ///
-/// The engine gives even numbers to the streams that it opens, the driver gives odd numbers to
-/// those that it accepts. Numbers are never reused.
+/// Outgoing connections have even ids, which the engine assigns. Incoming connections have odd ids, which the I/O
+/// driver assigns. Ids are never reused.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub struct StreamId(pub u64);
 
 /// How long a frame takes before the driver first reports [`Input::FrameProgress`], and the pause between two reports.
 pub(crate) const FRAME_PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 
-/// An input of the engine.
+/// Application tests do not need this type: it is a low-level input to a node's [`Engine`](crate::engine::Engine), such
+/// as a received datagram or an expired timer.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Input {
-    /// A datagram arrived on the node's own socket.
+    /// A UDP datagram arrived on the node's socket.
     Datagram {
         /// The source address of the packet.
         from: SocketAddr,
-        /// Its bytes, the envelope included.
+        /// The datagram's contents, including the protocol header.
         bytes: Bytes,
     },
-    /// The node listens at another address from now on, because its host lost the old one. All its streams have ended.
+    /// The node now listens on a new address, because its host lost the old one. All the node's TCP connections are
+    /// closed.
     #[non_exhaustive]
     Moved {
         /// The new address.
@@ -52,12 +54,13 @@ pub enum Input {
         /// The replica that sent it.
         replica: ReplicaId,
     },
-    /// A strategy found a node of another cluster. The engine emits an event for each cluster, once an hour at most.
+    /// A discovery strategy found a node of another cluster. The engine emits at most one event per hour for each such
+    /// cluster.
     #[non_exhaustive]
     ForeignBeacon {
-        /// The advertised address of that node.
+        /// The advertised address of the discovered node.
         address: SocketAddr,
-        /// The hash of the name of its cluster.
+        /// The hash of the other cluster's name.
         cluster: u64,
     },
     /// A peer opened a stream to this node.
@@ -83,16 +86,16 @@ pub enum Input {
         /// `false` after silence or without a route.
         refused: bool,
     },
-    /// A whole frame arrived on a stream, without its length prefix.
+    /// A complete frame arrived on a TCP connection.
     Frame {
-        /// The stream.
+        /// The TCP connection.
         stream: StreamId,
-        /// The bytes of the frame.
+        /// The frame's contents, without the length prefix.
         bytes: Bytes,
     },
-    /// The operating system accepted a frame that the engine sent. The engine may send one more.
+    /// The operating system accepted a frame that the engine sent, so the engine may send another frame.
     Flushed {
-        /// The stream.
+        /// The TCP connection.
         stream: StreamId,
     },
     /// A stream ended, cleanly or not. No further input concerns it.
@@ -107,9 +110,9 @@ pub enum Input {
         /// The address.
         to: SocketAddr,
     },
-    /// The application wrote to the store since the last input.
+    /// The application has written to the node's store since the last input.
     StoreChanged,
-    /// The time that `poll_timeout` returned has come.
+    /// The deadline returned by the engine's `poll_timeout` has been reached.
     Deadline,
     /// A report about the task of a role.
     #[doc(hidden)]
@@ -125,13 +128,12 @@ pub enum Input {
     Application(AppHealth),
     /// The random number that [`Output::RequestRandomNumber`](crate::engine::Output::RequestRandomNumber) asked for.
     RandomNumber(u64),
-    /// The process at an address says that it shares no key with this node. The encryption layer reports
-    /// this.
+    /// The encryption layer reports that another process claims to have no cluster key in common with this node.
     #[non_exhaustive]
     KeyRefused {
-        /// The address.
+        /// The address of the other process.
         address: SocketAddr,
-        /// The keys of this node.
+        /// The ids of this node's cluster keys.
         keys: Vec<KeyId>,
     },
     /// The lookups have made progress. The driver has reported the addresses that they found before.
@@ -161,7 +163,7 @@ pub enum AppHealth {
     Hung,
 }
 
-/// The number of a request. The reply carries the same number.
+/// Identifies a request to a node's engine. The reply carries the same id.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct RequestId(pub u64);
@@ -352,14 +354,14 @@ pub enum Command {
     },
 }
 
-/// Which members must hold the writes.
+/// Which members must acknowledge this node's writes before a wait for replication completes.
 #[doc(alias = "write_concern")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize, serde::Deserialize)]
 #[non_exhaustive]
 pub enum ReplicateTo {
-    /// Every other member of the view at the start of the wait. Members that go Down or leave meanwhile
-    /// are no longer waited for; the reply names them.
+    /// Every other member that is in the view when the wait starts. The wait skips members that go Down or leave in the
+    /// meantime, and its result names them.
     All,
-    /// This number of other members, in any combination.
+    /// Any other members, as long as at least this many acknowledge the writes.
     Count(usize),
 }

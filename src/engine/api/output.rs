@@ -13,73 +13,77 @@ use crate::membership::TimingError;
 use crate::roles::{FencingToken, InstanceId, RoleChange, RoleSpecError, RoleStart};
 use crate::util::text::Escaped;
 
-/// An output of the engine, for the driver to carry out.
+/// Application tests do not need this type: it is a low-level action that a node's [`Engine`](crate::engine::Engine)
+/// requests from its I/O driver, such as sending a datagram.
 ///
-/// The driver carries out the outputs in order. None of them may block.
+/// The driver executes the outputs in the order of their emission, and must not block on any of them.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub enum Output {
-    /// Send a datagram from the node's own socket. May be lost.
+    /// Send a UDP datagram from the node's socket. The datagram may be lost.
     #[non_exhaustive]
     Datagram {
-        /// The destination.
+        /// The destination address.
         to: SocketAddr,
-        /// The bytes, the envelope included; at most [`wire::MAX_DATAGRAM_BYTES`](crate::wire::MAX_DATAGRAM_BYTES).
+        /// The datagram's contents, including the protocol header; at most
+        /// [`wire::MAX_DATAGRAM_BYTES`](crate::wire::MAX_DATAGRAM_BYTES).
         bytes: Bytes,
     },
-    /// Open a stream; answered by `Connected` or `ConnectFailed`.
+    /// Open a TCP connection. The driver answers with the input `Connected` or `ConnectFailed`.
     #[non_exhaustive]
     Connect {
-        /// Its number, even.
+        /// The id of the new connection, which is even.
         stream: StreamId,
-        /// The destination.
+        /// The destination address.
         to: SocketAddr,
     },
-    /// Send a frame; answered by `Flushed` once the operating system has accepted it.
+    /// Send a frame on a TCP connection. The driver answers with the input `Flushed` once the operating system has
+    /// accepted the frame.
     #[non_exhaustive]
     Frame {
-        /// The stream.
+        /// The TCP connection.
         stream: StreamId,
         /// The frame, without a length prefix; at most [`wire::MAX_FRAME_BYTES`](crate::wire::MAX_FRAME_BYTES).
         bytes: Bytes,
     },
-    /// Close a stream after its last frame was sent. No `Closed` follows.
+    /// Close a TCP connection after its last frame has been sent. The driver does not answer with a `Closed` input.
     #[non_exhaustive]
     Close {
-        /// The stream.
+        /// The TCP connection.
         stream: StreamId,
     },
     /// Start the task of a role on this node.
     #[doc(hidden)]
     StartRole(RoleStart),
-    /// Ask the task of a role to end, and abort it when its stop grace is over.
+    /// Ask a role's task to stop, and abort the task when its shutdown grace period expires.
     #[non_exhaustive]
     StopRole {
-        /// The role.
+        /// The role name.
         role: String,
-        /// The instance.
+        /// The role instance.
         started: InstanceId,
         /// Whether a busy task may decline. A driver is free to ignore this.
         #[doc(hidden)]
         #[serde(skip_serializing_if = "std::ops::Not::not")]
         may_decline: bool,
     },
-    /// Give the task of a role its new fencing token.
+    /// Give a role's task a higher fencing token.
     #[non_exhaustive]
     RaiseToken {
-        /// The role.
+        /// The role name.
         role: String,
-        /// The instance.
+        /// The role instance.
         started: InstanceId,
-        /// The token.
+        /// The new fencing token.
         token: FencingToken,
     },
-    /// Abort the task of a role now, before its stop grace is over. The task was asked to end before.
+    /// Abort a role's task immediately, before its shutdown grace period expires. The task has already been asked to
+    /// stop.
     #[non_exhaustive]
     AbortRole {
-        /// The role.
+        /// The role name.
         role: String,
-        /// The instance.
+        /// The role instance.
         started: InstanceId,
     },
     /// The status of the cluster, as this node sees it, has changed.
@@ -89,44 +93,46 @@ pub enum Output {
     /// Application messages arrived, were returned, or may be lost.
     #[doc(hidden)]
     Messaging(MessageEvent),
-    /// The answer to a command.
+    /// The reply to an application request.
     #[non_exhaustive]
     Reply {
-        /// The number of the request.
+        /// The id of the request.
         request: RequestId,
-        /// The result.
+        /// The result of the request.
         reply: Reply,
     },
-    /// The engine knows what a stream is for. Before, the driver takes only short frames from the other end, and may
-    /// close a stream that it accepted to make room for others. Repeated if more is known.
+    /// The engine has identified the purpose of a TCP connection. The output is repeated when the engine learns more.
+    ///
+    /// Until this output, the driver accepts only short frames on the connection, and may close an incoming connection
+    /// to make room for others.
     #[non_exhaustive]
     Peer {
-        /// The stream.
+        /// The TCP connection.
         stream: StreamId,
-        /// The member of the roster that the other end says it is.
+        /// The roster member that the remote peer claims to be.
         member: Option<ReplicaId>,
-        /// Whether frames of up to [`wire::MAX_FRAME_BYTES`](crate::wire::MAX_FRAME_BYTES) may arrive. Otherwise none
-        /// is longer than [`wire::MAX_CONTROL_FRAME_BYTES`](crate::wire::MAX_CONTROL_FRAME_BYTES).
+        /// Whether frames of up to [`wire::MAX_FRAME_BYTES`](crate::wire::MAX_FRAME_BYTES) may arrive. If false, the
+        /// limit is [`wire::MAX_CONTROL_FRAME_BYTES`](crate::wire::MAX_CONTROL_FRAME_BYTES).
         long_frames: bool,
     },
-    /// Draw a random number from the operating system; answered by `RandomNumber`. Without an answer, the engine asks
-    /// again.
+    /// Get a random number from the operating system. The driver answers with the input `RandomNumber`; otherwise the
+    /// engine asks again.
     RequestRandomNumber,
 }
 
-/// Rows that left the cluster together with a node: no other member is known to hold them.
+/// The rows that may be lost because a node left the cluster before any other member was known to hold them.
 #[doc(alias = "unreplicated_rows")]
 #[derive(Clone, PartialEq, Eq, Default, Serialize)]
 #[non_exhaustive]
 pub struct Unsaved {
-    /// Number of rows.
+    /// The number of unreplicated rows.
     pub rows: u64,
-    /// Names of the first 1,000 rows, as `table/key`. A key is shown as its encoded bytes.
+    /// The names of the first 1,000 unreplicated rows, as `table/key`. A key is shown as its encoded bytes.
     pub names: Vec<String>,
 }
 
 impl Unsaved {
-    /// Whether there are none.
+    /// Returns `true` if there are no unreplicated rows.
     pub fn is_empty(&self) -> bool {
         self.rows == 0
     }
@@ -153,48 +159,51 @@ impl std::fmt::Display for Unsaved {
     }
 }
 
-/// The answer to a [`Command`](crate::engine::Command).
+/// An engine's reply to an application request ([`Command`](crate::engine::Command)).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub enum Reply {
     /// The node has converged.
     Converged,
-    /// The wait is not over, for this reason. Sent again whenever the reason changes.
+    /// The request is still waiting, for the given reason. The engine sends this reply again whenever the reason
+    /// changes.
     Waiting(Blocker),
-    /// The requested members hold the writes, except for these, which went Down or left.
+    /// The requested members have acknowledged the writes, except for those that went Down or left.
     #[non_exhaustive]
     ReplicateTo {
-        /// The members that are no longer waited for.
+        /// The members that went Down or left during the wait.
         gone: Vec<NodeId>,
     },
-    /// The counters.
+    /// The node's protocol counters.
     Stats(Box<crate::engine::EngineStats>),
-    /// The command was carried out.
+    /// The command was executed.
     Done,
-    /// The role was added or removed, with this effect.
+    /// A role was added or removed, with the given effect.
     Role(Box<RoleChange>),
-    /// The command was refused, for this reason.
+    /// The command was rejected, for the given reason.
     Denied(Denial),
-    /// This node left. Another member holds all its writes.
+    /// This node left the cluster, and another member holds all its writes.
     Left,
-    /// This node left as the last one, or all other members leave too. These rows leave with it.
+    /// This node left as the last member, or all other members are leaving too. No remaining member holds the given
+    /// rows.
     LeftLast(Unsaved),
-    /// This node left although no other member is known to hold these rows of its own. Other members stay.
+    /// This node left while other members remain, but none of them is known to hold the given rows, which this node
+    /// wrote.
     LeftWithUnsaved(Unsaved),
-    /// This node left, and had to abort tasks of roles.
+    /// This node left the cluster, and had to abort role tasks that did not stop in time.
     #[non_exhaustive]
     LeftWithAborted {
-        /// The roles, and how long each task had to end.
+        /// The name of each aborted role, and how long its task was given to stop.
         aborted: Vec<(String, Duration)>,
-        /// Rows of this node that no other member is known to hold.
+        /// The rows written by this node that no other member is known to hold.
         unsaved: Unsaved,
     },
-    /// Explains the placement of the role; `None` if no role of that name was requested.
+    /// The explanation of a role's placement, or `None` if no role with that name is declared.
     Explained(Option<Box<crate::roles::Explanation>>),
     /// A copy of the assignment input.
     #[doc(hidden)]
     PlacementInput(Box<crate::roles::OwnedPlacementInput>),
-    /// The other members that are not Down. The encryption layer adds their keys.
+    /// The other members that are not Down. The encryption layer fills in their cluster keys.
     Keys(Vec<crate::engine::MemberKeys>),
     /// The measurements.
     #[doc(hidden)]
@@ -202,9 +211,9 @@ pub enum Reply {
     /// What the probes have shown. The encryption layer adds what it has seen.
     #[doc(hidden)]
     Examined(Box<crate::engine::ProbeReport>),
-    /// The shortest round trip; `None` if none was reported in time.
+    /// The shortest measured round-trip time between two members, or `None` if no measurement arrived in time.
     RoundTrip(Option<Duration>),
-    /// What became of the rows of a backup.
+    /// The row counts that resulted from importing a backup.
     Imported(crate::store::ImportCounts),
     /// The problems that last, each as the event that reports it.
     #[doc(hidden)]
@@ -223,7 +232,8 @@ impl Reply {
         matches!(self, Self::Left | Self::LeftLast(_) | Self::LeftWithUnsaved(_) | Self::LeftWithAborted { .. })
     }
 
-    /// The rows that left the cluster together with the node, if it has left.
+    /// Returns the unreplicated rows of a node that has left. Returns `None` for [`Reply::Left`], and for replies to
+    /// other requests.
     pub fn unsaved(&self) -> Option<&Unsaved> {
         match self {
             Self::LeftLast(unsaved) | Self::LeftWithUnsaved(unsaved) | Self::LeftWithAborted { unsaved, .. } => {
@@ -234,43 +244,43 @@ impl Reply {
     }
 }
 
-/// Why a command was refused. Nothing was changed.
+/// Why a node rejected a command. A rejected command changes nothing.
 #[doc(alias = "rejection")]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum Denial {
-    /// The timers contradict each other.
+    /// The timing settings are inconsistent.
     #[error(transparent)]
     Timing(#[from] TimingError),
-    /// This node belongs to no cluster yet.
+    /// This node does not belong to a cluster yet.
     #[error("this node is not ready yet; await `Cluster::wait_ready` first")]
     NotReady,
-    /// No node of that name belongs to the cluster.
+    /// No node with this name belongs to the cluster.
     #[error("no node named {} belongs to the cluster; `Cluster::members` lists the names", Escaped(.0))]
     Unknown(NodeId),
-    /// The node is not Down.
+    /// The command requires a Down node, but the named node is not Down.
     #[error("node {} is not Down; shut it down gracefully, or stop its process first", Escaped(.0))]
     Lives(NodeId),
-    /// The spec of the role is invalid, or there are too many roles.
+    /// The role spec is invalid, or the cluster has too many roles.
     #[error(transparent)]
     Role(RoleSpecError),
-    /// A spec or a removal of the role with a higher revision is in force.
+    /// The role was already set or removed with a higher revision.
     #[error(
         "the role {role:?} was last set or removed with revision {standing}; use at least that revision instead of \
          {revision}"
     )]
     OlderRole {
-        /// The role.
+        /// The role name.
         role: String,
-        /// The revision that was refused.
+        /// The rejected revision.
         revision: u64,
-        /// The revision in force.
+        /// The role's effective revision.
         standing: u64,
     },
     /// This node is leaving the cluster.
     #[error("this node is leaving the cluster; send the request to another node")]
     Leaving,
-    /// This member has registered the entity type.
+    /// The entity type cannot be removed, because the named member still has it registered.
     #[error("node {} still has this entity type registered; remove the type from all programs first", Escaped(.0))]
     StillHosted(NodeId),
 }

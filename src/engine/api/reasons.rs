@@ -12,17 +12,19 @@ use crate::util::text::Escaped;
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum StopReason {
-    /// Its task was asked to end, and did. The role moved, changed or was removed, or the node leaves.
+    /// The role's task stopped on request, because the role moved, changed or was removed, or because the node is
+    /// leaving.
     Asked,
-    /// Its task ended by itself. It is started again, as [`Restarts`](crate::role::Restarts) says.
+    /// The role's task exited without being asked to stop. The task is restarted according to its
+    /// [`Restarts`](crate::role::Restarts) policy.
     Failed {
-        /// The error that the task returned, or the message of its panic after `panicked: `. If it returned without an
-        /// error, the message says so.
+        /// The error that the task returned, or its panic message prefixed with `panicked: `. If the task returned
+        /// `Ok`, the message says so.
         message: String,
     },
 }
 
-/// A clause about the role, without a period at its end.
+/// Formats the reason as a clause about the role, without a final period.
 impl fmt::Display for StopReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -32,29 +34,29 @@ impl fmt::Display for StopReason {
     }
 }
 
-/// Why a member was evicted from the roster.
+/// Why a member was evicted, that is, removed from the cluster's roster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum EvictionReason {
-    /// It is this node, which leaves the cluster.
+    /// The member is this node, which is leaving the cluster.
     Leaves,
-    /// It said that it leaves.
+    /// The member announced that it is leaving the cluster.
     Left,
-    /// Another process listens at its address, so it has ended.
+    /// Another process is listening on the member's address, so the member's process has exited.
     Replaced,
     /// An operator called [`Cluster::forget`](crate::Cluster::forget).
     Forgotten,
-    /// It was Down for longer than [`TimingConfig::evict_after`](crate::config::TimingConfig::evict_after).
+    /// The member was Down for longer than [`TimingConfig::evict_after`](crate::config::TimingConfig::evict_after).
     DownTooLong,
-    /// It was Down, and the members kept too many removed rows for its return.
+    /// The member was Down, and the tombstones retained for its return exceeded the quota.
     Quota,
-    /// It was Down, and a member with another name has its data directory. Beside a member of an earlier release, its
-    /// vote would have cost the majority.
+    /// The member was Down, and a member with a different name now uses its data directory. In a cluster that includes
+    /// an earlier release, counting the Down member as a voter would have cost the majority.
     DirectoryMoved,
 }
 
-/// A clause about the member, without a period at its end.
+/// Formats the reason as a clause about the member, without a final period.
 impl fmt::Display for EvictionReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
@@ -69,34 +71,34 @@ impl fmt::Display for EvictionReason {
     }
 }
 
-/// Why this node cannot join a node that answers it, see [`Event::CannotJoin`](crate::Event::CannotJoin).
+/// Why this node cannot join a node that answers it; see [`Event::CannotJoin`](crate::Event::CannotJoin).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum JoinObstacle {
-    /// The other node advertises an address at which it does not answer this node.
+    /// This node cannot reach the other node at the address that the other node advertises.
     PeerUnreachable {
-        /// That address.
+        /// The address that the other node advertises.
         advertised: SocketAddr,
     },
-    /// The other node does not reach this node at the address that this node advertises.
+    /// The other node cannot reach this node at the address that this node advertises.
     SelfUnreachable {
-        /// That address.
+        /// The address that this node advertises.
         advertised: SocketAddr,
-        /// The source address of the datagrams of this node, as the other node sees it.
+        /// The source address of this node's datagrams, as the other node sees it.
         seen_as: SocketAddr,
     },
     /// Both nodes advertise the same address.
     SameAddress {
-        /// That address.
+        /// The address that both nodes advertise.
         advertised: SocketAddr,
     },
-    /// Datagrams pass, and streams get no answer.
+    /// UDP datagrams reach the other node, but TCP connections to it get no answer.
     StreamsUnanswered {
         /// The TCP port of the other node.
         port: u16,
     },
-    /// The other node does not answer announcements, although the probes find no fault.
+    /// The other node does not answer this node's join announcements, although network probes find no fault.
     Unknown,
 }
 
@@ -135,7 +137,7 @@ impl JoinObstacle {
     }
 }
 
-/// A clause about the other node, then a semicolon and what to do. Without a period at its end.
+/// Formats the obstacle as `problem; remedy`, without a final period.
 impl fmt::Display for JoinObstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}; {}", self.problem(), self.remedy())

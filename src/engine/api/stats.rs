@@ -7,93 +7,105 @@ use crate::engine::api::cast_drops::CastDrops;
 use crate::engine::protocol::message::kind;
 use crate::wire;
 
-/// Counters of an engine since its start.
+/// A node's protocol counters since startup, as returned by [`Cluster::stats`](crate::Cluster::stats).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct EngineStats {
-    /// Datagrams and frames that did not decode, and streams closed for that reason.
+    /// Datagrams and TCP frames that failed to decode, and TCP connections closed for that reason.
     pub malformed: u64,
-    /// Datagrams of another cluster.
+    /// Datagrams received from nodes of another cluster.
     pub foreign_cluster: u64,
-    /// Datagrams and frames of a protocol version that this node does not speak.
+    /// Datagrams and TCP frames received with a protocol version that this node does not support.
     pub other_protocol: u64,
-    /// Messages of senders outside the roster or the member list.
+    /// Messages received from senders that are not in the roster or the failure detector's member list.
     pub outside_roster: u64,
-    /// Datagrams that the rate limiter dropped: their sender, or all unverified senders together, sent too many.
+    /// Datagrams that the rate limiter dropped, because their sender, or all unverified senders together, sent too
+    /// many.
     pub over_rate: u64,
-    /// Datagrams that were not sent to an unproved address, for one of three reasons. They were longer than the
-    /// datagram that caused them. Only a datagram named the address, and it is outside the subnets of the cluster. Or
-    /// no single process can receive there: the address is multicast, broadcast or unspecified, or its port is 0.
+    /// Datagrams that were not sent to an unverified address, for one of these reasons:
+    ///
+    /// - The datagram was longer than the datagram that triggered it.
+    /// - The address is known only from a datagram, and is outside the cluster's subnets.
+    /// - The address is multicast, broadcast or unspecified, or its port is 0.
     pub answers_withheld: u64,
-    /// Datagrams sent.
+    /// UDP datagrams that this node sent.
     pub datagrams_sent: u64,
-    /// Their bytes, without the headers of IP and UDP.
+    /// Bytes sent in datagrams, excluding IP and UDP headers.
     pub datagram_bytes: u64,
-    /// Of these, the bytes of membership datagrams.
+    /// The part of `datagram_bytes` sent by the SWIM membership protocol.
     pub swim_bytes: u64,
-    /// Of these, the bytes of datagrams that carry rows.
+    /// The part of `datagram_bytes` sent in datagrams that carry table rows.
     pub row_bytes: u64,
-    /// Bytes sent over streams, without the headers of TCP.
+    /// Bytes sent over TCP connections, excluding TCP headers.
     pub stream_bytes: u64,
-    /// Messages that were not sent, because they did not fit a datagram.
+    /// Messages that were not sent because they did not fit in a datagram.
     pub oversized: u64,
-    /// Rows that were refused: out of bounds, or from an author that may not write them.
+    /// Rows that were rejected because they exceeded a limit, or because their author may not write them.
     pub rows_refused: u64,
-    /// Rows that came back after their tombstones had been collected.
+    /// Removed rows that reappeared after their tombstones had been garbage collected.
     pub resurrected: u64,
-    /// Batches with stamps too far ahead of estimated time.
+    /// Batches of rows whose timestamps were too far ahead of cluster time.
     pub ahead: u64,
-    /// Repair sessions started by this node.
+    /// Anti-entropy repair sessions that this node started.
     pub pulls: u64,
-    /// Of these, the sessions that compared buckets.
+    /// The repair sessions among `pulls` that compared tables by hash bucket.
     pub bucket_pulls: u64,
-    /// Peers that did not keep up with pushed rows. Repair sessions bring them what they miss.
+    /// How often this node stopped pushing rows to a peer that could not keep up. Anti-entropy repair delivers the
+    /// missed rows.
     pub pushes_given_up: u64,
-    /// Links found broken although the other member lives.
+    /// How often this node found that its network link to a live member was broken.
     pub links_broken: u64,
-    /// Application messages of this node sent over a relay, because the direct link was broken.
+    /// Application messages that this node sent through a relay, because the direct link was broken.
     pub sent_over_relays: u64,
     /// Application messages that this node relayed between two other members.
     pub relayed: u64,
-    /// Their bytes.
+    /// Bytes of the application messages that this node relayed between two other members.
     pub relayed_bytes: u64,
-    /// Application messages that this node refused to relay: too many, too large, or it did not
-    /// reach the receiver either.
+    /// Application messages that this node refused to relay, because they were too many or too large, or because this
+    /// node could not reach the receiver either.
     pub relays_refused: u64,
-    /// Datagrams that the operating system reported as not delivered.
+    /// Datagrams that the operating system reported as undeliverable.
     pub unreachable: u64,
-    /// System rows of this node that its store refused.
+    /// This node's own writes to system tables that its local store rejected.
     pub own_writes_refused: u64,
-    /// Datagrams and streams of or for another process than the expected one, and own datagrams that came back.
+    /// Datagrams and TCP connections from or to an unexpected process, and datagrams that this node received from
+    /// itself.
     pub misdirected: u64,
-    /// Digests that a newer one overtook, answers to forgotten pings, and frames on streams that were closed before.
+    /// Messages that arrived too late: digests overtaken by a newer digest, replies to expired pings, and frames on
+    /// closed TCP connections.
     pub late: u64,
-    /// Rows that were dropped because their author is no member: it was forgotten, or was not admitted in time.
+    /// Rows that were dropped because their author is not a member: the author was forgotten, or was not admitted in
+    /// time.
     pub rows_of_unknown: u64,
-    /// Rows from datagrams and push streams that were left to repair because they would have created one more table,
-    /// and this node has 128 or more that it does not use. If a member holds such a row, a repair session brings it.
+    /// Pushed rows (by UDP or TCP) that were rejected because they would have created another table while this node
+    /// holds 128 or more unused tables. If a member holds such a row, anti-entropy repair delivers it.
     pub tables_refused: u64,
-    /// The same for one more row in a table of the system, such as that of the roles, which has 65,536 rows.
+    /// Pushed rows that were left to anti-entropy repair because their system table, such as the role table, already
+    /// has 65,536 rows.
     pub system_rows_refused: u64,
-    /// The same for one more gap in the known writes, which have 32,768.
+    /// Pushed rows that were left to anti-entropy repair because they would have added a gap to the set of known
+    /// writes, which already has 32,768 gaps.
     pub gaps_refused: u64,
-    /// The same for a rank that is centuries ahead, so that later writes might not be able to win over it.
+    /// Pushed rows that were left to anti-entropy repair because their conflict-resolution rank is centuries ahead, so
+    /// that later writes might be unable to overwrite them.
     pub ranks_refused: u64,
-    /// Datagrams with changes of the roster that were left to repair: there were more than 256 a second, or many
-    /// admitted replicas have not answered this node.
+    /// Datagrams with roster changes that were left to anti-entropy repair, because more than 256 arrived per second,
+    /// or because many admitted replicas have not answered this node.
     pub roster_changes_refused: u64,
-    /// Records of members that were dropped because the member list was full.
+    /// Membership records that were dropped because the member list was full.
     pub records_dropped: u64,
-    /// Streams that this node refused after their hello.
+    /// TCP connections that this node rejected after their handshake message.
     pub hellos_refused: u64,
-    /// Streams that were closed because data was due and nothing arrived.
+    /// TCP connections that were closed because expected data did not arrive.
     pub streams_silent: u64,
-    /// How often this node lengthened its timers, because members of a large cluster or its own timers were late. If
-    /// this keeps rising, hosts or network are overloaded, or the preset is too fast for the network.
+    /// How often this node lengthened its timeouts, because members of a large cluster responded late or its own timers
+    /// fired late. If the counter keeps rising, the hosts or the network are overloaded, or the timing preset is too
+    /// fast for the network.
     pub backoffs: u64,
-    /// What was sealed and refused. The other counters are of plain bytes: a key adds about 60 to each datagram.
+    /// Counters of encrypted and rejected traffic. The other counters measure plaintext bytes; encryption adds about 60
+    /// bytes to each datagram.
     pub seal: SealStats,
-    /// Casts to roles and servers that had returned `Ok`, and that this node dropped.
+    /// Casts to roles and servers that this node dropped after sending them had returned `Ok`.
     #[serde(default)]
     pub casts_dropped: CastDrops,
 }

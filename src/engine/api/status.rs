@@ -14,58 +14,74 @@ use crate::id::{NodeId, ReplicaId};
 use crate::roles::{ClaimState, FencingToken, InstanceId, RoleOrigin, RoleSpec, first_shard_role_name, shard_count_of};
 use crate::time::{Instant, WallTime};
 
-/// The phase of a node in its cluster.
+/// A node's lifecycle phase in its cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Phase {
-    /// It looks for a cluster, and cannot write yet.
+    /// The node is searching for a cluster, and cannot write yet.
     Joining,
-    /// It is ready, and alone in the view.
+    /// The node is ready, and is the only member in its view.
     Standalone,
-    /// It is ready, with other members in the view.
+    /// The node is ready, and has other members in its view.
     Clustered,
-    /// It is leaving, or has left.
+    /// The node is leaving the cluster, or has left.
     Left,
 }
 
-/// Whether a member lives, as this node sees it.
+/// A member's state according to this node's failure detector.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Liveness {
-    /// It answers.
+    /// The member is responding.
     Alive,
-    /// It did not answer, and may still refute the suspicion.
+    /// The member failed to respond, but may still refute the suspicion.
     Suspect,
-    /// It is considered dead.
+    /// The member has been declared dead. It can still rejoin.
     Down,
 }
 
-/// A member of the cluster as this node sees it, itself included.
+/// A cluster member, as this node sees it. The member may be this node itself.
+///
+/// [`Cluster::members`](crate::Cluster::members) lists all known members.
+///
+/// # Examples
+///
+/// ```
+/// # unisono::internal::example::with_node(async |cluster| {
+/// use unisono::member::Liveness;
+///
+/// let members = cluster.members();
+/// assert_eq!(members[0].node.as_str(), "larry");
+/// assert_eq!(members[0].liveness, Liveness::Alive);
+/// # Ok(()) }).unwrap();
+/// ```
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Member {
-    /// Its stable name.
+    /// The member's node name, which can stay the same across restarts.
     pub node: NodeId,
-    /// Its replica id.
+    /// The member's replica id, which changes with each restart.
     pub replica: ReplicaId,
-    /// The address at which it listens.
+    /// The address on which the member listens.
     pub address: SocketAddr,
-    /// Whether this node considers it alive.
+    /// Whether this node considers the member alive, suspect or Down.
     pub liveness: Liveness,
-    /// Whether it is in the view: it declared itself ready after its initial sync, and is not Down.
+    /// Whether the member is in the view (the set of active members): it became ready after its initial sync, and is
+    /// not Down.
     pub in_view: bool,
-    /// Whether its application is stalled, as the member itself reports: its runtime has not responded for some
-    /// seconds. A stalled member counts as the busiest, so it gets a role only if constraints or zones leave no other
-    /// place. If the stall lasts, other members take over its roles, see
+    /// Whether the member reports that its application's async runtime has not responded for several seconds.
+    ///
+    /// A stalled member counts as the busiest, so it gets a role only if constraints or zones rule out all other nodes.
+    /// If the stall persists, other members take over its roles; see
     /// [`Config::stall_timeout`](crate::Config::stall_timeout).
     #[serde(default)]
     pub stalled: bool,
-    /// Whether it has begun to leave. It stays in the view until its roles have ended.
+    /// Whether the member has started a graceful shutdown. It stays in the view until its roles have stopped.
     #[serde(default)]
     pub leaving: bool,
-    /// Whether it is a [non-voting member](crate::guide#non-voting-members), and that applies. A Down member
-    /// also loses its vote if [its data directory has moved](crate::storage#move-or-copy-a-directory).
+    /// Whether the member is effectively a [non-voting member](crate::guide#non-voting-members). A Down member also
+    /// loses its vote if [its data directory has moved](crate::storage#move-or-copy-a-directory).
     #[serde(default)]
     pub non_voting: bool,
     /// Whether its stall has lasted so long that other members take over its work.
@@ -76,23 +92,24 @@ pub struct Member {
     /// `None` until its declaration has arrived.
     #[serde(skip)]
     pub(crate) labels: Uncompared<Option<Arc<BTreeMap<String, String>>>>,
-    /// When its address, liveness, view membership or stall last changed. This is the clock of this node, which
-    /// continues from the time of its host at the start.
+    /// When the member's `address`, `liveness`, `in_view` or `stalled` last changed. The time is from this node's
+    /// clock, which is set from the host's wall clock at startup.
     #[serde(default, rename = "since_ms")]
     pub since: WallTime,
 }
 
-/// Which keys another member holds, as far as this node knows.
+/// The cluster keys that another member holds, as far as this node knows.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct MemberKeys {
-    /// Its name.
+    /// The member's name.
     pub node: NodeId,
-    /// The address at which it listens.
+    /// The address on which the member listens.
     pub address: SocketAddr,
-    /// Its keys, the most preferred one first. Empty if it has sent nothing that this node could open.
+    /// The ids of the member's keys, most preferred first. Empty if the member has sent nothing that this node could
+    /// decrypt.
     pub keys: Vec<KeyId>,
-    /// How the traffic with it is protected.
+    /// How the traffic between this node and the member is protected.
     pub protection: Protection,
 }
 
@@ -103,19 +120,19 @@ impl MemberKeys {
 }
 
 impl Member {
-    /// The member's [labels](crate::Builder::label), such as its zone.
+    /// Returns the member's [labels](crate::Builder::label), such as its zone.
     ///
-    /// They may be empty until the member is [in the view](Self::in_view). They are not part of a member's serialized
-    /// form, and `==` ignores them.
+    /// The labels may be empty until the member is [in the view](Self::in_view). They are not serialized, and `==`
+    /// ignores them.
+    ///
+    /// # Examples
     ///
     /// ```
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// let cluster = unisono::Cluster::builder().name("doc-labels").port(0).label("zone", "east").start().await?;
+    /// # unisono::internal::example::with_builder(async |builder| {
+    /// let cluster = builder.label("zone", "east").start().await?;
     /// cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
     /// assert_eq!(cluster.members()[0].labels()["zone"], "east");
-    /// # Ok(())
-    /// # }
+    /// # Ok(()) }).unwrap();
     /// ```
     #[doc(alias("tags", "metadata", "zone"))]
     pub fn labels(&self) -> &BTreeMap<String, String> {
@@ -123,7 +140,8 @@ impl Member {
         self.labels.0.as_deref().unwrap_or(&NONE)
     }
 
-    /// Whether the member is [cordoned](crate::Cluster::cordon). Like its labels, this is not serialized.
+    /// Returns `true` if the member is [cordoned](crate::Cluster::cordon), so that new work avoids it. This flag is not
+    /// serialized.
     pub fn is_cordoned(&self) -> bool {
         self.cordoned
     }
@@ -139,72 +157,91 @@ impl Member {
     }
 }
 
-/// A role: its spec, where it should run, and where it runs.
+/// The status of a role: its spec, the nodes that it is assigned to, and its instances.
+///
+/// # Examples
+///
+/// ```
+/// # unisono::internal::example::with_builder(async |builder| {
+/// # use unisono::{RoleContext, RoleSpec};
+/// # let gate = |context: RoleContext| async move { context.stopped().await; Ok(()) };
+/// let cluster = builder.role_kind("gate", gate).role(RoleSpec::new("gate")).start().await?;
+/// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+/// cluster.converged().await?;
+///
+/// let roles = cluster.roles();
+/// assert!(roles[0].is_settled());
+/// assert_eq!(roles[0].assigned, [cluster.node().clone()]);
+/// # Ok(()) }).unwrap();
+/// ```
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct RoleStatus {
-    /// The spec in force, among all that were declared.
+    /// The role's effective spec, which takes precedence over any other declared spec.
     pub spec: RoleSpec,
-    /// Whether that spec came from a configuration, or from a call at run time.
+    /// Whether the effective spec came from a configuration or from a change at run time.
     #[serde(default)]
     pub origin: RoleOrigin,
-    /// Number of members of the view that could host it: they registered its kind and have the labels that it requires.
-    /// Below `wanted`, the role runs on fewer nodes than it asks for, and at 0 on none, until more such nodes join.
+    /// The number of members in the view that could host the role: they registered its kind and have its required
+    /// labels. If `candidates` is below `wanted`, the role lacks instances until more eligible nodes join.
     #[serde(default)]
     pub candidates: usize,
-    /// Number of instances that should run on this side of the network: the count of the spec, or 0 if the
-    /// partition policy of the role holds it back here. For a role [on every node](crate::role#a-role-on-every-node),
-    /// the number of nodes that should run it, including those on which it has failed.
+    /// The number of instances that should run: the spec's count, or 0 if the role's partition policy blocks it on this
+    /// side of a network partition. For a role [on every node](crate::role#a-role-on-every-node), this is the number of
+    /// nodes that should run the role, including those on which it has failed.
     #[serde(default)]
     pub wanted: u32,
-    /// The nodes that should host it, ordered. Fewer than `wanted` if there is no place for more. Provisional during
-    /// a series of changes, see [`Cluster::add_role`](crate::Cluster::add_role).
+    /// The nodes that should host the role, sorted. There are fewer than `wanted` if too few nodes are eligible. The
+    /// list is provisional during a series of role changes; see [`Cluster::add_role`](crate::Cluster::add_role).
     #[serde(default)]
     pub assigned: Vec<NodeId>,
-    /// Why the role has no place at all, if it has none.
+    /// Why the role cannot be placed on any node, if that is the case.
     #[serde(default)]
     pub unplaced: Option<Unplaced>,
-    /// If no member registered its kind: the registered kind that is spelt most like it, if there is one.
+    /// A suggestion for a misspelled role kind: the most similar registered kind, if there is one and no member has
+    /// registered the role's own kind.
     #[doc(alias = "suggested_kind")]
     #[serde(default)]
     pub meant: Option<String>,
-    /// The instances that run or are about to, ordered by node.
+    /// The role's instances, including those that are about to run, sorted by node.
     pub hosts: Vec<RoleHost>,
 }
 
 impl RoleStatus {
-    /// The instances that run, ordered by node. An instance that is about to yield to its successor is included.
+    /// Returns the running instances, sorted by node, including any that are about to hand over to a successor.
     pub fn running(&self) -> impl Iterator<Item = &RoleHost> {
         self.hosts.iter().filter(|host| host.is_running())
     }
 
-    /// Number of instances without a place, because too few nodes can host the role.
+    /// Returns the number of instances that are unassigned because too few nodes can host the role.
     pub fn missing(&self) -> u32 {
         self.wanted.saturating_sub(u32::try_from(self.assigned.len()).unwrap_or(u32::MAX))
     }
 
-    /// Whether the role runs on its assigned nodes, and nowhere else.
+    /// Returns `true` if the role is running on all its assigned nodes, and on no other node.
     pub fn is_settled(&self) -> bool {
         self.running().map(|host| &host.node).eq(&self.assigned)
     }
 }
 
-/// Why a role has no place anywhere.
+/// Why a role cannot be placed on any node.
 #[doc(alias = "unschedulable")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Unplaced {
-    /// No member of the view registered its kind.
+    /// No member of the view has registered the role's kind.
     NoKind,
-    /// Some members registered its kind, but none of them has the labels that the role requires.
+    /// Some members have registered the role's kind, but none of them has the labels that the role requires.
     NoLabels,
-    /// Every member that can host it gave it up, because it failed too often. They are asked again after a while.
+    /// Every eligible member has given up on the role after too many failures. The members retry after their exclusion
+    /// period.
     AllFailed,
-    /// Members could host it, but this side of the network is too small for its
+    /// Some members could host the role, but too few nodes are reachable to satisfy its
     /// [partition policy](field@RoleSpec::partition).
     Partition,
-    /// Members could host it, but all of them host roles that it is [apart from](field@RoleSpec::apart_from).
+    /// Every eligible member already hosts a role that [`apart_from`](field@RoleSpec::apart_from) (anti-affinity)
+    /// excludes.
     #[doc(alias = "anti_affinity")]
     Apart,
 }
@@ -234,58 +271,77 @@ impl fmt::Display for Unplaced {
     }
 }
 
-/// One instance of a role.
+/// One instance of a role, and the node that hosts it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct RoleHost {
-    /// The node.
+    /// The name of the node that hosts the instance.
     pub node: NodeId,
-    /// Its replica id.
+    /// The replica id of the node that hosts the instance.
     pub replica: ReplicaId,
-    /// The id of this instance. The lower it is, the longer the instance has been running.
+    /// The instance's id. A lower id means an older instance.
     pub started: InstanceId,
-    /// Its current fencing token.
+    /// The instance's current fencing token.
     pub token: FencingToken,
-    /// Its state: `starting`, `running`, `yielding`, `draining`, `stopped`, `failed` or `backoff`.
+    /// The instance's lifecycle state: `starting`, `running`, `yielding`, `draining`, `stopped`, `failed` or `backoff`.
     pub state: ClaimState,
 }
 
 impl RoleHost {
-    /// Whether its task runs and was not asked to end.
+    /// Returns `true` if the instance's task is running and has not been asked to stop.
     pub fn is_running(&self) -> bool {
         matches!(self.state, ClaimState::Running | ClaimState::Yielding { .. })
     }
 }
 
-/// The state of the cluster as this node sees it. Published whenever it changes.
+/// A snapshot of the cluster's members and roles, as this node sees them.
+///
+/// The node publishes a new snapshot whenever its status changes. [`Cluster::status`](crate::Cluster::status) returns
+/// the latest one.
+///
+/// # Examples
+///
+/// ```
+/// # unisono::internal::example::with_node(async |cluster| {
+/// use unisono::member::Phase;
+///
+/// let status = cluster.status();
+/// assert_eq!(status.phase, Phase::Standalone); // ready, and the only member
+/// assert_eq!(status.members[0].node, status.node);
+/// assert!(status.role("gate").is_none());
+/// # Ok(()) }).unwrap();
+/// ```
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Status {
     /// The name of this node.
     pub node: NodeId,
-    /// Its replica id.
+    /// This node's replica id, which changes with each restart.
     pub replica: ReplicaId,
-    /// The phase of this node.
+    /// This node's lifecycle phase.
     pub phase: Phase,
-    /// All known members, this node included, ordered by node and replica.
+    /// All known members, including this node, sorted by node name and replica id.
     pub members: Vec<Member>,
-    /// The fingerprint of the assignment input, in hexadecimal.
+    /// A hash of the inputs to role placement, such as the members and roles that this node sees, in hexadecimal.
     pub fingerprint: String,
-    /// Whether all members of the view report that fingerprint, and have reported it for the settle time.
+    /// Whether all members of the view have reported the same [`fingerprint`](Self::fingerprint) as this node for at
+    /// least the [settle time](crate::config::TimingConfig::settle).
     pub agreed: bool,
-    /// The roles, ordered by name.
+    /// The status of each role, sorted by role name.
     pub roles: Vec<Arc<RoleStatus>>,
-    /// The address of the live node that has this node's name, if this node is not admitted for that reason, or had to
-    /// give way; see [`Event::NameTaken`](crate::Event::NameTaken).
+    /// The address of another live node with this node's name, if the name conflict keeps this node from joining or has
+    /// forced it out of the cluster; see [`Event::NameTaken`](crate::Event::NameTaken).
     #[serde(default)]
     pub name_taken_by: Option<SocketAddr>,
-    /// Whether this node may have missed a running cluster: it founded its own while a lookup was pending or failing,
-    /// or joined such a node. Its tables work. But [`Cluster::is_ready`](crate::Cluster::is_ready) is false, and it
+    /// Whether this node may have missed a running cluster: it bootstrapped its own cluster while a discovery lookup
+    /// was pending or failing, or joined a node that did.
+    ///
+    /// An unconfirmed node's tables work. But [`Cluster::is_ready`](crate::Cluster::is_ready) is false, and the node
     /// starts no role with [`PartitionPolicy::Majority`](crate::role::PartitionPolicy::Majority).
     ///
-    /// The node is confirmed when it has pulled from a node that is not unconfirmed, or when all its lookups have
-    /// answered and their addresses were tried. A group of unconfirmed nodes confirms itself after 60 s, a lone node
-    /// only with [`confirm_alone`](crate::config::FoundingConfig::confirm_alone).
+    /// The node becomes confirmed when it has synced from a confirmed node, or when all its lookups have answered and
+    /// it has tried the discovered addresses. A group of unconfirmed nodes confirms itself after 60 s; a lone node does
+    /// so only with [`confirm_alone`](crate::config::FoundingConfig::confirm_alone).
     #[serde(default)]
     pub unconfirmed: bool,
     /// The addresses that a strategy named, and that lead to a live member which advertises another one.
@@ -364,7 +420,7 @@ impl Status {
         live.map(|member| member.address).chain(self.aliases.iter().copied()).collect()
     }
 
-    /// Finds a role by its name.
+    /// Returns the status of the role with this name, or `None` if there is no such role.
     pub fn role(&self, role: &str) -> Option<&RoleStatus> {
         let place = self.roles.binary_search_by(|entry| entry.spec.name.as_str().cmp(role)).ok()?;
         Some(&self.roles[place])

@@ -64,7 +64,7 @@ impl Engine {
         self.system.role_rows().effective_rows().map(|(role, rank, _)| (role, rank))
     }
 
-    /// What this engine counted since its start.
+    /// Returns the engine's protocol counters since startup.
     pub fn stats(&self) -> EngineStats {
         let store = self.cx.store.stats();
         EngineStats {
@@ -110,7 +110,7 @@ impl Engine {
         self.view.members()
     }
 
-    /// The status of the cluster, as this node sees it.
+    /// Returns the status of the cluster, as this node sees it.
     pub fn status(&self) -> Status {
         build_status(
             &self.cx,

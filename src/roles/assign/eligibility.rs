@@ -14,47 +14,48 @@ use crate::util::sorted_map::SortedMap;
 /// The index of a candidate in the sorted list.
 pub(super) type CandidateIndex = usize;
 
-/// Why a node cannot get a role.
+/// Why a node is not eligible to host a role.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 #[doc(alias = "Ineligibility")]
 pub enum Obstacle {
-    /// It cannot build the kind.
+    /// The node has not registered the role kind.
     Kind,
-    /// It is leaving the cluster.
+    /// The node is leaving the cluster.
     Leaves,
-    /// It was found Down too often and must wait. Other nodes can build the kind.
+    /// The node is flapping (it was declared Down too often) and temporarily accepts no roles. Other nodes have
+    /// registered the role kind.
     #[doc(alias = "flapping")]
     Unready,
-    /// It does not have the label that the role requires, or has another value for it.
+    /// The node lacks a label that the role requires, or has a different value for the label.
     Label {
-        /// The label.
+        /// The name of the required label.
         label: String,
         /// The value that the role requires.
         wanted: String,
-        /// The value that the node has.
+        /// The node's value for the label, or `None` if the node lacks the label.
         has: Option<String>,
     },
     /// The role failed on this node too often.
     Failed {
-        /// The reason, in words.
+        /// The error message of the failure.
         why: String,
-        /// When the node can get the role again, in estimated time.
+        /// When the node becomes eligible again, in cluster time.
         #[serde(rename = "until_ms")]
         until: WallTime,
     },
-    /// It hosts, or will soon host, a role that must be kept apart from this one.
+    /// Anti-affinity: the node hosts, or will soon host, a role that must not share a node with this role.
     #[doc(alias = "AntiAffinity")]
     Beside {
-        /// The other role.
+        /// The name of the conflicting role.
         role: String,
     },
-    /// Another process of the same node has the role.
+    /// Another process with the same node name hosts the role.
     SameNode,
-    /// The role waits for the disk, and the disk of this node fails or hangs.
+    /// The role needs a working disk, and the node's disk is failing or hanging.
     Disk,
-    /// The role needs a majority, and this is a [non-voting member](crate::guide#non-voting-members).
+    /// The role needs a majority, and the node is a [non-voting member](crate::guide#non-voting-members).
     NonVoting,
 }
 

@@ -9,101 +9,106 @@ use super::reasons::{PlacementReason, RemovalReason};
 use super::{Balance, ClaimState, FencingToken, InstanceId, PartitionPolicy, PlacementInput, RoleSpec};
 use crate::id::{NodeId, ReplicaId};
 
-/// Why a role is on its nodes, taken from the decision that placed it: [`Cluster::explain`](crate::Cluster::explain).
+/// The placement decision for a role, and its reasons, as returned by [`Cluster::explain`](crate::Cluster::explain).
 ///
-/// It prints as a table: first the hosts, then the other nodes in the order in which they would get the next instance.
+/// `Display` prints a table: first the role's hosts, then the other nodes in the order in which they would get the next
+/// instance.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Explanation {
     /// The spec of the role.
     pub spec: RoleSpec,
-    /// The fingerprint of the decision, as hexadecimal digits. Members with the same fingerprint decided the same.
+    /// A hash of the inputs to the placement decision, in hexadecimal. Members with the same fingerprint make the same
+    /// decision.
     pub fingerprint: String,
     /// Whether the members have agreed on the decision for long enough to stop and move roles.
     pub converged: bool,
-    /// The nodes in view, by name.
+    /// The names of the members in the view (the active members), sorted.
     pub view: Vec<NodeId>,
     /// The number of voting nodes in the cluster, including those that are Down.
     pub roster: usize,
-    /// The number of instances that can run: the count of the spec, or fewer if fewer nodes can host the role or its
-    /// partition policy is not met.
+    /// The number of instances that can run: the spec's count, or fewer if too few nodes are eligible or the role's
+    /// partition policy is not satisfied.
     pub wanted: usize,
-    /// The number of instances that have a node.
+    /// The number of instances that are assigned to a node.
     pub assigned: usize,
-    /// Why the role does not run at all on this side of a partition.
+    /// The unsatisfied partition policy, if it keeps the role from running on this side of a network partition.
     pub policy_block: Option<PolicyBlock>,
-    /// The fair share of a node, in instances of all roles: ⌈mean⌉, or ⌈1.25 · mean⌉ with [`Balance::Sticky`] and
+    /// A node's fair share of the instances of all roles: ⌈mean⌉, or ⌈1.25 · mean⌉ with [`Balance::Sticky`] and
     /// [`Balance::Off`].
     pub cap: usize,
-    /// Whether running roles are moved for balance.
+    /// The cluster's effective rebalancing strategy.
     pub balance: Balance,
-    /// Whether no member has joined or left for [`Balance::CALM`]. This is only determined with [`Balance::Even`]
-    /// or [`Balance::Rendezvous`], while there is a role to move.
+    /// Whether membership is stable: no member has joined or left for [`Balance::CALM`]. This is determined only with
+    /// [`Balance::Even`] or [`Balance::Rendezvous`], and only while there is a role to move.
     pub calm: bool,
-    /// Whether any role, not necessarily this one, would be moved for balance if the cluster were calm.
+    /// Whether any role, not necessarily this one, would be rebalanced if membership were stable.
     pub uneven: bool,
-    /// Every member of the view.
+    /// Every member of the view: first the role's hosts, then the others in the order in which they would get the next
+    /// instance.
     pub candidates: Vec<RankedCandidate>,
 }
 
-/// A partition policy that is not met.
+/// A role's unsatisfied partition policy, and the voter counts that fail to satisfy it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct PolicyBlock {
-    /// The policy.
+    /// The role's partition policy.
     pub policy: PartitionPolicy,
-    /// How many voting nodes are in view.
+    /// The number of voters in the view (the active members).
     pub nodes: usize,
-    /// The number of voting nodes in the roster.
+    /// The number of voters in the roster, including those that are Down.
     pub roster: usize,
 }
 
-/// The relevant parts of a claim.
+/// What a node has published about its own instance of a role.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ClaimInfo {
-    /// The state of the role at the owner.
+    /// The instance's lifecycle state.
     pub state: ClaimState,
-    /// The claimed instance; a lower id means an older instance.
+    /// The instance's id. A lower id means an older instance.
     pub started: InstanceId,
-    /// Its current fencing token.
+    /// The instance's current fencing token.
     pub token: FencingToken,
     /// Whether rebalancing skips the instance: it was just moved, or its task has [pinned](crate::RoleContext::pin) it.
     pub pinned: bool,
 }
 
-/// A member of the view, as a candidate for a role.
+/// A member of the view, evaluated as a possible host for a role in an [`Explanation`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct RankedCandidate {
-    /// The node.
+    /// The node's name.
     pub node: NodeId,
-    /// The current process of the node.
+    /// The node's replica id.
     pub replica: ReplicaId,
-    /// Why it should host the role; `None` if it should not.
+    /// Why the role is assigned to the node, or `None` if it is not.
     pub placement: Option<PlacementReason>,
-    /// Why it must give the role up; `None` if it keeps the role or does not have it.
+    /// Why the node must stop hosting the role. `None` if the node keeps the role or does not host it.
     pub removal: Option<RemovalReason>,
-    /// Whether it gets the role as soon as a role that must be kept apart has left the node.
+    /// Whether the node gets the role as soon as a role that anti-affinity excludes has left the node.
     pub waits: bool,
-    /// Why it cannot get the role; `None` if it can.
+    /// Why the node is not eligible for the role, or `None` if it is eligible.
     pub obstacle: Option<Obstacle>,
-    /// Its own claim on the role.
+    /// The node's own instance of the role, if it has one.
     pub claim: Option<ClaimInfo>,
-    /// The number of instances that it should host, of all roles.
+    /// The number of instances, of all roles, that are assigned to the node.
     pub hosted: usize,
-    /// The load that it reported, without hosted roles. Each bucket is a quarter above the one below.
+    /// The node's reported load, excluding hosted roles, as a bucket on a logarithmic scale. Each bucket is 25 % above
+    /// the previous one.
     pub load: u8,
-    /// How busy it is, counted in roles: `hosted` plus the weight of the load, 1.25^load - 1. The least busy node in
-    /// the emptiest zone gets the next instance. A load within one bucket of the lowest counts as the lowest.
+    /// How busy the node is, measured in role instances: `hosted` + 1.25^`load` - 1. The least busy node in the zone
+    /// with the fewest instances gets the next instance. A load within one bucket of the lowest load counts as the
+    /// lowest.
     pub busy: u64,
-    /// The hash of both names. Among equally busy nodes, the one with the highest hash gets the next instance.
-    /// With [`Balance::Rendezvous`], all count as equally busy.
+    /// The rendezvous hash of the role name and the node name. Among equally busy nodes, the highest hash gets the next
+    /// instance. With [`Balance::Rendezvous`], all nodes count as equally busy.
     pub score: u64,
-    /// The value of the label that the role is spread over. `None` if the role is not spread, or the node has
-    /// no such label.
+    /// The node's value for the role's `spread_over` label. `None` if the role is not spread, or if the node lacks the
+    /// label.
     pub zone: Option<String>,
-    /// The number of instances that this zone should have. 0 if the role is not spread.
+    /// The number of the role's instances that are assigned to the node's zone. 0 if the role is not spread.
     pub in_zone: usize,
     /// Whether it is [cordoned](crate::Cluster::cordon), and placement obeys that.
     #[serde(skip)]

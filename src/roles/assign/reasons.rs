@@ -4,84 +4,85 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::NodeId;
 
-/// Why a node should host a role.
+/// Why a role is assigned to a node.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum PlacementReason {
-    /// It has the role already, and there is no reason to move it.
+    /// The node already hosts the role, and there is no reason to move the role.
     Incumbent,
-    /// The role is being handed over to it.
+    /// The role is being handed over to the node.
     Reserved,
-    /// An instance was missing, and this was the best node that could take it.
+    /// An instance was unassigned, and the node was the best-ranked eligible node.
     Placed,
-    /// Another node had too many instances.
+    /// The instance is rebalanced from a node that runs more than its fair share of instances.
     Shed {
-        /// The other node.
+        /// The node that hands over the instance.
         from: NodeId,
     },
-    /// Another node had at least two instances more, and the cluster is calm.
+    /// The instance is rebalanced from a node that runs at least two more instances, now that membership is stable.
     Evened {
-        /// The other node.
+        /// The node that hands over the instance.
         from: NodeId,
     },
-    /// Another zone had at least two instances more than the zone of this node.
+    /// The instance moves from a zone that has at least two more instances of the role than this node's zone.
     Spread {
-        /// The node in that zone.
+        /// The node in the fuller zone that hands over the instance.
         from: NodeId,
     },
-    /// It made room for a role that can run nowhere else.
+    /// The instance moves to the node to make room for another role that can run nowhere else.
     #[doc(alias = "Displaced")]
     MadeWay {
-        /// The node that it left.
+        /// The node that the instance vacates.
         from: NodeId,
-        /// The role that it made room for.
+        /// The name of the role that needs the vacated node.
         role: String,
     },
-    /// It has a higher rendezvous hash for the role than a host, and the cluster is calm.
+    /// The node has a higher rendezvous hash for the role than a current host, and membership is stable.
     Outranks {
-        /// That host.
+        /// The current host, which hands over the instance.
         from: NodeId,
     },
 }
 
-/// Why a node must give a role up.
+/// Why a node must stop hosting a role.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum RemovalReason {
-    /// There are more instances than wanted, and others have priority.
+    /// The role has more instances than wanted, and other instances have priority.
     TooMany,
-    /// A role that must be kept apart from this one gets the node: it is older, or this role yields to it.
+    /// Anti-affinity: a role that must not share a node with this role gets the node, because that role is older or
+    /// this role yields to it.
     #[doc(alias = "AntiAffinity")]
     Beside {
-        /// The other role.
+        /// The name of the conflicting role.
         role: String,
     },
-    /// The node has too many instances.
+    /// The node runs more than its fair share of instances.
     Shed {
         /// The node that gets the role.
         to: NodeId,
     },
-    /// Another node has at least two instances fewer, and the cluster is calm.
+    /// Another node runs at least two fewer instances, and membership is stable.
     Evened {
         /// The node that gets the role.
         to: NodeId,
     },
-    /// Another zone has at least two instances fewer.
+    /// Another zone has at least two fewer instances of the role.
     Spread {
         /// The node that gets the role.
         to: NodeId,
     },
-    /// It makes room for a role that can run nowhere else.
+    /// The instance moves away to make room for another role that can run nowhere else.
     #[doc(alias = "Displaced")]
     MakesWay {
         /// The node that gets the role.
         to: NodeId,
-        /// The role that it makes room for.
+        /// The name of the role that needs the vacated node.
         role: String,
     },
-    /// Another node has a higher rendezvous hash for the role, and the cluster is calm.
+    /// Another node has a higher rendezvous hash for the role, and membership is stable.
     Outranked {
         /// The node that gets the role.
         to: NodeId,

@@ -48,10 +48,13 @@ fn hash_of_key_and_node(key: &[u8], node: &str) -> u64 {
     xxh3_64(bytes)
 }
 
-/// Orders the names of nodes for a key, by rendezvous hashing. If a node comes or goes, the others keep their order.
+/// Ranks node names for a key by rendezvous hashing, best first. Adding or removing a node does not change the relative
+/// order of the other nodes.
 ///
-/// The order is a stable format. It is by the 64-bit XXH3 of the key, a zero byte and the name, the highest first, and
-/// then by name. A name that is given twice counts once.
+/// The ranking is a stable format. Names are sorted by descending 64-bit XXH3 hash of the key, a zero byte and the
+/// name; ties are sorted by name. Duplicate names are removed.
+///
+/// # Examples
 ///
 /// ```
 /// use unisono::role::rendezvous_ranking;

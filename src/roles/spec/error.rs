@@ -7,56 +7,56 @@ use humantime::format_duration;
 use super::RoleSpec;
 use crate::util::text::Escaped;
 
-/// Why a [`RoleSpec`] is refused.
+/// Why a [`RoleSpec`] is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, serde::Serialize)]
 #[non_exhaustive]
 pub enum RoleSpecError {
-    /// The name is empty or too long.
+    /// The role name is empty or longer than [`RoleSpec::MAX_NAME`] bytes.
     #[error("roles: the name {name:?} is {} bytes long; use a name of 1 to {} bytes", name.len(), RoleSpec::MAX_NAME)]
     Name {
-        /// The name.
+        /// The invalid role name.
         name: String,
     },
-    /// The kind is empty or too long.
+    /// The role kind is empty or longer than [`RoleSpec::MAX_NAME`] bytes.
     #[error(
         "roles.{role}: kind is {bytes} bytes long; use a name of 1 to {} bytes",
         RoleSpec::MAX_NAME, role = Escaped(.role)
     )]
     Kind {
-        /// The role.
+        /// The role name.
         role: String,
-        /// The length of its kind, in bytes.
+        /// The length of the role kind, in bytes.
         bytes: usize,
     },
-    /// The count is 0.
+    /// The role's instance count is 0.
     #[error("roles.{role}: count is 0; request at least 1 instance, or remove the role", role = Escaped(.role))]
     CountZero {
-        /// The role.
+        /// The role name.
         role: String,
     },
-    /// The arguments are too long.
+    /// The role's arguments are longer than [`RoleSpec::MAX_ARGUMENTS`] bytes.
     #[error(
         "roles.{role}: the arguments are {bytes} bytes long; shorten them to at most {} bytes",
         RoleSpec::MAX_ARGUMENTS, role = Escaped(.role)
     )]
     Arguments {
-        /// The role.
+        /// The role name.
         role: String,
-        /// Their length, in bytes.
+        /// The length of the arguments, in bytes.
         bytes: usize,
     },
-    /// The arguments cannot be written as JSON.
+    /// The role's arguments cannot be serialized as JSON.
     #[error(
         "roles.{role}: the arguments cannot be serialized as JSON ({why}); use strings as map keys",
         role = Escaped(.role), why = Escaped(.why)
     )]
     ArgumentsType {
-        /// The role.
+        /// The role name.
         role: String,
-        /// What is wrong, in words.
+        /// The serializer's error message.
         why: String,
     },
-    /// There would be too many roles in the cluster.
+    /// The cluster would have more than [`RoleSpec::MAX_ROLES`] roles.
     #[error(
         "roles: a cluster runs at most {} roles; remove some roles, or combine several into one",
         RoleSpec::MAX_ROLES
@@ -65,67 +65,67 @@ pub enum RoleSpecError {
     /// Two roles have the same name.
     #[error("roles: {role:?} is declared twice; give each role a unique name")]
     Duplicate {
-        /// The role.
+        /// The role name.
         role: String,
     },
-    /// A label, the value of a label, or the name of a role to keep apart from is empty or too long.
+    /// A label name, a label value or a role name in `apart_from` is empty or longer than [`RoleSpec::MAX_NAME`] bytes.
     #[error(
         "roles.{role}: {field}: {label:?} is {} bytes long; use 1 to {} bytes",
         label.len(), RoleSpec::MAX_NAME, role = Escaped(.role)
     )]
     Label {
-        /// The role.
+        /// The role name.
         role: String,
-        /// The field that contains it.
+        /// The spec field with the invalid text: `requires`, `spread_over` or `apart_from`.
         field: &'static str,
-        /// The label, or its value, or the role.
+        /// The invalid label name, label value or role name.
         label: String,
     },
-    /// There are too many constraints.
+    /// `requires` or `apart_from` has more than [`RoleSpec::MAX_CONSTRAINTS`] entries.
     #[error(
         "roles.{role}: {field} has {count} entries; list at most {}",
         RoleSpec::MAX_CONSTRAINTS, role = Escaped(.role)
     )]
     TooManyConstraints {
-        /// The role.
+        /// The role name.
         role: String,
-        /// The field that contains them.
+        /// The spec field with too many entries: `requires` or `apart_from`.
         field: &'static str,
-        /// The number of constraints.
+        /// The number of entries in the field.
         count: usize,
     },
-    /// The role is to be kept apart from itself.
+    /// The role lists itself in `apart_from`.
     #[error(
         "roles.{role}: apart_from lists the role itself, but instances of one role never share a node anyway; remove \
          that entry",
         role = Escaped(.role)
     )]
     ApartFromItself {
-        /// The role.
+        /// The role name.
         role: String,
     },
-    /// The quorum is 0 nodes.
+    /// The role's partition policy is a quorum of 0 nodes.
     #[error(
         "roles.{role}: partition: the quorum must be greater than zero; use at least 1, or use `overlap`",
         role = Escaped(.role)
     )]
     NoQuorum {
-        /// The role.
+        /// The role name.
         role: String,
     },
-    /// The first pause before a restart is longer than the longest.
+    /// In the role's restart policy, `backoff_first` exceeds `backoff_max`.
     #[error(
         "roles.{role}: restarts: backoff_first = {} exceeds backoff_max = {}; swap them or raise backoff_max",
         format_duration(*first),
         format_duration(*longest), role = Escaped(.role)
     )]
     Backoff {
-        /// The role.
+        /// The role name.
         role: String,
-        /// The first pause.
+        /// The value of `backoff_first`.
         #[serde(with = "crate::time::span")]
         first: Duration,
-        /// The longest pause.
+        /// The value of `backoff_max`.
         #[serde(with = "crate::time::span")]
         longest: Duration,
     },

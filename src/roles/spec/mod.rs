@@ -19,12 +19,31 @@ pub use options::{Handover, PartitionPolicy, Restarts};
 
 use crate::time::span;
 
-/// A role: a name, what to build, its arguments and how many instances the cluster keeps running.
+/// The definition of a role, a supervised task that the cluster keeps running: its name, kind, arguments, instance
+/// count and placement rules.
 ///
 /// A node hosts at most one instance of a role. A new instance goes to the least busy node that can host it: the node
 /// with the fewest instances of all roles, where its [load](crate::Cluster::signals) counts as additional instances.
 /// [`Balance`](crate::role::Balance) controls whether the instance moves later, and
 /// [`Cluster::explain`](crate::Cluster::explain) shows why a role is on its node.
+///
+/// # Examples
+///
+/// ```
+/// # unisono::internal::example::with_builder(async |builder| {
+/// use unisono::{RoleContext, RoleSpec};
+///
+/// let gate = |context: RoleContext| async move {
+///     context.stopped().await;
+///     Ok(())
+/// };
+/// let spec = RoleSpec::new("gate-1").kind("gate").arguments("north");
+/// let cluster = builder.role_kind("gate", gate).role(spec).start().await?;
+/// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+/// cluster.converged().await?;
+/// assert_eq!(cluster.lookup("gate-1")[0].node, *cluster.node());
+/// # Ok(()) }).unwrap();
+/// ```
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RoleSpec {
@@ -89,19 +108,26 @@ const fn one() -> u32 {
 }
 
 impl RoleSpec {
-    /// The maximum number of roles in a cluster. Three nodes start 10,000 roles in about 3 seconds. If several nodes
-    /// together add more than these, only the first 10,000 by name run.
+    /// The maximum number of roles in a cluster. If several nodes together add more, only the first 10,000 by name run.
+    /// Three nodes start 10,000 roles in about 3 seconds.
     pub const MAX_ROLES: usize = 10_000;
-    /// The longest name and kind, in bytes.
+    /// The maximum length of a role name or role kind, in bytes.
     pub const MAX_NAME: usize = 128;
-    /// The longest arguments, in bytes.
+    /// The maximum length of a role's arguments, in bytes.
     pub const MAX_ARGUMENTS: usize = 16 * 1024;
-    /// The maximum number of required labels, and of roles to keep apart from.
+    /// The maximum number of entries in each of `requires` and `apart_from`.
     pub const MAX_CONSTRAINTS: usize = 64;
     /// The [count](field@Self::count) of a role that runs [on every node](Self::on_every_node).
     pub const EVERY_NODE: u32 = count::EVERY_NODE;
 
-    /// One instance of a role whose kind is its name.
+    /// Creates the spec of a singleton role: one instance, whose role kind is the same as its name.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// let spec = unisono::RoleSpec::new("biller");
+    /// assert_eq!((spec.kind.as_str(), spec.count), ("biller", 1));
+    /// ```
     pub fn new(name: impl Into<String>) -> Self {
         let name = name.into();
         Self {
@@ -120,28 +146,43 @@ impl RoleSpec {
         }
     }
 
-    /// Sets what to build.
+    /// Selects the function that the role runs, by the name that was registered with
+    /// [`Builder::role_kind`](crate::Builder::role_kind). The default is the role name.
     #[must_use]
     pub fn kind(mut self, kind: impl Into<String>) -> Self {
         self.kind = kind.into();
         self
     }
 
-    /// Sets the arguments for the factory.
+    /// Sets the text that the role's task reads with [`RoleContext::arguments`](crate::RoleContext::arguments).
     #[must_use]
     pub fn arguments(mut self, arguments: impl Into<String>) -> Self {
         self.arguments = arguments.into();
         self
     }
 
-    /// Sets the arguments for the factory to any value, which
-    /// [`RoleContext::arguments_as`](crate::RoleContext::arguments_as) reads there.
+    /// Sets the role's arguments to a serializable value, which the role's task reads with
+    /// [`RoleContext::arguments_as`](crate::RoleContext::arguments_as).
     ///
-    /// The value is sent as JSON with field names. So nodes with an older and a newer version of the type can read each
-    /// other's arguments, as far as serde allows.
+    /// The value is sent as JSON, which is self-describing. So nodes with older and newer versions of the type can read
+    /// each other's arguments, as far as serde allows.
     ///
     /// # Errors
-    /// [`RoleSpecError::ArgumentsType`] if it cannot be written as JSON.
+    ///
+    /// Returns [`RoleSpecError::ArgumentsType`] if the value cannot be serialized as JSON.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// #[derive(serde::Serialize)]
+    /// struct Gate {
+    ///     deck: u32,
+    /// }
+    ///
+    /// let spec = unisono::RoleSpec::new("gate").arguments_of(&Gate { deck: 2 })?;
+    /// assert_eq!(spec.arguments, r#"{"deck":2}"#);
+    /// # Ok::<(), unisono::error::RoleSpecError>(())
+    /// ```
     pub fn arguments_of(mut self, arguments: &(impl Serialize + ?Sized)) -> Result<Self, RoleSpecError> {
         let wrong =
             |why: serde_json::Error| RoleSpecError::ArgumentsType { role: self.name.clone(), why: why.to_string() };
@@ -149,39 +190,60 @@ impl RoleSpec {
         Ok(self)
     }
 
-    /// Sets the number of instances.
+    /// Sets the number of instances, at least 1. The default is 1. A node hosts at most one instance of a role.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_builder(async |builder| {
+    /// # use unisono::{RoleContext, RoleSpec};
+    /// # let gate = |context: RoleContext| async move { context.stopped().await; Ok(()) };
+    /// let cluster = builder.role_kind("gate", gate).role(RoleSpec::new("gate").count(3)).start().await?;
+    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// cluster.converged().await?;
+    /// assert_eq!(cluster.lookup("gate").len(), 1); // this cluster has only one node
+    /// assert_eq!(cluster.roles()[0].missing(), 2);
+    /// # Ok(()) }).unwrap();
+    /// ```
     #[must_use]
     pub fn count(mut self, count: u32) -> Self {
         self.count = count;
         self
     }
 
-    /// Runs one instance on each node that registered the kind and has the required labels. Replaces the count. See
-    /// [A role on every node](crate::role#a-role-on-every-node).
+    /// Runs one instance on each node that has registered the role kind and has the required labels, instead of a fixed
+    /// count. See [A role on every node](crate::role#a-role-on-every-node).
     ///
     /// In TOML and in `UNISONO_ROLES`, write `count = "all"`.
     ///
-    /// An instance starts after its node has joined, is asked to end when its node leaves, and never moves. A task that
-    /// fails is always started again on its node, with the pauses of [`Restarts`].
+    /// An instance starts after its node has joined, is asked to stop when its node leaves, and never moves. A failed
+    /// task is always restarted on its node, with the backoff of [`Restarts`].
     ///
-    /// - **An instance can pause.** Its start waits for up to 10 s until the members agree. A node that was found Down
-    ///   too often, or whose application hangs, ends its instance until it has recovered. For work that must never
-    ///   pause, use [`Cluster::serve`](crate::Cluster::serve).
-    /// - **A new kind or new arguments restart all instances at once.** To roll a change out node by node, deploy it
+    /// - **An instance can be temporarily down.** Its start waits up to 10 s for the members to agree. A node that was
+    ///   declared Down too often, or whose application hangs, stops its instance until the node has recovered. For work
+    ///   that must never be interrupted, use [`Cluster::serve`](crate::Cluster::serve).
+    /// - **A new kind or new arguments restart all instances at once.** To roll out a change node by node, deploy it
     ///   with your program.
     /// - **The fencing tokens protect nothing**, because all instances run at the same time.
     ///
     /// [`RoleStatus::wanted`](crate::role::RoleStatus::wanted) and the metric `unisono_role_wanted` count the nodes
-    /// that should run the role, so an instance that fails or pauses shows as missing. A node does not count if it is
-    /// Down, is leaving, or hosts a role that this one is [apart from](field@Self::apart_from). If no node suits,
-    /// [`Event::RoleUnplaced`](crate::Event::RoleUnplaced) reports that.
+    /// that should run the role, so a failed or temporarily stopped instance shows as missing. A node does not count if
+    /// it is Down, is leaving, or hosts a role that [`apart_from`](field@Self::apart_from) excludes. If no node is
+    /// eligible, the nodes report [`Event::RoleUnplaced`](crate::Event::RoleUnplaced).
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// let spec = unisono::RoleSpec::new("log-shipper").on_every_node();
+    /// assert!(spec.is_on_every_node());
+    /// ```
     #[must_use]
     #[doc(alias("daemon_set", "DaemonSet"))]
     pub fn on_every_node(self) -> Self {
         self.count(Self::EVERY_NODE)
     }
 
-    /// Whether the role runs [on every node](Self::on_every_node).
+    /// Returns `true` if the role runs [on every node](Self::on_every_node).
     pub fn is_on_every_node(&self) -> bool {
         self.count == Self::EVERY_NODE
     }
@@ -196,14 +258,31 @@ impl RoleSpec {
         self.count > 1 && !self.is_on_every_node()
     }
 
-    /// Sets the revision, see [`RoleSpec::revision`](field@Self::revision).
+    /// Sets the spec's revision number. If two specs have the same name, the higher revision wins; see
+    /// [`RoleSpec::revision`](field@Self::revision).
     #[must_use]
     pub fn revision(mut self, revision: u64) -> Self {
         self.revision = revision;
         self
     }
 
-    /// Restricts the role to nodes that have this label with this value.
+    /// Restricts the role to nodes that have this [label](crate::Builder::label) with this value. If you require
+    /// several labels, a node must have all of them.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_builder(async |builder| {
+    /// # use unisono::{RoleContext, RoleSpec};
+    /// # let indexer = |context: RoleContext| async move { context.stopped().await; Ok(()) };
+    /// # let builder = builder.role_kind("indexer", indexer);
+    /// let spec = RoleSpec::new("indexer").only_on("disk", "ssd");
+    /// let cluster = builder.label("disk", "ssd").role(spec).start().await?;
+    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// cluster.converged().await?;
+    /// assert_eq!(cluster.lookup("indexer").len(), 1);
+    /// # Ok(()) }).unwrap();
+    /// ```
     #[must_use]
     #[doc(alias("node_selector", "affinity"))]
     pub fn only_on(mut self, label: impl Into<String>, value: impl Into<String>) -> Self {
@@ -211,7 +290,15 @@ impl RoleSpec {
         self
     }
 
-    /// Keeps the role off nodes that host the other role.
+    /// Keeps this role off nodes that host the named role (anti-affinity). Only one of the two roles needs to list the
+    /// other.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// let spec = unisono::RoleSpec::new("worker").on_every_node().apart_from("leader");
+    /// assert!(spec.apart_from.contains("leader"));
+    /// ```
     #[must_use]
     #[doc(alias = "anti_affinity")]
     pub fn apart_from(mut self, role: impl Into<String>) -> Self {
@@ -219,7 +306,7 @@ impl RoleSpec {
         self
     }
 
-    /// Spreads the instances over the values of a label, such as `zone`.
+    /// Spreads the role's instances across the values of a node label, such as `zone`.
     #[must_use]
     #[doc(alias = "topology_spread")]
     pub fn spread_over(mut self, label: impl Into<String>) -> Self {
@@ -227,28 +314,30 @@ impl RoleSpec {
         self
     }
 
-    /// Sets what happens to the role when the network is partitioned.
+    /// Sets which sides of a network partition run the role. The default is [`PartitionPolicy::Overlap`].
     #[must_use]
     pub fn partition(mut self, policy: PartitionPolicy) -> Self {
         self.partition = policy;
         self
     }
 
-    /// Sets how it moves from one node to another.
+    /// Sets whether the old instance stops before or after the new one starts when the role moves. The default is
+    /// [`Handover::BreakBeforeMake`].
     #[must_use]
     pub fn handover(mut self, handover: Handover) -> Self {
         self.handover = handover;
         self
     }
 
-    /// Sets how often its task is restarted when it fails.
+    /// Sets the restart policy for the role's task: the backoff after a failure, and when a node gives up.
     #[must_use]
     pub fn restarts(mut self, restarts: Restarts) -> Self {
         self.restarts = restarts;
         self
     }
 
-    /// Sets how long its task may take to end, see [`RoleSpec::stop_grace`](field@Self::stop_grace).
+    /// Sets the role's shutdown grace period: how long its task may take to stop before it is aborted. See
+    /// [`RoleSpec::stop_grace`](field@Self::stop_grace).
     #[must_use]
     #[doc(alias = "termination_grace_period")]
     pub fn stop_grace(mut self, grace: Duration) -> Self {
@@ -282,7 +371,21 @@ impl RoleSpec {
         (1..=Self::MAX_NAME).contains(&text.len())
     }
 
-    /// Checks one spec.
+    /// Checks that this spec is valid.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`RoleSpecError`] for the first invalid field, such as an empty name, a count of 0 or oversized
+    /// arguments.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// use unisono::{RoleSpec, error::RoleSpecError};
+    ///
+    /// assert!(RoleSpec::new("gate").validate().is_ok());
+    /// assert!(matches!(RoleSpec::new("gate").count(0).validate(), Err(RoleSpecError::CountZero { .. })));
+    /// ```
     pub fn validate(&self) -> Result<(), RoleSpecError> {
         let role = || self.name.clone();
         if !Self::is_valid_name(&self.name) {
@@ -328,9 +431,13 @@ impl RoleSpec {
         Ok(())
     }
 
-    /// Checks a list of specs: each spec is valid, no name occurs twice, and there are not too many.
+    /// Checks that a list of specs is valid. Takes O(n log n) time for n specs.
     ///
-    /// Costs n log n for n specs, because it sorts their names.
+    /// # Errors
+    ///
+    /// Returns [`RoleSpecError::TooMany`] if there are more than [`MAX_ROLES`](Self::MAX_ROLES) specs,
+    /// [`RoleSpecError::Duplicate`] if a name occurs twice, or the error of [`validate`](Self::validate) for an invalid
+    /// spec.
     pub fn validate_all(specs: &[Self]) -> Result<(), RoleSpecError> {
         if specs.len() > Self::MAX_ROLES {
             return Err(RoleSpecError::TooMany);

@@ -4,20 +4,35 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// What happens to a role when the network is partitioned.
+/// Which sides of a network partition run a role.
 ///
 /// No policy guarantees exclusivity. Two sides can run a role at the same time while a partition is not yet detected,
 /// or after a suspended process resumes. Only a resource that checks the [fencing token](super::super::FencingToken) is
 /// safe from that.
 ///
-/// When the sides meet again and there are too many instances, the instances that have been running for longest stay,
-/// and the others are asked to end. Only instances on nodes that may host the role can stay, and instances in different
-/// zones and on nodes within their cap have priority.
+/// If there are too many instances when the partition heals, the oldest instances keep running, and the others are
+/// asked to stop. Only instances on eligible nodes can keep running. Instances in different zones, and on nodes within
+/// their fair share of instances, have priority.
 ///
-/// The tokens of the instances that stay are raised above those of the others as soon as the members agree on this, so
-/// a resource that checks tokens accepts them again. Until then, the resource accepts the instance that was started
-/// last. With `Overlap`, that is an instance of one side, and a refused instance waits, as
+/// As soon as the members agree on the surviving instances, the survivors' tokens are raised above all others, so a
+/// resource that checks tokens accepts them again. Until then, the resource accepts the most recently started instance.
+/// With `Overlap`, that instance belongs to one side, and a rejected instance waits, as
 /// [`FencingToken`](super::super::FencingToken) describes.
+///
+/// # Examples
+///
+/// ```
+/// # unisono::internal::example::with_builder(async |builder| {
+/// use unisono::{RoleSpec, role::PartitionPolicy};
+///
+/// # let biller = |context: unisono::RoleContext| async move { context.stopped().await; Ok(()) };
+/// let spec = RoleSpec::new("biller").partition(PartitionPolicy::Quorum(2));
+/// let cluster = builder.role_kind("biller", biller).role(spec).start().await?;
+/// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+/// cluster.converged().await?;
+/// assert!(cluster.lookup("biller").is_empty()); // one node is not a quorum of two
+/// # Ok(()) }).unwrap();
+/// ```
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -41,7 +56,7 @@ pub enum PartitionPolicy {
     Quorum(u32),
 }
 
-/// How a role moves from one node to another while both live.
+/// The order in which the old instance stops and the new one starts when a role moves between two live nodes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -55,38 +70,52 @@ pub enum Handover {
     MakeBeforeBreak,
 }
 
-/// How often a node restarts a role whose task fails, and when the node gives the role up.
+/// A role's restart policy: the backoff after its task fails, and when a node gives up on the role.
 ///
-/// The pauses double from the first to the longest. Each is shortened by up to a quarter at random, so that tasks that
-/// failed together do not restart together.
+/// The backoff doubles from `backoff_first` up to `backoff_max`. Random jitter shortens each delay by up to a quarter,
+/// so that tasks that failed together do not restart together.
 ///
-/// The default value has [further rules](crate::role#failures), for slow failures and for outages of all nodes.
+/// The default policy has [additional rules](crate::role#failures) for slow failures and for outages that affect all
+/// nodes.
 ///
 /// Nodes exchange these durations in whole milliseconds, rounded down.
+///
+/// # Examples
+///
+/// ```
+/// use std::time::Duration;
+/// use unisono::{RoleSpec, role::Restarts};
+///
+/// // Fail over to another node on the first failure.
+/// let spec = RoleSpec::new("gate").restarts(Restarts { max_failures: 0, ..Restarts::default() });
+/// assert_eq!(spec.restarts.exclusion, Duration::from_secs(60));
+/// ```
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[doc(alias = "RestartPolicy")]
 pub struct Restarts {
-    /// The node gives the role up when its task fails more often than this within the window. With 0 it gives up at
-    /// once, so that another node tries. With a large number, the role stays on a node that cannot run it.
+    /// The number of failures within `window` that a node tolerates before it gives up on the role. With 0, the node
+    /// gives up on the first failure, so that another node tries. With a large number, the role stays on a node that
+    /// cannot run it.
     pub max_failures: u32,
-    /// How long a failure counts. If the window is shorter than all pauses together, the node never gives up.
+    /// How long a failure counts towards `max_failures`. If the window is shorter than the sum of the backoff delays,
+    /// the node never gives up.
     #[serde(with = "crate::time::span")]
     pub window: Duration,
-    /// The pause before the first restart. Zero restarts at once.
+    /// The delay before the first restart. With zero, the task restarts immediately.
     #[serde(with = "crate::time::span")]
     pub backoff_first: Duration,
-    /// The longest pause before a restart.
+    /// The maximum delay before a restart.
     #[serde(with = "crate::time::span")]
     pub backoff_max: Duration,
-    /// How long the node does not get the role again after it gave up. If every node is excluded, the role runs nowhere
-    /// during this time; with the default `Restarts`, only until `backoff_max` after a node's last failure.
+    /// How long a node is excluded from hosting the role after giving up. If every node is excluded, the role does not
+    /// run during this time; with the default `Restarts`, only until `backoff_max` after a node's last failure.
     #[serde(with = "crate::time::span")]
     pub exclusion: Duration,
 }
 
 impl Default for Restarts {
-    /// 5 failures in 60 s, pauses from 0.1 s to 10 s, 60 s of exclusion.
+    /// Returns a policy that tolerates 5 failures in 60 s, with a backoff from 0.1 s to 10 s and a 60 s exclusion.
     fn default() -> Self {
         Self {
             max_failures: 5,
