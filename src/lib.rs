@@ -133,7 +133,6 @@ pub mod testkit;
 
 mod agreement;
 mod backup;
-mod cluster;
 mod configuration;
 mod crdt;
 mod driver;
@@ -141,20 +140,25 @@ mod encryption;
 mod engine;
 mod id;
 mod membership;
-mod operator;
-mod patterns;
 mod persistence;
 mod recording;
 mod replication;
 mod roles;
 mod sabotage;
 mod signals;
-mod start;
 mod store;
 mod time;
 mod util;
 mod values;
 mod wire;
+
+// rustdoc lists the methods of `Cluster` in the order of these modules, so `builder` comes first.
+mod start;
+
+mod cluster;
+mod patterns;
+
+mod operator;
 
 pub use facade::{
     choosing, config, doctor, embedding, entity, error, glossary, guide, job, load, member, migrating, presence,
