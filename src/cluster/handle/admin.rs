@@ -9,17 +9,85 @@ use crate::discovery::{Strategy, StrategyStatus};
 use crate::engine::{Command, EngineStats, Reply, RequestId};
 use crate::id::NodeId;
 
+/// # Traffic and discovery status
 impl Cluster {
-    /// Sets the timers of this node from now on: those of the preset, with the changes in `timing`. Waits that are
-    /// under way (a probe, a suspicion, a pause between digests) end by the old timers.
+    /// Returns counters of the traffic that this node has sent, dropped and rejected since it started.
     ///
-    /// Every node has its own timers, but all should have the same: a suspect has as long to answer as its accuser
-    /// allows.
+    /// The counters exclude UDP and TCP headers, and discovery datagrams. To measure a period, subtract the results of
+    /// two calls. In an idle cluster of any size, each node sends about 1 kB per second.
     ///
     /// # Errors
     ///
-    /// [`OperateError::Config`] if the timers do not work together; then nothing is changed. [`OperateError::Gone`].
-    /// Not cancel safe: afterwards the timers may or may not be set.
+    /// Returns [`OperateError::Gone`] if this node has stopped or is shutting down.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// let before = cluster.stats().await?;
+    /// // ... the work to measure ...
+    /// let after = cluster.stats().await?;
+    /// let sent = after.datagram_bytes + after.stream_bytes - before.datagram_bytes - before.stream_bytes;
+    /// assert!(sent < 100_000, "{sent} bytes");
+    /// # Ok(()) }).unwrap();
+    /// ```
+    pub async fn stats(&self) -> Result<EngineStats, OperateError> {
+        let stats = |reply| if let Reply::Stats(stats) = reply { Some(*stats) } else { None };
+        let asked = self.query_engine(Duration::MAX, |request| Command::Stats { request }, stats).await;
+        asked.map_err(|_| OperateError::Gone(self.node.context.node_end_reason()))
+    }
+
+    /// Returns the status of each of this node's discovery strategies, except broadcast.
+    ///
+    /// A status has the strategy's latest results, its error, and the time of its next lookup. The list is empty once
+    /// the node leaves.
+    pub fn discovery(&self) -> Vec<StrategyStatus> {
+        self.node.discovery_tasks.statuses()
+    }
+}
+
+/// # Changing settings at run time
+impl Cluster {
+    /// Replaces all of this node's discovery strategies, including those that it was started with.
+    ///
+    /// Broadcast discovery is unaffected. Members stay in the cluster even if the strategy that found them is removed.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # fn f(cluster: unisono::Cluster) -> Result<(), Box<dyn std::error::Error>> {
+    /// use unisono::config::Settings;
+    ///
+    /// // The file was edited.
+    /// cluster.set_discovery(Settings::from_toml_file("unisono.toml")?.config.strategies()?);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn set_discovery(&self, strategies: impl IntoIterator<Item = Box<dyn Strategy>>) {
+        self.node.discovery_tasks.replace_strategies(strategies.into_iter().collect());
+    }
+
+    /// Changes this node's protocol timeouts and intervals to those of `preset`, with the overrides in `timing`.
+    ///
+    /// Timers that are already running (for a probe, a suspicion or the next digest exchange) keep their old durations.
+    ///
+    /// Each node has its own timing, but all nodes should use the same values: when a member is suspected of having
+    /// failed, the suspecting node's timeout applies.
+    ///
+    /// # Errors
+    ///
+    /// - [`OperateError::Config`] if the values are inconsistent. The timing is then unchanged.
+    /// - [`OperateError::Gone`] if this node has stopped or is shutting down.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is not cancel safe: if the future is dropped, the new timing may or may not take effect.
+    ///
+    /// # Examples
     ///
     /// ```no_run
     /// # async fn f(cluster: unisono::Cluster) -> Result<(), unisono::error::OperateError> {
@@ -36,45 +104,78 @@ impl Cluster {
         let timing = Box::new(timing.apply_to_preset(preset.timing())?);
         self.run_admin_command(|request| Command::SetTiming { request, timing }).await
     }
+}
 
-    /// Replaces the discovery strategies of this node, including those that it was started with. Broadcast stays as it
-    /// is. No member leaves because the strategy that found it is gone.
+/// # Node maintenance
+impl Cluster {
+    /// Cordons this node, so that new work goes to other nodes. Use it while the node warms up or awaits maintenance.
     ///
-    /// ```no_run
-    /// # fn f(cluster: unisono::Cluster) -> Result<(), Box<dyn std::error::Error>> {
-    /// use unisono::config::Settings;
+    /// The node keeps its roles, but gets new roles, shards and [allocations](crate::load) only if no other node can
+    /// take them. Calls to its role instances, its job workers, and roles that run on every node are unaffected. To
+    /// move its roles away, call [`leave`](Self::leave). Role placement respects a cordon once all members in the view
+    /// run release 0.1.6 or later.
     ///
-    /// // The file was edited.
-    /// cluster.set_discovery(Settings::from_toml_file("unisono.toml")?.config.strategies()?);
-    /// # Ok(())
-    /// # }
-    /// ```
-    pub fn set_discovery(&self, strategies: impl IntoIterator<Item = Box<dyn Strategy>>) {
-        self.node.discovery_tasks.replace_strategies(strategies.into_iter().collect());
-    }
-
-    /// The status of each discovery strategy of this node, except broadcast: what it found last, why it fails, and when
-    /// it looks again. Empty once the node leaves.
-    pub fn discovery(&self) -> Vec<StrategyStatus> {
-        self.node.discovery_tasks.statuses()
-    }
-
-    /// Forgets a node that is Down and will not come back, so that no tombstones are kept for it any more. Without this
-    /// call, the cluster forgets it after [`evict_after`](TimingConfig::evict_after).
-    ///
-    /// A side without a majority keeps counting such a node for [`Majority`](crate::role::PartitionPolicy::Majority)
-    /// after that time, until this call. Be sure that the node has ended: if it runs behind a split, both sides may
-    /// then run the role.
-    ///
-    /// It also ends the [wait for the node's disk](crate::guide#avoiding-divergent-histories), even on a node that is
-    /// not ready yet.
-    ///
-    /// If the node comes back after all, it loses nothing, but it may bring removed rows back.
+    /// Other members learn of the cordon shortly after this returns. A cordon does not survive a restart; to start
+    /// cordoned, use [`Builder::cordoned`](crate::Builder::cordoned).
     ///
     /// # Errors
     ///
-    /// [`OperateError::Denied`] if this node knows no such member or disk, or if that node is not Down.
-    /// [`OperateError::Gone`]. Not cancel safe: afterwards the node may or may not be forgotten.
+    /// Returns [`OperateError::Gone`] if this node has stopped or is shutting down.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is not cancel safe: if the future is dropped, the node may or may not be cordoned.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// cluster.cordon().await?;
+    /// assert!(cluster.members()[0].is_cordoned());
+    /// cluster.uncordon().await?;
+    /// assert!(!cluster.members()[0].is_cordoned());
+    /// # Ok(()) }).unwrap();
+    /// ```
+    #[doc(alias("unschedulable", "maintenance"))]
+    pub async fn cordon(&self) -> Result<(), OperateError> {
+        self.run_admin_command(|request| Command::SetCordoned { request, cordoned: true }).await
+    }
+
+    /// Lifts this node's [cordon](Self::cordon), so that rebalancing gives the node its share of the roles again.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`OperateError::Gone`] if this node has stopped or is shutting down.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is not cancel safe: if the future is dropped, the node may or may not still be cordoned.
+    pub async fn uncordon(&self) -> Result<(), OperateError> {
+        self.run_admin_command(|request| Command::SetCordoned { request, cordoned: false }).await
+    }
+
+    /// Evicts a Down member that is permanently gone, so that the cluster stops retaining tombstones for it.
+    ///
+    /// Without this call, the cluster evicts the member after [`evict_after`](TimingConfig::evict_after). But even
+    /// after that time, the minority side of a network partition counts the member as a voter for
+    /// [`Majority`](crate::role::PartitionPolicy::Majority), until you call this method. Make sure that the member has
+    /// really stopped: if it is still running behind a partition, both sides may then run the same role.
+    ///
+    /// This call also stops the [wait for the member's disk](crate::guide#avoiding-divergent-histories), even if this
+    /// node is not ready yet.
+    ///
+    /// If the evicted member does rejoin, it loses no data, but removed rows may reappear.
+    ///
+    /// # Errors
+    ///
+    /// - [`OperateError::Denied`] if this node knows no such member or disk, or if the member is not Down.
+    /// - [`OperateError::Gone`] if this node has stopped or is shutting down.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is not cancel safe: if the future is dropped, the member may or may not be evicted.
+    ///
+    /// # Examples
     ///
     /// ```no_run
     /// # async fn f(cluster: unisono::Cluster) -> Result<(), Box<dyn std::error::Error>> {
@@ -86,72 +187,6 @@ impl Cluster {
     pub async fn forget(&self, node: &NodeId) -> Result<(), OperateError> {
         let node = node.clone();
         self.run_admin_command(|request| Command::Evict { request, node }).await
-    }
-
-    /// Cordons this node, for example while it warms up or awaits maintenance.
-    ///
-    /// The node keeps its roles, but gets new roles, shards and [allocations](crate::load) only if no other node can
-    /// take them. Calls to its instances, its job workers and roles on every node continue. To move its roles away,
-    /// [leave](Self::leave). Placement obeys a cordon once all members in the view run release 0.1.6 or later.
-    ///
-    /// Other members learn of the cordon shortly after this returns. It ends with the process; to start cordoned, use
-    /// [`Builder::cordoned`](crate::Builder::cordoned).
-    ///
-    /// ```
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let cluster = unisono::Cluster::builder().name("doc-cordon").port(0).start().await?;
-    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
-    /// cluster.cordon().await?;
-    /// assert!(cluster.members()[0].is_cordoned());
-    /// cluster.uncordon().await?;
-    /// # assert!(!cluster.members()[0].is_cordoned());
-    /// # Ok(())
-    /// # }
-    /// ```
-    ///
-    /// # Errors
-    ///
-    /// [`OperateError::Gone`]. Not cancel safe: afterwards the node may or may not be cordoned.
-    #[doc(alias("unschedulable", "maintenance"))]
-    pub async fn cordon(&self) -> Result<(), OperateError> {
-        self.run_admin_command(|request| Command::SetCordoned { request, cordoned: true }).await
-    }
-
-    /// Ends a [cordon](Self::cordon), so that rebalancing gives this node its share of the roles again.
-    ///
-    /// # Errors
-    ///
-    /// [`OperateError::Gone`]. Not cancel safe: afterwards the node may or may not be cordoned.
-    pub async fn uncordon(&self) -> Result<(), OperateError> {
-        self.run_admin_command(|request| Command::SetCordoned { request, cordoned: false }).await
-    }
-
-    /// What this node has sent, dropped and refused since its start, without the headers of UDP and TCP and the
-    /// datagrams of discovery. To measure a period, take the difference of two calls. A quiet cluster sends about
-    /// 1 kB a second from each node, whatever its size.
-    ///
-    /// # Errors
-    ///
-    /// [`OperateError::Gone`]. Cancel safe.
-    ///
-    /// ```
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let cluster = unisono::Cluster::builder().name("doc-stats").port(0).start().await?;
-    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
-    /// let before = cluster.stats().await?;
-    /// // ... something that is not to cost too much ...
-    /// let after = cluster.stats().await?;
-    /// let sent = after.datagram_bytes + after.stream_bytes - before.datagram_bytes - before.stream_bytes;
-    /// assert!(sent < 100_000, "{sent} bytes");
-    /// # Ok(())
-    /// # }
-    /// ```
-    pub async fn stats(&self) -> Result<EngineStats, OperateError> {
-        let stats = |reply| if let Reply::Stats(stats) = reply { Some(*stats) } else { None };
-        let asked = self.query_engine(Duration::MAX, |request| Command::Stats { request }, stats).await;
-        asked.map_err(|_| OperateError::Gone(self.node.context.node_end_reason()))
     }
 
     async fn run_admin_command(&self, command: impl FnOnce(RequestId) -> Command) -> Result<(), OperateError> {

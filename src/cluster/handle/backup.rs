@@ -19,43 +19,43 @@ use crate::values::shares::backup_shares::{SkippedState, application_name};
 use crate::values::{Encoding as _, Named, encode_key};
 use crate::wire;
 
-/// Why [`Cluster::export`] wrote no complete backup.
+/// The error returned when [`Cluster::export`] fails to write a complete backup.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ExportError {
-    /// The node has not got the rows of its cluster yet, so the backup would lack them.
+    /// This node has not finished its initial sync, so the backup would be incomplete.
     #[error("this node is not ready yet; wait for `Cluster::wait_ready` first")]
     NotReady,
-    /// The node knows no replicated table of this name.
+    /// This node has no replicated table with this name.
     #[error("this node has no replicated table {0:?}; check the name (local tables are not exported)")]
     UnknownTable(String),
     /// The operating system or the writer reported an error.
     #[error("the backup cannot be written: {0}; check the path, its permissions and the free disk space")]
     Io(#[from] io::Error),
-    /// The node does not run any more.
+    /// This node has stopped or is shutting down.
     #[error("this node has stopped or is shutting down: {0}; use another node")]
     Gone(Ended),
 }
 
-/// Why [`Cluster::import`] or [`Cluster::restore`] did not finish. Both can be repeated without harm.
+/// The error returned by [`Cluster::import`] and [`Cluster::restore`]. Both operations are safe to retry.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ImportError {
-    /// The backup was refused. No row was written, unless the reader failed or changed after the check.
+    /// The backup was rejected. No row was written, unless the reader failed or its data changed after verification.
     #[error(transparent)]
     Backup(#[from] BackupError),
-    /// The node is not ready, or is leaving.
+    /// This node is not ready, or is leaving the cluster.
     #[error(transparent)]
     Denied(Denial),
-    /// The node does not run any more.
+    /// This node has stopped or is shutting down.
     #[error("this node has stopped or is shutting down: {0}; try again on another node")]
     Gone(Ended),
-    /// A table was chosen that the backup does not hold. No row was written.
+    /// The backup does not contain a requested table. No row was written.
     #[error(
         "the backup has no table {0:?}; check the name (a backup includes an empty table only if the table is durable)"
     )]
     UnknownTable(String),
-    /// The rows would not fit into the memory of this node. No row was written. Only Linux reports the free memory.
+    /// The rows would not fit into this node's memory. No row was written. Free memory is checked only on Linux.
     #[error(
         "the backup needs about {} MiB of memory, but this node has only {} MiB free, so nothing was changed; give all \
          nodes more memory, or restore fewer tables",
@@ -64,40 +64,43 @@ pub enum ImportError {
     )]
     #[non_exhaustive]
     NotEnoughMemory {
-        /// An estimate, in bytes.
+        /// The estimated memory that the rows need, in bytes.
         needed: u64,
-        /// What the host, the cgroups and the limits of the process leave, in bytes.
+        /// The memory available within the host, cgroup and process limits, in bytes.
         free: u64,
     },
 }
 
+/// # Export and import
 impl Cluster {
-    /// Writes a backup of the replicated tables with these names, or of all if `tables` is empty. Returns the writer.
+    /// Writes a backup of the named replicated tables, or of all replicated tables if `tables` is empty. Returns the
+    /// writer and a summary of the backup.
     ///
-    /// The backup shows all tables at one instant, as this node holds them, durable or not. Reads and writes go on
-    /// meanwhile. It holds neither local tables nor roles, and it is not encrypted. This needs no data directory.
+    /// The backup is a point-in-time snapshot of this node's copy of the tables, whether or not they are durable. Reads
+    /// and writes continue during the export. The backup contains neither local tables nor roles, and is not encrypted.
+    /// No data directory is needed.
     ///
-    /// The writer may block: it is used on a thread for that. Once that has begun, it goes on if the call is cancelled.
+    /// The writer may block, because it runs on a blocking thread.
     ///
     /// # Errors
     ///
-    /// [`ExportError`]. An import refuses what was written until then.
+    /// Returns an [`ExportError`] if this node is not ready or has stopped, if a table is unknown, or if writing fails.
+    /// An import rejects the partial output.
+    ///
+    /// # Cancel safety
+    ///
+    /// Cancelling does not affect the tables. Once writing has started, it continues even if the future is dropped.
+    ///
+    /// # Examples
     ///
     /// ```
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let cluster = unisono::Cluster::builder().name("doc-export").port(0).start().await?;
-    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// # unisono::internal::example::with_node(async |cluster| {
     /// let limits = cluster.table::<String, unisono::Lww<u32>>("limits")?;
     /// limits.insert("cars", &100)?;
     /// let (backup, summary) = cluster.export(Vec::new(), &["limits"]).await?;
     /// assert_eq!(summary.rows, 1);
-    ///
-    /// limits.insert("cars", &120)?;
-    /// let counts = cluster.import(std::io::Cursor::new(backup)).await?;
-    /// assert_eq!((counts.not_newer, limits.get("cars")), (1, Some(120)));
-    /// # Ok(())
-    /// # }
+    /// assert!(!backup.is_empty());
+    /// # Ok(()) }).unwrap();
     /// ```
     #[doc(alias("backup", "dump"))]
     pub async fn export<W: Write + Send + 'static>(
@@ -111,44 +114,87 @@ impl Cluster {
         if self.node.is_simulated.load(Ordering::Relaxed) { write() } else { run_blocking(write).await }
     }
 
-    /// As [`export`](Self::export), to a file that only its owner can read.
+    /// Writes a backup like [`export`](Self::export), to a file that only its owner can read.
     ///
-    /// The backup is written beside `path`, synced, and then renamed. So a failed export leaves a former file as it is.
+    /// The backup is written to a temporary file next to `path`, synced, and then renamed. So a failed export leaves an
+    /// existing file untouched.
     ///
     /// # Errors
     ///
-    /// [`ExportError`], also if `path` exists and is no regular file.
+    /// Returns an [`ExportError`] in the same cases as `export`, and if `path` exists but is not a regular file.
+    ///
+    /// # Cancel safety
+    ///
+    /// Once writing has started, the export completes and replaces the file even if the future is dropped.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// let limits = cluster.table::<String, unisono::Lww<u32>>("limits")?;
+    /// limits.insert("cars", &100)?;
+    /// let path = std::env::temp_dir().join(format!("limits-{}.backup", std::process::id()));
+    /// cluster.export_file(&path, &["limits"]).await?;
+    ///
+    /// limits.insert("cars", &0)?;
+    /// cluster.restore_file(&path, &["limits"]).await?;
+    /// assert_eq!(limits.get("cars"), Some(100));
+    /// # std::fs::remove_file(path)?;
+    /// # Ok(()) }).unwrap();
+    /// ```
     pub async fn export_file(&self, path: impl AsRef<Path>, tables: &[&str]) -> Result<BackupSummary, ExportError> {
         let path = path.as_ref().to_owned();
         let export = self.begin_export(tables).await?;
         run_blocking(move || Ok(replace_file(&path, |file| export.write(file))?)).await
     }
 
-    /// Merges a backup into the tables of the cluster. It may come from a cluster of another name.
+    /// Merges a backup into the cluster's tables. The backup may come from a cluster with a different name.
     ///
-    /// The reader is read twice from its position, on a thread that may block. The first pass checks the whole backup,
-    /// so nothing is imported from one that is damaged or does not fit into memory. The rows then appear in batches, as
-    /// writes of this node. Call [`wait_replicated`](Self::wait_replicated) or [`wait_durable`](Self::wait_durable) to
-    /// know that they are safe.
+    /// The reader is read twice from its current position, on a blocking thread. The first pass verifies the whole
+    /// backup, so nothing is imported from a backup that is corrupt or does not fit into memory. The rows then appear
+    /// in batches, as writes of this node. Call [`wait_replicated`](Self::wait_replicated) or
+    /// [`wait_durable`](Self::wait_durable) to wait until they are replicated or on disk.
     ///
-    /// - A row is taken only if it was written later than the one that the node holds. An import removes no key, and
-    ///   a second import changes nothing. Rows keep their expiry.
-    /// - **A removed row comes back**, unless this node still holds its tombstone. That is for seconds, or while a
-    ///   member is away. To undo a removal, use [`restore`](Self::restore).
-    /// - If a saved entity was written later, the state in the backup becomes a [kept version](Self::kept_versions),
-    ///   without its alarm and its outbox. That is left out if it is known to be an earlier state of this very entity.
-    ///   After you dismiss it, a second import keeps it again.
-    /// - A counter that was removed and begun again before the export loses the counts from before that removal.
-    /// - A counter never counts twice. A key that has a value is skipped if the backup is ten days old, or if shares
-    ///   that were folded longer ago may be on both sides.
-    /// - A table that was durable becomes durable. The table of a server counts as created, so import before you
-    ///   [serve](Self::serve) it.
-    /// - Quotas and the limit of tables do not apply, as for rows of other members. A row that was written with a clock
-    ///   far ahead keeps its time, and does not move the clock; a later write still replaces it.
+    /// - A row is imported only if it is newer than this node's row. An import removes no key, and repeating an import
+    ///   changes nothing. Rows keep their expiry times.
+    /// - **A removed row reappears**, unless this node still holds its tombstone. Tombstones are retained for seconds,
+    ///   or while a member is offline. To undo a removal reliably, use [`restore`](Self::restore).
+    /// - If a saved entity is newer than its backup, the backup's state becomes a [conflicting
+    ///   version](Self::kept_versions), without its alarm and outbox, unless it is known to be an earlier state of the
+    ///   same entity. If you dismiss that version, another import adds it again.
+    /// - A counter that was removed and recreated before the export loses its counts from before the removal.
+    /// - Counter increments are never counted twice. An existing counter is skipped if the backup is at least ten days
+    ///   old, or if both the backup and the table may contain per-node shares that were compacted more than ten days
+    ///   ago.
+    /// - A table that was durable at the export becomes durable. A server's imported table counts as already created,
+    ///   so import before you [serve](Self::serve) it.
+    /// - Quotas and the limit on the number of tables do not apply, just as for rows from other members. A row with a
+    ///   timestamp far in the future keeps that timestamp, but does not advance this node's clock; a later write still
+    ///   replaces the row.
     ///
     /// # Errors
     ///
-    /// [`ImportError`]. Not cancel safe: a part of the rows may be imported. Import again for the rest.
+    /// Returns an [`ImportError`] if the backup is unreadable, invalid or too large for this node's memory, or if this
+    /// node is not ready, is leaving or has stopped.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is not cancel safe: if the future is dropped, only some rows may have been imported. Import again to
+    /// get the rest.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// let limits = cluster.table::<String, unisono::Lww<u32>>("limits")?;
+    /// limits.insert("cars", &100)?;
+    /// let (backup, _) = cluster.export(Vec::new(), &["limits"]).await?;
+    ///
+    /// limits.insert("cars", &120)?;
+    /// let counts = cluster.import(std::io::Cursor::new(backup)).await?;
+    /// assert_eq!((counts.not_newer, limits.get("cars")), (1, Some(120))); // the newer row wins
+    /// # Ok(()) }).unwrap();
+    /// ```
     pub async fn import<R: Read + Seek + Send + 'static>(&self, reader: R) -> Result<ImportCounts, ImportError> {
         let source = self.open_backup(reader, &[]).await?;
         self.check_free_memory(source.memory.bytes()).await?;
@@ -163,11 +209,16 @@ impl Cluster {
         result
     }
 
-    /// As [`import`](Self::import), from a file.
+    /// Merges a backup file into the cluster's tables, like [`import`](Self::import).
     ///
     /// # Errors
     ///
-    /// [`ImportError`].
+    /// Returns an [`ImportError`] in the same cases as `import`, and if the file cannot be opened.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is not cancel safe: if the future is dropped, only some rows may have been imported. Import again to
+    /// get the rest.
     pub async fn import_file(&self, path: impl AsRef<Path>) -> Result<ImportCounts, ImportError> {
         self.import(open_backup_file(path.as_ref().to_owned()).await?).await
     }

@@ -8,26 +8,262 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use super::events::Events;
-use super::snapshot::{ClusterSnapshot, Digests};
 use crate::cluster::node::{Node, StopNodeOnDrop};
 use crate::cluster::table::{Table, TableConfig, TableError};
+#[cfg(feature = "testkit")]
 use crate::driver::Ended;
 use crate::engine::{Member, Status};
 use crate::id::{NodeId, ReplicaId};
 use crate::values::TableValue;
 
-/// A running node of a cluster.
+/// A handle to a running node of a cluster. Start a node with [`Cluster::builder`].
 ///
-/// Cloning is cheap, and all clones are handles to the same node. **When the application drops its last clone, the node
-/// stops abruptly**, which looks like a crash to the other nodes; use [`Cluster::leave`] to leave cleanly. Clones from
-/// a [`RoleContext`](crate::RoleContext) do not count, and neither do tables.
+/// Cloning is cheap, and all clones refer to the same node. **When the application drops its last clone, the node stops
+/// abruptly**, which looks like a crash to the other nodes; call [`Cluster::leave`] to shut down gracefully. Tables,
+/// and handles from a [`RoleContext`](crate::RoleContext), do not keep the node running.
 ///
-/// When the node is gone, calls return errors that say so. [`Cluster::members`], [`Cluster::snapshot`] and reads of
-/// tables still return the last state.
+/// After the node has stopped, calls return errors that say so. [`Cluster::members`], [`Cluster::snapshot`] and table
+/// reads still return the last state.
+///
+/// # Examples
+///
+/// ```
+/// use std::time::Duration;
+/// use unisono::{Cluster, Lww};
+///
+/// # unisono::internal::example::with_builder(async |_| {
+/// let builder = Cluster::builder().name("parking");
+/// # let builder = builder.port(0);
+/// let cluster = builder.start().await?;
+/// cluster.wait_ready(Duration::from_secs(10)).await?;
+///
+/// let cars = cluster.table::<String, Lww<u32>>("cars")?;
+/// cars.insert("ABC 123", &1)?;
+/// assert_eq!(cars.get("ABC 123"), Some(1));
+///
+/// cluster.leave().await?;
+/// # Ok(()) }).unwrap();
+/// ```
+///
+/// # Methods by task
+///
+/// - **Start and wait:** [`builder`](Self::builder), [`wait_ready`](Self::wait_ready),
+///   [`wait_until`](Self::wait_until), [`converged`](Self::converged), [`wait_converged`](Self::wait_converged),
+///   [`wait_tables`](Self::wait_tables)
+/// - **Tables:** [`table`](Self::table), [`wait_replicated`](Self::wait_replicated),
+///   [`wait_durable`](Self::wait_durable), [`storage`](Self::storage)
+/// - **This node:** [`node`](Self::node), [`replica`](Self::replica), [`address`](Self::address), [`now`](Self::now)
+/// - **Members and events:** [`members`](Self::members), [`active_nodes`](Self::active_nodes),
+///   [`status`](Self::status), [`events`](Self::events), [`watch_status`](Self::watch_status)
+/// - **Roles:** [`roles`](Self::roles), [`lookup`](Self::lookup), [`watch_role`](Self::watch_role),
+///   [`add_role`](Self::add_role), [`remove_role`](Self::remove_role), [`reset_role`](Self::reset_role),
+///   [`timers`](Self::timers)
+/// - **Messages:** [`role`](Self::role), [`on_node`](Self::on_node), [`on_all_nodes`](Self::on_all_nodes),
+///   [`add_handler`](Self::add_handler), [`remove_handler`](Self::remove_handler)
+/// - **Entities:** [`entity`](Self::entity), [`live_keys`](Self::live_keys), [`saved_entity`](Self::saved_entity),
+///   [`saved_keys`](Self::saved_keys), [`saved_state`](Self::saved_state), [`saved_states`](Self::saved_states),
+///   [`kept_versions`](Self::kept_versions), [`dismiss_kept_version`](Self::dismiss_kept_version),
+///   [`remove_entity_type`](Self::remove_entity_type)
+/// - **Jobs, topics and presence:** [`jobs`](Self::jobs), [`topic`](Self::topic), [`presence`](Self::presence)
+/// - **Servers:** [`serve`](Self::serve), [`server`](Self::server)
+/// - **Load balancing:** [`allocate_least_requests`](Self::allocate_least_requests), [`allocate`](Self::allocate),
+///   [`allocate_spread`](Self::allocate_spread), [`allocation_list`](Self::allocation_list),
+///   [`rendezvous_ranking`](Self::rendezvous_ranking), [`signals`](Self::signals), [`usage`](Self::usage),
+///   [`usage_history`](Self::usage_history)
+/// - **Shutdown:** [`leave`](Self::leave), [`leave_within`](Self::leave_within),
+///   [`leave_when_taken`](#method.leave_when_taken), [`ended`](Self::ended), [`wait_ended`](Self::wait_ended)
+/// - **Monitoring:** [`is_alive`](Self::is_alive), [`is_ready`](Self::is_ready), [`metrics`](#method.metrics),
+///   [`export_metrics`](#method.export_metrics), [`stats`](Self::stats), [`discovery`](Self::discovery)
+/// - **Diagnostics:** [`doctor`](Self::doctor), [`snapshot`](Self::snapshot),
+///   [`snapshot_with_rows`](Self::snapshot_with_rows), [`digest`](Self::digest), [`explain`](Self::explain),
+///   [`what_if`](Self::what_if), [`round_trip`](Self::round_trip)
+/// - **Event log and recording:** [`story`](Self::story), [`dump_story`](Self::dump_story),
+///   [`dump_story_on_panic`](Self::dump_story_on_panic), [`recording`](Self::recording),
+///   [`stop_recording`](Self::stop_recording)
+/// - **Backups:** [`export`](Self::export), [`export_file`](Self::export_file), [`import`](Self::import),
+///   [`import_file`](Self::import_file), [`restore`](Self::restore), [`restore_file`](Self::restore_file),
+///   [`preview_restore`](Self::preview_restore)
+/// - **Administration:** [`cordon`](Self::cordon), [`uncordon`](Self::uncordon), [`forget`](Self::forget),
+///   [`keyring`](Self::keyring), [`set_discovery`](Self::set_discovery), [`set_timing`](Self::set_timing)
 #[derive(Clone)]
 pub struct Cluster {
     pub(crate) node: Arc<Node>,
     stop_guard: Option<Arc<StopNodeOnDrop>>,
+}
+
+/// # Tables
+impl Cluster {
+    /// Opens the table with this name. The table is empty if no node has written to it yet.
+    ///
+    /// Pass a [`TableConfig`] instead of a name to set more options. Every node must use the same key and value types
+    /// for a table; see [`Table`].
+    ///
+    /// On average, the cost of this call does not depend on the number of tables, with two exceptions. When all 1,024
+    /// table slots are taken, opening a new table scans them for an unused table. And in each second in which tables
+    /// were opened or closed, the node announces the types of all its tables, because one row holds them all.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`TableError`] if the name is invalid, or if the table is in use on this node with different types or
+    /// settings.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// let visits = cluster.table::<String, unisono::Counter>("visits")?;
+    /// assert!(visits.is_empty());
+    /// // The table is already open with another key type.
+    /// assert!(cluster.table::<u32, unisono::Counter>("visits").is_err());
+    /// # Ok(()) }).unwrap();
+    /// ```
+    pub fn table<K, T: TableValue>(&self, config: impl Into<TableConfig>) -> Result<Table<K, T>, TableError> {
+        Table::new(Arc::clone(&self.node.context), config.into())
+    }
+}
+
+/// # This node
+impl Cluster {
+    /// Returns this node's name, which is unique in the cluster and can stay the same across restarts.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_builder(async |builder| {
+    /// let cluster = builder.node("larry").start().await?;
+    /// assert_eq!(cluster.node().as_str(), "larry");
+    /// # Ok(()) }).unwrap();
+    /// ```
+    pub fn node(&self) -> &NodeId {
+        &self.node.node
+    }
+
+    /// Returns this node's replica id: a random identifier for this run of the node, which is never reused.
+    ///
+    /// The id changes only if another process uses the same one; see
+    /// [`Event::ReplicaChanged`](crate::Event::ReplicaChanged).
+    pub fn replica(&self) -> ReplicaId {
+        self.node.replica()
+    }
+
+    /// Returns the address at which other nodes reach this node.
+    ///
+    /// The address may change; see [`Event::AddressChanged`](crate::Event::AddressChanged).
+    pub fn address(&self) -> SocketAddr {
+        let status = self.status();
+        let own = status.members.iter().find(|member| member.replica == self.replica());
+        own.map_or(self.node.address, |own| own.address)
+    }
+
+    /// Returns the current cluster time, which timers also use. Use it for times that other nodes compare, such as due
+    /// times.
+    ///
+    /// Connected members agree on the cluster time within about half a second, regardless of their hosts' clocks.
+    /// Cluster time jumps, forwards or backwards, when most of those clocks agree on a different time; see
+    /// [`Event::TimeCorrected`](crate::Event::TimeCorrected). Before the node is ready, this may return the host's
+    /// time.
+    ///
+    /// # Panics
+    ///
+    /// Panics if called inside a table's `update` closure or index function. Read the time before the write instead.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// let due = cluster.now() + std::time::Duration::from_secs(3600);
+    /// assert!(cluster.now() < due);
+    /// # Ok(()) }).unwrap();
+    /// ```
+    #[doc(alias("cluster_time", "clock"))]
+    pub fn now(&self) -> crate::time::WallTime {
+        self.node.cluster_time()
+    }
+}
+
+/// # Members and events
+impl Cluster {
+    /// Returns all known members, ordered by name.
+    ///
+    /// The list includes this node, and Down members until they are evicted (see [`Cluster::forget`]). Filter by
+    /// [`Member::in_view`] for the active members.
+    ///
+    /// A large cluster takes longer to declare a member Down in two cases:
+    ///
+    /// - **Overload, with 18 or more members.** While several members respond late, a node [extends its
+    ///   timeouts](crate::member::EngineStats::backoffs). An unresponsive host or a broken link is then detected up to
+    ///   40 s later, and roles take longer to fail over. The timeouts return to normal within 30 s after the overload.
+    ///   If the delay suddenly exceeds the suspicion timeout, members are still declared Down, and rejoin later.
+    /// - **Many consecutive joins, with more than 128 members.** For up to 14 s after the last join, an unresponsive
+    ///   host is detected up to 8 s later.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// let members = cluster.members();
+    /// assert_eq!(members.len(), 1);
+    /// assert_eq!(&members[0].node, cluster.node());
+    /// # Ok(()) }).unwrap();
+    /// ```
+    pub fn members(&self) -> Vec<Member> {
+        self.status().members.clone()
+    }
+
+    /// Returns the names of the active nodes, in sorted order: the members in the view whose application is not
+    /// [stalled](Member::stalled).
+    ///
+    /// The list includes this node once it is ready, and is empty after this node has [stopped](Self::ended).
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// assert_eq!(cluster.active_nodes(), [cluster.node().clone()]);
+    /// # Ok(()) }).unwrap();
+    /// ```
+    pub fn active_nodes(&self) -> Vec<NodeId> {
+        if self.ended().is_some() {
+            return Vec::new();
+        }
+        let status = self.status();
+        let active = status.members.iter().filter(|member| member.in_view && !member.stalled);
+        active.map(|member| member.node.clone()).collect()
+    }
+
+    /// Returns this node's latest [`Status`]: its lifecycle phase, and the members and roles that it sees.
+    pub fn status(&self) -> Arc<Status> {
+        self.node.status()
+    }
+
+    /// Subscribes to the cluster events that occur after this call, such as members joining or failing.
+    ///
+    /// The status is updated before its event is delivered. So [`Cluster::members`], [`Cluster::active_nodes`] and
+    /// [`Cluster::lookup`] are at least as recent as the last event received.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_builder(async |builder| {
+    /// use unisono::{Event, RoleContext, RoleSpec};
+    ///
+    /// let gate = |context: RoleContext| async move { Ok(context.stopped().await) };
+    /// let cluster = builder.role_kind("gate", gate).start().await?;
+    /// cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    ///
+    /// let mut events = cluster.events();
+    /// cluster.add_role(RoleSpec::new("gate")).await?;
+    /// while let Some(event) = events.next().await {
+    ///     if let Ok(Event::RoleStarted { role, .. }) = event {
+    ///         assert_eq!(role, "gate");
+    ///         break;
+    ///     }
+    /// }
+    /// # Ok(()) }).unwrap();
+    /// ```
+    pub fn events(&self) -> Events {
+        Events::new(self.node.events())
+    }
 }
 
 impl Cluster {
@@ -57,165 +293,12 @@ impl Cluster {
         self.node.context.mark_node_ended(Ended::Stopped);
     }
 
-    /// Why this node has ended; `None` while it runs. All handles report it at once, whatever ended the node.
-    #[doc(alias = "shutdown_reason")]
-    pub fn ended(&self) -> Option<Ended> {
-        self.node.context.node_end_reason_if_ended()
-    }
-
-    /// Waits until this node has ended. It can end by itself, and a program that runs on then is never restarted. So
-    /// await this beside your shutdown signal, call [`leave`](Self::leave) to finish the handover, and exit.
-    ///
-    /// # Errors
-    ///
-    /// The reason, unless the node has left, by `leave` or by `unisono drain`. Cancel safe.
-    ///
-    /// ```no_run
-    /// # use std::error::Error;
-    /// # async fn f(cluster: unisono::Cluster, stop: impl Future<Output = ()>) -> Result<(), Box<dyn Error>> {
-    /// let ended = tokio::select! {
-    ///     () = stop => Ok(()),
-    ///     ended = cluster.wait_ended() => ended,
-    /// };
-    /// let left = cluster.leave().await;
-    /// ended?; // first, because it may be the reason for lost rows
-    /// left?;
-    /// Ok(())
-    /// # }
-    /// ```
-    pub async fn wait_ended(&self) -> Result<(), Ended> {
-        self.node.context.membership_end_signal().wait_for(|has_ended| *has_ended).await;
-        match self.node.context.node_end_reason() {
-            Ended::Left => Ok(()),
-            why => Err(why),
-        }
-    }
-
-    /// The stable name of this node.
-    pub fn node(&self) -> &NodeId {
-        &self.node.node
-    }
-
-    /// The identity of this run of the node: random, and never used again. It changes only if another process uses the
-    /// same one, see [`Event::ReplicaChanged`](crate::Event::ReplicaChanged).
-    pub fn replica(&self) -> ReplicaId {
-        self.node.replica()
-    }
-
-    /// The time of the cluster, by which timers tick. Use it for times that other nodes compare, such as due times.
-    ///
-    /// Members that reach each other agree on it within about half a second, whatever their hosts' clocks show. It
-    /// steps, also back, when most of those clocks agree on another time: see
-    /// [`Event::TimeCorrected`](crate::Event::TimeCorrected). Before the node is ready, it may be the host's clock.
-    ///
-    /// # Panics
-    /// If called in an `update` closure or an index function. Read the time before the write.
-    #[doc(alias("cluster_time", "clock"))]
-    pub fn now(&self) -> crate::time::WallTime {
-        self.node.cluster_time()
-    }
-
-    /// The address at which other nodes reach this one. It may change, see
-    /// [`Event::AddressChanged`](crate::Event::AddressChanged).
-    pub fn address(&self) -> SocketAddr {
-        let status = self.status();
-        let own = status.members.iter().find(|member| member.replica == self.replica());
-        own.map_or(self.node.address, |own| own.address)
-    }
-
-    /// The state of the cluster as this node sees it, as of the last change.
-    pub fn status(&self) -> Arc<Status> {
-        self.node.status()
-    }
-
-    /// All known members, ordered by name: this node too, and members that are Down until they are forgotten (see
-    /// [`Cluster::forget`]). Filter by [`Member::in_view`] for the members that take part.
-    ///
-    /// A large cluster takes longer to find a member Down in two cases:
-    ///
-    /// - **Overload, from 18 members on.** While several members answer late, a node [lengthens its
-    ///   timers](crate::member::EngineStats::backoffs). A silent host or a broken link is then noticed up to 40 s
-    ///   later, and roles take longer to move. The timers are back within 30 s after the overload. If the delay
-    ///   suddenly exceeds the time of a suspicion, members still go Down, and return later.
-    /// - **Many joins in a row, above 128 members.** For up to 14 s after the last join, a silent host is noticed up to
-    ///   8 s later.
-    pub fn members(&self) -> Vec<Member> {
-        self.status().members.clone()
-    }
-
-    /// The nodes that take part now, ordered by name: the members in the view whose application is not stalled. This
-    /// node is among them once it is ready. The list is empty after this node has [ended](Self::ended).
-    ///
-    /// ```
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let cluster = unisono::Cluster::builder().name("doc-active-nodes").port(0).start().await?;
-    /// cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
-    /// assert_eq!(cluster.active_nodes(), [cluster.node().clone()]);
-    /// # Ok(())
-    /// # }
-    /// ```
-    pub fn active_nodes(&self) -> Vec<NodeId> {
-        if self.ended().is_some() {
-            return Vec::new();
-        }
-        let status = self.status();
-        let active = status.members.iter().filter(|member| member.in_view && !member.stalled);
-        active.map(|member| member.node.clone()).collect()
-    }
-
-    /// The events of the cluster from now on, as a stream.
-    ///
-    /// An event follows the status that shows it. So [`Cluster::members`], [`Cluster::active_nodes`] and
-    /// [`Cluster::lookup`] are at least as new as the last event received.
-    pub fn events(&self) -> Events {
-        Events::new(self.node.events())
-    }
-
-    /// The table with this name, which is empty if no node has written to it yet. A [`TableConfig`] sets more than the
-    /// name. Every node must use the same types for it; see [`Table`].
-    ///
-    /// On average, the cost of the call does not depend on the number of tables, with two exceptions. When all 1,024
-    /// slots are taken, a new table checks each of them for an unused table. And in each second in which tables were
-    /// opened or closed, the node announces the types of all its tables, because they share one row.
-    ///
-    /// # Errors
-    /// [`TableError`] if the name is not valid, or if the table is in use on this node with other types or settings.
-    pub fn table<K, T: TableValue>(&self, config: impl Into<TableConfig>) -> Result<Table<K, T>, TableError> {
-        Table::new(Arc::clone(&self.node.context), config.into())
-    }
-
-    /// The data and the view of this node at this moment, to print, to log or to compare in a test.
-    ///
-    /// # Panics
-    /// If called in an `update` closure or an index function.
-    pub fn snapshot(&self) -> ClusterSnapshot {
-        ClusterSnapshot::capture(&self.status(), &self.node.context, self.storage(), false)
-    }
-
-    /// [`Cluster::snapshot`] with every row of every table, which may be large. [`ClusterSnapshot::rows`] has
-    /// those of [readable](Table::readable) tables as JSON.
-    ///
-    /// # Panics
-    /// If called in an `update` closure or an index function.
-    pub fn snapshot_with_rows(&self) -> ClusterSnapshot {
-        ClusterSnapshot::capture(&self.status(), &self.node.context, self.storage(), true)
-    }
-
     /// A replicated table as JSON; `None` if the store does not have it.
     #[cfg(feature = "testkit")]
     pub(crate) fn json_table(&self, name: &crate::store::TableName) -> Option<crate::cluster::table::JsonTable> {
         let context = &self.node.context;
         let stored = context.store.all_tables().into_iter().find(|table| table.name() == name)?;
         Some(crate::cluster::table::JsonTable::new(context, &context.store, stored, self.status()))
-    }
-
-    /// The digests of all replicated data: nodes with equal data have equal digests. Takes constant time.
-    ///
-    /// # Panics
-    /// If called in an `update` closure or an index function.
-    pub fn digest(&self) -> Digests {
-        Digests::from_store(&self.node.context.store)
     }
 }
 

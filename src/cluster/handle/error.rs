@@ -7,25 +7,27 @@ use crate::configuration::ConfigError;
 use crate::driver::Ended;
 use crate::engine::{Denial, Unsaved};
 
-/// Why a call of an operator, such as [`Cluster::forget`](crate::Cluster::forget), did nothing.
+/// The error returned by administrative methods such as [`Cluster::forget`](crate::Cluster::forget). The operation had
+/// no effect.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum OperateError {
-    /// A setting is wrong.
+    /// A setting is invalid.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// The node refused it in the present situation.
+    /// The node rejected the operation in the cluster's current state.
     #[error(transparent)]
     Denied(Denial),
-    /// The event loop of the node did not answer in time.
+    /// The node's event loop did not respond in time.
     #[error("this node did not respond in time; check the load on this host, and try again")]
     NoAnswer,
-    /// The node does not run any more.
+    /// This node has stopped or is shutting down.
     #[error("this node has stopped or is shutting down: {0}; use another node")]
     Gone(Ended),
 }
 
-/// Why [`Cluster::leave`](crate::Cluster::leave) was not clean. The node has left in any case.
+/// The error returned when [`Cluster::leave`](crate::Cluster::leave) could not shut down gracefully. The node has left
+/// the cluster regardless.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum LeaveError {
@@ -34,11 +36,11 @@ pub enum LeaveError {
         "the node left the cluster, but no other member is known to hold {rows}; write the rows again on another node"
     )]
     Unsaved {
-        /// The rows.
+        /// The rows that no other member is known to hold.
         rows: Unsaved,
     },
-    /// Tasks were aborted, because they did not end within their stop grace, or before the deadline of
-    /// [`Cluster::leave_within`](crate::Cluster::leave_within). Work that they had not finished by then is not done.
+    /// Tasks were aborted, because they did not stop within their shutdown grace period, or before the deadline of
+    /// [`Cluster::leave_within`](crate::Cluster::leave_within). Their remaining work was not done.
     #[error(
         "the node left the cluster, but aborted {}{}; raise `stop_grace`, or make the tasks check for shutdown more \
          often",
@@ -46,12 +48,12 @@ pub enum LeaveError {
         format_unsaved_rows(rows)
     )]
     Aborted {
-        /// The tasks: servers first, then roles.
+        /// The aborted tasks: servers first, then roles.
         tasks: Vec<Aborted>,
         /// The rows that no other member is known to hold, as in [`LeaveError::Unsaved`]; usually none.
         rows: Unsaved,
     },
-    /// The node did not answer and was stopped; what it wrote last may be lost.
+    /// The node did not respond, and was stopped. Its most recent writes may be lost.
     #[error(
         "the node did not respond within {after:?} and was stopped; check its most recent writes, which may be lost"
     )]
@@ -62,24 +64,25 @@ pub enum LeaveError {
     /// The node had already left or stopped.
     #[error("this node has stopped or is shutting down: {0}; no action is needed")]
     Gone(Ended),
-    /// The data directory lacks the last changes. They are lost unless another member holds them.
+    /// The data directory lacks the last changes. Those changes are lost unless another member holds them.
     #[error(
         "the node left the cluster, but its last changes were not written to the data directory: {why}; check the disk"
     )]
     #[non_exhaustive]
     Storage {
-        /// What the operating system said.
+        /// The operating system's error message.
         why: String,
     },
 }
 
 impl LeaveError {
-    /// The tasks that had to be aborted.
+    /// Returns the tasks that were aborted. The slice is empty unless this is [`LeaveError::Aborted`].
     pub fn aborted(&self) -> &[Aborted] {
         if let Self::Aborted { tasks, .. } = self { tasks } else { &[] }
     }
 
-    /// The rows that no other member is known to hold.
+    /// Returns the rows that no other member is known to hold, or `None` unless this is [`LeaveError::Unsaved`] or
+    /// [`LeaveError::Aborted`].
     pub fn unsaved(&self) -> Option<&Unsaved> {
         if let Self::Aborted { rows, .. } | Self::Unsaved { rows } = self { Some(rows) } else { None }
     }

@@ -12,9 +12,9 @@ use tokio_stream::wrappers::errors::BroadcastStreamRecvError;
 use crate::cluster::table::Lagged;
 use crate::engine::Event;
 
-/// The stream of [`Cluster::events`](crate::Cluster::events): the events since that call.
+/// A subscription to cluster events, returned by [`Cluster::events`](crate::Cluster::events).
 ///
-/// Implements [`futures_core::Stream`].
+/// It yields the events that occur after that call, and implements [`futures_core::Stream`].
 #[derive(Debug)]
 pub struct Events {
     received: BroadcastStream<Event>,
@@ -25,10 +25,18 @@ impl Events {
         Self { received: BroadcastStream::new(receiver) }
     }
 
-    /// The next event; [`Lagged`] if this reader was too slow and events before it were dropped; `None` once the node
-    /// is gone.
+    /// Waits for the next event. Returns `None` once the node has stopped.
     ///
-    /// Cancel safe: an event is not lost when the future is dropped.
+    /// # Errors
+    ///
+    /// Yields [`Lagged`] if this subscriber fell behind and events were dropped. The next call continues with the
+    /// oldest retained event.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe: no event is lost if the future is dropped.
+    ///
+    /// # Examples
     ///
     /// ```no_run
     /// # async fn f(cluster: unisono::Cluster) {

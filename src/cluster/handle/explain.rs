@@ -9,51 +9,51 @@ use crate::driver::clock::is_tokio_clock_paused;
 use crate::engine::{Command, Reply};
 use crate::roles::{self, Explanation, Move, WhatIf, WhatIfError};
 
-/// Why [`Cluster::explain`] returned no explanation.
+/// The error returned by [`Cluster::explain`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ExplainError {
-    /// No role has that name, as far as this node knows.
+    /// This node knows no role with the requested name.
     #[error("no role {role:?} is declared, as far as this node knows; `Cluster::roles` lists the declared roles")]
     NoSuchRole {
-        /// The name.
+        /// The requested role name.
         role: String,
     },
-    /// The node does not run any more.
+    /// This node has stopped or is shutting down.
     #[error("this node has stopped or is shutting down: {0}; use another node")]
     Gone(Ended),
 }
 
+/// # Explaining role placement
 impl Cluster {
-    /// Explains why a role runs where it runs.
+    /// Explains why a role is placed on its current nodes.
     ///
-    /// The explanation has every member, with the reasons for and against it, and the view and the claims on which the
-    /// decision is based. Print it with `{}` for a table. It is the record of the decision itself: all members whose
-    /// explanations have the same fingerprint decide the same.
+    /// The explanation lists every member with the reasons for and against placing the role there. It also has the view
+    /// and the members' claims (their reported role instances) on which the decision is based. Print it with `{}` for a
+    /// table. The explanation records the actual placement decision: members whose explanations have the same
+    /// fingerprint made the same decision.
     ///
     /// # Errors
     ///
-    /// [`ExplainError::NoSuchRole`], [`ExplainError::Gone`]. Cancel safe.
+    /// Returns [`ExplainError::NoSuchRole`] if the role is unknown, or [`ExplainError::Gone`] if this node has stopped.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
+    ///
+    /// # Examples
     ///
     /// ```
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// use std::time::Duration;
-    /// use unisono::{Cluster, RoleContext, RoleSpec, role::{Obstacle, PlacementReason}};
+    /// # unisono::internal::example::with_builder(async |builder| {
+    /// use unisono::{RoleContext, RoleSpec, role::{Obstacle, PlacementReason}};
     ///
-    /// let gate = |context: RoleContext| async move {
-    ///     context.stopped().await;
-    ///     Ok(())
-    /// };
-    /// let cluster = Cluster::builder()
-    ///     .name("doc-explain")
-    ///     .port(0)
-    ///     .role_kind("gate", gate)
+    /// let cluster = builder
+    ///     .role_kind("gate", |context: RoleContext| async move { Ok(context.stopped().await) })
     ///     .role(RoleSpec::new("gate-1").kind("gate"))
     ///     .role(RoleSpec::new("barrier").kind("gate").only_on("drive", "in"))
     ///     .start()
     ///     .await?;
-    /// cluster.wait_ready(Duration::from_secs(10)).await?;
+    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
     /// cluster.converged().await?;
     ///
     /// let gate = cluster.explain("gate-1").await?;
@@ -62,8 +62,7 @@ impl Cluster {
     /// assert_eq!((barrier.wanted, barrier.assigned), (0, 0));
     /// assert!(matches!(barrier.candidates[0].obstacle, Some(Obstacle::Label { .. })));
     /// println!("{barrier}");
-    /// # Ok(())
-    /// # }
+    /// # Ok(()) }).unwrap();
     /// ```
     pub async fn explain(&self, role: &str) -> Result<Explanation, ExplainError> {
         let role = role.to_owned();
@@ -74,43 +73,43 @@ impl Cluster {
         found.map(|explanation| *explanation).ok_or(ExplainError::NoSuchRole { role: name })
     }
 
-    /// The moves that a change would cause, by the rules that place roles: every instance that would end up on another
-    /// node than the one it is assigned to now. Nothing is changed.
+    /// Predicts which role instances a change, such as adding a node, would move to another node. Changes nothing.
     ///
-    /// The result is exact if nothing else happens meanwhile. It assumes that nodes that gave a role up stay excluded,
-    /// that roles that moved recently may move again, and that the cluster is calm. So the later moves of
-    /// [`Balance::Even`](crate::role::Balance::Even) are included.
+    /// The prediction is exact if nothing else changes meanwhile. It assumes that nodes that gave up on a role stay
+    /// excluded, that recently moved roles may move again, and that membership has been stable long enough for
+    /// rebalancing. So it includes the delayed moves of [`Balance::Even`](crate::role::Balance::Even).
     ///
-    /// The moves are computed on a blocking thread of the caller's runtime, for one caller at a time. So a large plan
-    /// does not delay the node.
+    /// The moves are computed on a blocking thread of the caller's runtime, for one caller at a time. So a large
+    /// prediction does not delay the node.
     ///
     /// # Errors
     ///
-    /// [`WhatIfError`]. Cancel safe.
+    /// Returns a [`WhatIfError`] if the change is invalid, for example because it names an unknown node or role, or if
+    /// this node has stopped.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
+    ///
+    /// # Examples
     ///
     /// ```
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// use std::time::Duration;
-    /// use unisono::{Cluster, RoleContext, RoleSpec, role::{NewNode, WhatIf}};
+    /// # unisono::internal::example::with_builder(async |builder| {
+    /// use unisono::{RoleContext, RoleSpec, role::{NewNode, WhatIf}};
     ///
-    /// let gate = |context: RoleContext| async move {
-    ///     context.stopped().await;
-    ///     Ok(())
-    /// };
-    /// let mut builder = Cluster::builder().name("doc-what-if").port(0).role_kind("gate", gate);
+    /// let gate = |context: RoleContext| async move { Ok(context.stopped().await) };
+    /// let mut builder = builder.role_kind("gate", gate);
     /// for number in 1..=4 {
     ///     builder = builder.role(RoleSpec::new(format!("gate-{number}")).kind("gate"));
     /// }
     /// let cluster = builder.start().await?;
-    /// cluster.wait_ready(Duration::from_secs(10)).await?;
+    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
     /// cluster.converged().await?;
     ///
     /// let moves = cluster.what_if(WhatIf::new().with_node(NewNode::new("gary".parse()?, ["gate"]))).await?;
-    /// assert_eq!(moves.len(), 2, "of four gates two go over, once it is calm");
+    /// assert_eq!(moves.len(), 2); // two of the four gates would move to gary
     /// assert_eq!(moves[0].from.as_ref(), Some(cluster.node()));
-    /// # Ok(())
-    /// # }
+    /// # Ok(()) }).unwrap();
     /// ```
     #[doc(alias = "dry_run")]
     pub async fn what_if(&self, change: WhatIf) -> Result<Vec<Move>, WhatIfError> {

@@ -8,29 +8,34 @@ use crate::engine::{Command, Phase};
 /// How long the event loop has to answer.
 const ENGINE_REPLY_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// # Health probes
 impl Cluster {
-    /// Whether the event loop of this node answers within 5 s: the liveness probe. Other nodes do not matter, since a
-    /// restart would not bring them back. Cancel safe.
+    /// Returns `true` if this node's event loop responds within 5 s. Use it as a liveness probe.
+    ///
+    /// The result does not depend on other nodes, because restarting this node would not fix them.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
+    ///
+    /// # Examples
     ///
     /// ```
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// let cluster = unisono::Cluster::builder().port(0).start().await?;
-    /// cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// # unisono::internal::example::with_node(async |cluster| {
     /// assert!(cluster.is_alive().await && cluster.is_ready());
     /// cluster.leave().await?;
     /// assert!(!cluster.is_alive().await && !cluster.is_ready());
-    /// # Ok(())
-    /// # }
+    /// # Ok(()) }).unwrap();
     /// ```
     #[doc(alias = "liveness_probe")]
     pub async fn is_alive(&self) -> bool {
         self.query_engine(ENGINE_REPLY_TIMEOUT, |request| Command::Stats { request }, |_| Some(())).await.is_ok()
     }
 
-    /// Whether this node holds the tables, is not leaving and is not [unconfirmed](crate::Status::unconfirmed): the
-    /// readiness probe. It needs no other node and no agreement, so that nodes never wait for each other to become
-    /// ready.
+    /// Returns `true` if this node has finished its initial sync or bootstrapped a cluster, is not leaving, and is not
+    /// [unconfirmed](crate::Status::unconfirmed). Use it as a readiness probe.
+    ///
+    /// Readiness requires neither other nodes nor convergence, so nodes never wait for each other to become ready.
     #[doc(alias = "readiness_probe")]
     pub fn is_ready(&self) -> bool {
         let status = self.status();

@@ -9,30 +9,48 @@ use crate::encryption::{Key, KeyError, KeyId, KeySet, Mode, Protection};
 use crate::engine::{Command, MemberKeys, Reply};
 use crate::id::NodeId;
 
-/// The keys of one node, from [`Cluster::keyring`]. [`security`](crate::security) shows a rotation.
+/// A handle for reading and changing a running node's cluster keys, returned by [`Cluster::keyring`].
 ///
-/// A change applies to this node only, and lasts until the process ends or its key file changes. Keys never travel
-/// through the cluster, and are never stored. Change the configuration too, for the next start.
+/// A change applies to this node only, and lasts until the process exits or its key file changes. Keys are never sent
+/// to other nodes or stored, so also update the configuration for the next start. [`security`](crate::security) shows a
+/// complete key rotation.
 ///
-/// Each change is in force when its call returns, and fails with a [`KeyringError`] without any effect. A call that is
-/// cancelled has either been carried out or not.
+/// A change is effective when its call returns. A change that fails with a [`KeyringError`] has no effect.
+///
+/// # Examples
+///
+/// ```
+/// # unisono::internal::example::with_builder(async |builder| {
+/// use unisono::security::Key;
+///
+/// let (old, new) = (Key::generate()?, Key::generate()?);
+/// let cluster = builder.key(old.clone()).start().await?;
+/// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+/// let keyring = cluster.keyring();
+///
+/// keyring.add(new.clone()).await?;
+/// assert_eq!(keyring.ids(), [old.id(), new.id()]);
+/// keyring.remove(old.id()).await?;
+/// assert_eq!(keyring.ids(), [new.id()]);
+/// # Ok(()) }).unwrap();
+/// ```
 #[derive(Clone, Debug)]
 pub struct Keyring {
     cluster: Cluster,
     is_forced: bool,
 }
 
-/// Why the keys of a node were not changed.
+/// The error returned by the methods of [`Keyring`]. The node's keys are unchanged.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum KeyringError {
-    /// The list of keys would be empty or too long, or have one id twice.
+    /// The key list would be empty or too long, or would contain the same key id twice.
     #[error(transparent)]
     Key(#[from] KeyError),
     /// This node holds no key with this id.
     #[error("this node has no cluster key with id {0}; `Keyring::ids` lists its keys")]
     Unknown(KeyId),
-    /// These live members are not known to hold any of the keys that would be left.
+    /// The change would lock out live members, because they are not known to hold any of the remaining keys.
     #[error(
         "after this change, {} would share no cluster key with this node, which would hold {}; add a shared key on \
          those members first, or use `Keyring::forced`",
@@ -40,59 +58,90 @@ pub enum KeyringError {
         KeyId::format_list(keys)
     )]
     CutsOff {
-        /// The members.
+        /// The members that would be locked out.
         members: Vec<NodeId>,
-        /// The keys that would be left.
+        /// The ids of the keys that this node would hold after the change.
         keys: Vec<KeyId>,
     },
-    /// The node does not run any more.
+    /// This node has stopped.
     #[error("this node has stopped: {0}; pass the keys to the next node when you start it")]
     Gone(Ended),
 }
 
+/// # Cluster keys
 impl Cluster {
-    /// The keys of this node, to read and change them while it runs. The handle does not keep the node alive.
+    /// Returns a handle for reading and changing this node's cluster keys at run time.
+    ///
+    /// The handle does not keep the node running. See [`Keyring`] for an example.
     pub fn keyring(&self) -> Keyring {
         Keyring { cluster: self.clone_non_owning(), is_forced: false }
     }
 }
 
 impl Keyring {
-    /// The ids of the keys, the most preferred one first.
+    /// Returns the ids of this node's cluster keys, most preferred first.
     pub fn ids(&self) -> Vec<KeyId> {
         self.cluster.node.keys.borrow().ids()
     }
 
-    /// The mode. It has no effect while there is no key.
+    /// Returns the encryption mode, which decides whether this node accepts unencrypted traffic. The mode has no effect
+    /// while the node has no key.
     pub fn mode(&self) -> Mode {
         self.cluster.node.keys.borrow().mode()
     }
 
-    /// A handle whose changes are made even if they cut live members off. Use it if a key has leaked.
+    /// Returns a handle that applies changes even if they lock out live members. Use it if a key has leaked.
     #[must_use]
     pub fn forced(&self) -> Self {
         Self { is_forced: true, ..self.clone() }
     }
 
-    /// The other members that are not Down: which keys each holds, and whether the traffic with it is sealed. A member
-    /// announces a change at once, and again with each datagram. Cancel safe.
+    /// Returns, for each other member that is not Down, which keys it holds and whether traffic with it is encrypted.
+    ///
+    /// A member announces a key change immediately, and again with each datagram.
     ///
     /// # Errors
     ///
-    /// [`KeyringError::Gone`].
+    /// Returns [`KeyringError::Gone`] if this node has stopped.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
     pub async fn members(&self) -> Result<Vec<MemberKeys>, KeyringError> {
         let members = |reply| if let Reply::Keys(members) = reply { Some(members) } else { None };
         let asked = self.cluster.query_engine(Duration::MAX, |request| Command::Keys { request }, members).await;
         asked.map_err(|_| KeyringError::Gone(self.cluster.node.context.node_end_reason()))
     }
 
-    /// Replaces all keys by one to four others, the most preferred one first.
+    /// Replaces all of this node's cluster keys with one to four keys, most preferred first.
+    ///
+    /// # Errors
+    ///
+    /// - [`KeyringError::Key`] if there are no keys, more than four, or two with the same id.
+    /// - [`KeyringError::CutsOff`] if the change would lock out a live member, unless the handle is
+    ///   [forced](Self::forced).
+    /// - [`KeyringError::Gone`] if this node has stopped.
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the change is applied either completely or not at all.
     pub async fn set(&self, keys: impl IntoIterator<Item = Key>) -> Result<(), KeyringError> {
         let keys = keys.into_iter().collect();
         self.update_keys(|set| Ok(set.with_keys(keys)?)).await
     }
 
-    /// Adds a key as the least preferred one, unless this node holds it already.
+    /// Adds a cluster key with the lowest preference. Does nothing if this node already holds the key.
+    ///
+    /// # Errors
+    ///
+    /// - [`KeyringError::Key`] if this node already holds four keys, or a different key with the same id.
+    /// - [`KeyringError::CutsOff`] if the change would lock out a live member, unless the handle is
+    ///   [forced](Self::forced).
+    /// - [`KeyringError::Gone`] if this node has stopped.
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the change is applied either completely or not at all.
     pub async fn add(&self, key: Key) -> Result<(), KeyringError> {
         self.update_keys(|set| {
             let new = (!set.keys().contains(&key)).then_some(key);
@@ -101,7 +150,17 @@ impl Keyring {
         .await
     }
 
-    /// Makes a key the most preferred one. This is always safe: members that lack it get another one.
+    /// Makes the key with this id the most preferred one. This is always safe: traffic with members that lack the key
+    /// uses another key.
+    ///
+    /// # Errors
+    ///
+    /// - [`KeyringError::Unknown`] if this node holds no key with this id.
+    /// - [`KeyringError::Gone`] if this node has stopped.
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the change is applied either completely or not at all.
     #[doc(alias = "set_primary_key")]
     pub async fn prefer(&self, id: KeyId) -> Result<(), KeyringError> {
         self.update_keys(|set| {
@@ -112,14 +171,40 @@ impl Keyring {
         .await
     }
 
-    /// Removes a key, but not the last one. Processes without another key of this node are refused from now on, and
-    /// their streams are closed after 3 s.
+    /// Removes the cluster key with this id.
+    ///
+    /// Processes that share no other key with this node are rejected from now on, and their TCP connections are closed
+    /// after 3 s.
+    ///
+    /// # Errors
+    ///
+    /// - [`KeyringError::Unknown`] if this node holds no key with this id.
+    /// - [`KeyringError::Key`] if the key is this node's last one.
+    /// - [`KeyringError::CutsOff`] if the change would lock out a live member, unless the handle is
+    ///   [forced](Self::forced).
+    /// - [`KeyringError::Gone`] if this node has stopped.
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the change is applied either completely or not at all.
     pub async fn remove(&self, id: KeyId) -> Result<(), KeyringError> {
         self.update_keys(|set| Ok(set.with_keys(split_key_from_key_set(set, id)?.1)?)).await
     }
 
-    /// Sets the mode. To give a running cluster its first key, set [`Mode::Prefer`] before that. [`Mode::Require`]
-    /// needs a key.
+    /// Sets the encryption mode, which decides whether this node accepts unencrypted traffic.
+    ///
+    /// To enable encryption on a running cluster, set [`Mode::Prefer`] before you add the first key.
+    ///
+    /// # Errors
+    ///
+    /// - [`KeyringError::Key`] if the mode is [`Mode::Require`] and this node has no key.
+    /// - [`KeyringError::CutsOff`] if the change would lock out a live member, unless the handle is
+    ///   [forced](Self::forced).
+    /// - [`KeyringError::Gone`] if this node has stopped.
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the change is applied either completely or not at all.
     pub async fn set_mode(&self, mode: Mode) -> Result<(), KeyringError> {
         let lacks_key = |set: &KeySet| mode == Mode::Require && set.is_empty();
         self.update_keys(|set| if lacks_key(set) { Err(KeyError::Empty.into()) } else { Ok(set.with_mode(mode)) }).await

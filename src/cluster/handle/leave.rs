@@ -24,90 +24,180 @@ const LEAVE_TIMEOUT_MARGIN: Duration = Duration::from_secs(5);
 /// Maximum part of a deadline that is kept for closing streams and sockets.
 const MAX_TIME_TO_CLOSE_SOCKETS: Duration = Duration::from_secs(1);
 
+/// # Shutting down
 impl Cluster {
-    /// Leaves the cluster cleanly.
+    /// Shuts this node down gracefully, handing its roles and rows over to the other members.
     ///
-    /// Ends the servers and jobs of this node, and then lets its roles move. Returns when another member holds every
-    /// row that this node wrote. The last member first tries the addresses that discovery named and those of former
-    /// members, for about half a second, and hands its rows to any cluster that it finds there. The result names the
-    /// rows that are lost with it all the same, and is empty otherwise. It does not wait for the restart of members
-    /// that were already Down because their hosts refused connections. A silent member may only be cut off: if there
-    /// are rows to save, the node waits for it for at most [`Config::leave_timeout`](crate::Config::leave_timeout).
-    /// It also waits that long if the last other member dies during the leave, even with all rows on its own disk.
+    /// Stops this node's servers and jobs, and then moves its roles. Returns once another member holds every row that
+    /// this node wrote. The result lists the rows that are lost because this node was the last member, and is empty
+    /// otherwise.
     ///
-    /// The application may write during the leave. Near its end, writes fail with
-    /// [`WriteError::Gone`](crate::error::WriteError::Gone); those that succeeded are handed over like earlier ones.
+    /// The last member first tries the discovered addresses and those of former members, for about half a second, and
+    /// hands its rows to any cluster that it finds there. It does not wait for members to restart that were already
+    /// Down because their hosts refused connections. An unresponsive member may only be partitioned: if there are rows
+    /// to hand over, the node waits for that member for at most
+    /// [`Config::leave_timeout`](crate::Config::leave_timeout). The node also waits that long if the last other member
+    /// dies during the shutdown, even if all rows are on its own disk.
     ///
-    /// A node with a data directory then writes what its disk lacks, within one more leave timeout, and frees the
-    /// directory. The rows of durable tables do not count as lost.
+    /// The application may write during the shutdown. Near the end, writes fail with
+    /// [`WriteError::Gone`](crate::error::WriteError::Gone); all successful writes are handed over.
     ///
-    /// **Work is not cut off.** Each role's task and each server has its own stop grace
+    /// A node with a data directory then flushes its pending writes, within one more `leave_timeout`, and releases the
+    /// directory. Rows of durable tables do not count as lost.
+    ///
+    /// A destructor may run this method under `futures::executor::block_on`. If that blocks a single-threaded runtime,
+    /// none of the runtime's tasks or timers run, so the node must have no work there: it may use only tables.
+    ///
+    /// A role, server or job should spawn this call instead of awaiting it. Otherwise the shutdown waits for the
+    /// calling task until that task's grace period expires.
+    ///
+    /// # Duration
+    ///
+    /// **Running work gets time to finish.** Each role's task and each server has its usual shutdown grace period
     /// ([`RoleSpec::stop_grace`](field@crate::RoleSpec::stop_grace),
-    /// [`Config::stop_grace`](crate::Config::stop_grace)), as at any other time. This also applies to roles that were
-    /// added at run time.
+    /// [`Config::stop_grace`](crate::Config::stop_grace)). This includes roles that were added at run time.
     ///
-    /// [`Config::leave_timeout`](crate::Config::leave_timeout) limits the rest. After half of it, roles that have not
-    /// moved yet are asked to end. After the last task has ended, the other half is for handing over the rows. So
-    /// leaving takes at most the stop graces of the servers, of the queues and of the roles that run here, the leave
-    /// timeout, and a second; two more if a subscriber of a [topic](crate::topic) does not answer. If the machine is
-    /// taken away earlier than that, use [`Cluster::leave_within`].
+    /// [`Config::leave_timeout`](crate::Config::leave_timeout) limits the other steps. After half of the timeout, roles
+    /// that have not moved yet are asked to stop. Once the last task has stopped, the other half is for handing over
+    /// the rows. So leaving takes at most the sum of the grace periods of this node's servers, queues and roles, the
+    /// leave timeout, and one second. Add two seconds if a [topic](crate::topic) subscriber does not respond. If the
+    /// process has less time than that, use [`Cluster::leave_within`].
     ///
-    /// With up to 16 roles in the cluster, the node acts at once on each task that ends, so that no successor waits.
-    /// With more roles it works in batches, and each step of a handover may wait for the next one. In the preset `lan`
-    /// that is 2.5 ms with 64 roles, and 10 ms from 256 to 2,000.
+    /// With up to 16 roles in the cluster, the node reacts immediately to each task that stops, so no replacement
+    /// instance has to wait. With more roles, the node works in batches, and each handover step may wait for the next
+    /// batch. In the preset `lan`, that wait is 2.5 ms with 64 roles, and 10 ms with 256 to 2,000 roles.
     ///
     /// # Errors
     ///
-    /// [`LeaveError`] names what went wrong: rows that no other member is known to hold although there are other
-    /// members, and tasks that had to be aborted, which [`Event::RoleAborted`](crate::Event::RoleAborted) also reports.
-    /// In any case the node is gone for all clones of this handle.
+    /// Returns a [`LeaveError`] if the shutdown was not graceful: for example, rows reached no other member although
+    /// there are other members, or tasks had to be aborted, which [`Event::RoleAborted`](crate::Event::RoleAborted)
+    /// also reports. The node stops regardless, for all clones of this handle.
     ///
-    /// If several callers leave at once, one of them gets the result and the others get [`LeaveError::Gone`]. But
-    /// during or after a successful `unisono drain`, this returns the result of that drain.
+    /// Of several concurrent callers, one gets the result and the others get [`LeaveError::Gone`]. But during or after
+    /// a successful `unisono drain`, this method returns the result of that drain.
     ///
-    /// Once this was polled, the leave runs as a task on the current runtime, and completes even if the future is
-    /// dropped, as long as that runtime runs. The next call then gets its result. Dropping the last handle still stops
-    /// the node at once.
+    /// # Cancel safety
     ///
-    /// A destructor may run this under `futures::executor::block_on`. If that blocks a single-threaded runtime, no task
-    /// or timer of it runs, so the node must have no work there: tables only.
+    /// Once the future has been polled, the shutdown runs as a task on the current runtime. It completes even if the
+    /// future is dropped, as long as that runtime runs, and the next call gets its result. Dropping the last handle
+    /// still stops the node immediately.
     ///
-    /// A role, a server or a job should spawn this call. If it awaits it, the leave waits for that task until its stop
-    /// grace has expired.
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |larry| {
+    /// use unisono::{Cluster, Lww};
+    ///
+    /// let gary = Cluster::builder().node("gary").port(0).peer(larry.address()).start().await?;
+    /// gary.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// # gary.converged().await?;
+    /// gary.table::<String, Lww<u32>>("cars")?.insert("ABC 123", &1)?;
+    ///
+    /// let lost = gary.leave().await?;
+    /// assert!(lost.is_empty());
+    /// assert_eq!(larry.table::<String, Lww<u32>>("cars")?.get("ABC 123"), Some(1));
+    /// # Ok(()) }).unwrap();
+    /// ```
     #[doc(alias = "graceful_shutdown")]
     pub async fn leave(&self) -> Result<Unsaved, LeaveError> {
         self.leave_or_await_drain(None).await
     }
 
-    /// [`Cluster::leave`] with a deadline, for a machine that is taken away.
+    /// Shuts this node down like [`Cluster::leave`], but within `deadline`. Use it when the machine is about to be
+    /// terminated.
     ///
-    /// Returns when `deadline` has passed, at the latest, and shortens the stop grace of roles and servers to fit.
-    /// Servers have at most a third of the deadline. Jobs leave over half of it, or twice the stop grace of the node if
-    /// that is less. Roles have what is left, except for a quarter of it, at most three seconds, which is kept for
-    /// handing over rows and saying goodbye. Tasks that have not ended by then are aborted, and named in the error.
+    /// Shutdown grace periods are shortened to fit the deadline:
     ///
-    /// While another call of `leave` is under way, this call shortens its time, and returns [`LeaveError::Gone`] when
-    /// it is over.
+    /// - Servers get at most a third of the deadline.
+    /// - Jobs stop in time to leave half of the deadline, or twice the node's `stop_grace` if that is less.
+    /// - Roles get the remaining time, except for a quarter of it (at most three seconds), which is reserved for
+    ///   handing over rows and notifying the other members.
+    ///
+    /// Tasks that have not stopped in time are aborted, and listed in the error.
+    ///
+    /// If another `leave` call is in progress, this call shortens its time limit, and returns [`LeaveError::Gone`] when
+    /// that shutdown has finished.
     ///
     /// # Errors
     ///
-    /// As [`Cluster::leave`], and [`LeaveError::NoAnswer`] if the node did not finish by the deadline because its host
-    /// was too busy. It too completes if the future is dropped.
+    /// Returns the errors of [`Cluster::leave`], and [`LeaveError::NoAnswer`] if the node missed the deadline because
+    /// its host was too busy.
     ///
-    /// ```no_run
-    /// # async fn f(cluster: unisono::Cluster) {
+    /// # Cancel safety
+    ///
+    /// As with `leave`, the shutdown completes even if the future is dropped after it has been polled.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
     /// use std::time::Duration;
     ///
-    /// // The provider gives ten seconds.
+    /// // The cloud provider gives ten seconds of notice.
     /// if let Err(error) = cluster.leave_within(Duration::from_secs(9)).await {
     ///     for task in error.aborted() {
     ///         eprintln!("not finished: {task}");
     ///     }
     /// }
-    /// # }
+    /// assert!(cluster.ended().is_some());
+    /// # Ok(()) }).unwrap();
     /// ```
     pub async fn leave_within(&self, deadline: Duration) -> Result<Unsaved, LeaveError> {
         self.leave_or_await_drain(Some(deadline)).await
+    }
+
+    /// Returns why this node has stopped, or `None` while it is running.
+    ///
+    /// All handles report the reason immediately, whatever stopped the node.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// assert_eq!(cluster.ended(), None);
+    /// cluster.leave().await?;
+    /// assert_eq!(cluster.ended(), Some(unisono::member::Ended::Left));
+    /// # Ok(()) }).unwrap();
+    /// ```
+    #[doc(alias = "shutdown_reason")]
+    pub fn ended(&self) -> Option<Ended> {
+        self.node.context.node_end_reason_if_ended()
+    }
+
+    /// Waits until this node has stopped.
+    ///
+    /// A node can stop by itself, and a supervisor will not restart a process that keeps running without its node. So
+    /// await this method alongside your shutdown signal, call [`leave`](Self::leave) to finish the handover, and exit.
+    ///
+    /// # Errors
+    ///
+    /// Returns the reason why the node stopped, unless it left the cluster through `leave` or `unisono drain`.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # use std::error::Error;
+    /// # async fn f(cluster: unisono::Cluster, stop: impl Future<Output = ()>) -> Result<(), Box<dyn Error>> {
+    /// let ended = tokio::select! {
+    ///     () = stop => Ok(()),
+    ///     ended = cluster.wait_ended() => ended,
+    /// };
+    /// let left = cluster.leave().await;
+    /// ended?; // first, because it may be the reason for lost rows
+    /// left?;
+    /// Ok(())
+    /// # }
+    /// ```
+    pub async fn wait_ended(&self) -> Result<(), Ended> {
+        self.node.context.membership_end_signal().wait_for(|has_ended| *has_ended).await;
+        match self.node.context.node_end_reason() {
+            Ended::Left => Ok(()),
+            why => Err(why),
+        }
     }
 
     /// Leaves at the request of an operator. The application's own call to leave gets the same result, once the guard

@@ -6,58 +6,72 @@ use super::Cluster;
 use crate::cluster::messaging::{AllNodes, NodeRef, RoleProtocol, RoleRef};
 use crate::id::NodeId;
 
+/// # Calling roles and nodes
 impl Cluster {
-    /// A role, to send it messages on whatever node it runs. `P` declares the types of the messages. The name is looked
-    /// up for each message.
+    /// Returns a handle for sending calls and casts to a role, on whichever node the role runs.
     ///
-    /// ```no_run
-    /// # async fn f(cluster: unisono::Cluster) -> Result<(), unisono::error::MessageError> {
-    /// use unisono::role::RoleProtocol;
+    /// `P` declares the message types. The role's name is resolved again for each message.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_builder(async |builder| {
+    /// use unisono::{RoleContext, RoleSpec, role::{Message, RoleProtocol}};
     ///
     /// struct Gate;
     ///
     /// impl RoleProtocol for Gate {
     ///     const NAMED: bool = true;
-    ///     type Call = String;
-    ///     type Reply = bool;
+    ///     type Call = String; // a plate
+    ///     type Reply = bool; // whether the gate opens
     ///     type Cast = ();
     /// }
     ///
-    /// let opened = cluster.role::<Gate>("gate-1").call("B-AB 123".into()).await?;
-    /// # let _ = opened;
-    /// # Ok(())
-    /// # }
+    /// let gate = |context: RoleContext| async move {
+    ///     let mut mailbox = context.mailbox::<Gate>();
+    ///     while let Some(message) = mailbox.next().await {
+    ///         if let Message::Call(plate, caller) = message {
+    ///             caller.reply(plate.starts_with("ABC"));
+    ///         }
+    ///     }
+    ///     Ok(())
+    /// };
+    /// let cluster = builder.role_kind("gate", gate).role(RoleSpec::new("gate")).start().await?;
+    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// assert!(cluster.role::<Gate>("gate").call("ABC 123".into()).await?);
+    /// # Ok(()) }).unwrap();
     /// ```
     pub fn role<P: RoleProtocol>(&self, role: &str) -> RoleRef<P> {
         RoleRef::new(Arc::clone(&self.node.router), role.to_owned())
     }
 
-    /// A node of the cluster, to call the handlers that it registered with
-    /// [`Builder::handler`](crate::Builder::handler). It may be this node.
+    /// Returns a handle for calling the handlers of one node, which may be this node.
     ///
-    /// ```no_run
-    /// # async fn f(cluster: unisono::Cluster, node: unisono::NodeId) -> Result<(), unisono::error::MessageError> {
-    /// let free: u32 = cluster.on_node(&node).named().call("free spaces", &"deck 2").await?;
-    /// # let _ = free;
-    /// # Ok(())
-    /// # }
+    /// A node registers its handlers with [`Builder::handler`](crate::Builder::handler) or [`Cluster::add_handler`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// cluster.add_handler("free spaces", |deck: u32, _| async move { 100 - deck })?;
+    /// let free: u32 = cluster.on_node(cluster.node()).named().call("free spaces", &7_u32).await?;
+    /// assert_eq!(free, 93);
+    /// # Ok(()) }).unwrap();
     /// ```
     pub fn on_node(&self, node: &NodeId) -> NodeRef {
         NodeRef::new(Arc::clone(&self.node.router), node.clone())
     }
 
-    /// All nodes of the cluster, to call the handler that each of them registered under one name.
+    /// Returns a handle for calling the handler with a given name on every node of the cluster.
+    ///
+    /// # Examples
     ///
     /// ```
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let cluster = unisono::Cluster::builder().name("doc-all-nodes").port(0).start().await?;
-    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// # unisono::internal::example::with_node(async |cluster| {
     /// cluster.add_handler("free spaces", |deck: u32, _| async move { 100 - deck })?;
     /// let free = cluster.on_all_nodes().named().call::<_, u32>("free spaces", &7_u32).await;
     /// assert_eq!(free[cluster.node()], Ok(93));
-    /// # Ok(())
-    /// # }
+    /// # Ok(()) }).unwrap();
     /// ```
     pub fn on_all_nodes(&self) -> AllNodes {
         AllNodes::new(Arc::clone(&self.node.router))

@@ -3,30 +3,42 @@
 //! Each file except `cluster` has the methods for one purpose. Reads are answered from the store and from the last
 //! status that the engine published. Everything else goes to the engine as a command, see `engine_request`.
 
-mod admin;
-mod backup;
+// rustdoc lists the methods of `Cluster` in this order: everyday use first, administration last.
+mod waiting;
+
 mod cluster;
+mod status_watch;
+mod wait_replicated;
+
+mod storage;
+
+mod roles;
+
+mod messages;
+mod signals;
+
+mod leave;
+#[cfg(feature = "clouds")]
+mod preemption;
+
+mod health_probes;
+mod snapshot;
+
+mod explain;
+mod recorder;
+mod round_trip;
+
+mod backup;
+mod restore;
+
+mod keyring;
+
+mod admin;
+
 mod engine_request;
 mod error;
 mod events;
-mod explain;
-mod health_probes;
-mod keyring;
-mod leave;
 mod leave_task;
-mod messages;
-#[cfg(feature = "clouds")]
-mod preemption;
-mod recorder;
-mod restore;
-mod roles;
-mod round_trip;
-mod signals;
-mod snapshot;
-mod status_watch;
-mod storage;
-mod wait_replicated;
-mod waiting;
 mod witnesses;
 
 pub use backup::{ExportError, ImportError};

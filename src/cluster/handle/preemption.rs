@@ -14,17 +14,29 @@ const PREEMPTION_EXIT_TIME_MARGIN: Duration = Duration::from_secs(1);
 /// Minimum time for leaving, even if less is left: the machine may run a moment longer than announced.
 const MIN_PREEMPTION_LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// # Cloud preemption
 impl Cluster {
-    /// Waits until the cloud provider gives notice that it will take this machine away, and then leaves.
+    /// Waits for the cloud provider's preemption notice for this machine, and then leaves the cluster.
     ///
-    /// It emits [`Event::MachineTaken`] and leaves within the remaining time minus one second, as
-    /// [`Cluster::leave_within`] does. If the notice names no time, it leaves as [`Cluster::leave`] does. It returns
-    /// the notice and the result of leaving; the error names what could not be moved.
+    /// On a notice, the node emits [`Event::MachineTaken`], and calls [`Cluster::leave_within`] with the remaining time
+    /// minus one second. If the notice has no deadline, the node calls [`Cluster::leave`]. Returns the notice and the
+    /// result of leaving.
     ///
-    /// For an event that Azure announces long ahead, the node keeps running until the
-    /// [`lead_time`](Preemption::lead_time).
+    /// If Azure announces an event far in advance, the node keeps running until the
+    /// [`lead_time`](Preemption::lead_time) before the event.
     ///
-    /// Cancel safe until the notice comes, not after it. Await it together with the other reasons to end the process:
+    /// Await this method alongside your other shutdown triggers.
+    ///
+    /// # Errors
+    ///
+    /// The returned result is a [`LeaveError`] if the shutdown was not graceful. The error lists what could not be
+    /// handed over.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe until the notice arrives. After that, the node leaves even if the future is dropped.
+    ///
+    /// # Examples
     ///
     /// ```no_run
     /// # async fn f(cluster: unisono::Cluster) -> Result<(), Box<dyn std::error::Error>> {
@@ -67,7 +79,7 @@ impl Cluster {
 }
 
 impl Config {
-    /// Sets [`net`](Self::net) to the subnets of an Azure machine, and the label `region` to its region.
+    /// Sets [`net`](Self::net) to an Azure virtual machine's subnets, and the label `region` to the machine's region.
     pub fn use_azure(&mut self, instance: &AzureInstance) {
         self.net = instance.nets.join(", ");
         if !instance.region.is_empty() {

@@ -11,29 +11,36 @@ use crate::engine::Denial;
 use crate::store::StoreWriteError;
 use crate::values::shares::restored_shares::RestoreWriteError;
 
+/// # Restoring a backup
 impl Cluster {
-    /// Makes the tables with these names equal to a backup, or all tables of the backup if `tables` is empty.
+    /// Resets the named tables to their contents in a backup. If `tables` is empty, restores all tables in the backup.
     ///
-    /// **What was written to these tables since the export is lost.** [`preview_restore`](Self::preview_restore) says
-    /// how much that is, and [`import`](Self::import) merges instead.
+    /// **All writes to these tables since the export are lost.** [`preview_restore`](Self::preview_restore) counts the
+    /// affected rows, and [`import`](Self::import) merges a backup instead.
     ///
-    /// Each row of the backup is written anew, with its former expiry. So it wins over every earlier write and removal,
-    /// also one on a node that is away. Then the other rows of the tables are removed. Keys, elements and shares that
-    /// this node has not seen at the beginning stay, as with [`Table::clear`](crate::Table::clear). Readers see the
-    /// tables change key by key. Call [`wait_replicated`](Self::wait_replicated) or
-    /// [`wait_durable`](Self::wait_durable) to know that the result is safe.
+    /// Each row of the backup is written as a new write, with its original expiry time. So it overrides every earlier
+    /// write and removal, even one on an offline node. Then the tables' other rows are removed. As with
+    /// [`Table::clear`](crate::Table::clear), keys, elements and shares that this node had not seen when the restore
+    /// started are not removed. Readers see the tables change key by key. Call
+    /// [`wait_replicated`](Self::wait_replicated) or [`wait_durable`](Self::wait_durable) to wait until the result is
+    /// replicated or on disk.
     ///
-    /// The reader, the checks, quotas, durable tables and the tables of servers are treated as by an import.
+    /// The reader, verification, quotas, durable tables and servers' tables are handled as in `import`.
     ///
     /// # Errors
     ///
-    /// [`ImportError`]. Not cancel safe: a part of the rows may be restored. Restore again for the rest.
+    /// Returns an [`ImportError`] if the backup is unreadable, invalid, too large for this node's memory or lacks a
+    /// named table, or if this node is not ready, is leaving or has stopped.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is not cancel safe: if the future is dropped, only some rows may have been restored. Restore again
+    /// to finish.
+    ///
+    /// # Examples
     ///
     /// ```
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let cluster = unisono::Cluster::builder().name("doc-restore").port(0).start().await?;
-    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// # unisono::internal::example::with_node(async |cluster| {
     /// let limits = cluster.table::<String, unisono::Lww<u32>>("limits")?;
     /// limits.insert("cars", &100)?;
     /// let (backup, _) = cluster.export(Vec::new(), &[]).await?;
@@ -41,8 +48,7 @@ impl Cluster {
     /// limits.clear()?;
     /// let report = cluster.restore(std::io::Cursor::new(backup), &["limits"]).await?;
     /// assert_eq!((report.total().added, limits.get("cars")), (1, Some(100)));
-    /// # Ok(())
-    /// # }
+    /// # Ok(()) }).unwrap();
     /// ```
     pub async fn restore<R>(&self, reader: R, tables: &[&str]) -> Result<RestoreReport, ImportError>
     where
@@ -59,20 +65,43 @@ impl Cluster {
         result
     }
 
-    /// As [`restore`](Self::restore), from a file.
+    /// Resets the named tables to their contents in a backup file, like [`restore`](Self::restore).
     ///
     /// # Errors
     ///
-    /// [`ImportError`].
+    /// Returns an [`ImportError`] in the same cases as `restore`, and if the file cannot be opened.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is not cancel safe: if the future is dropped, only some rows may have been restored. Restore again
+    /// to finish.
     pub async fn restore_file(&self, path: impl AsRef<Path>, tables: &[&str]) -> Result<RestoreReport, ImportError> {
         self.restore(open_backup_file(path.as_ref().to_owned()).await?, tables).await
     }
 
-    /// Says what [`restore`](Self::restore) would add, change and remove now. It changes nothing, and is cancel safe.
+    /// Reports what [`restore`](Self::restore) would add, change and remove now, without changing anything.
     ///
     /// # Errors
     ///
-    /// The [`ImportError`] with which a restore would be refused.
+    /// Returns the [`ImportError`] with which `restore` would reject the backup.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// let limits = cluster.table::<String, unisono::Lww<u32>>("limits")?;
+    /// limits.insert("cars", &100)?;
+    /// let (backup, _) = cluster.export(Vec::new(), &["limits"]).await?;
+    ///
+    /// limits.insert("cars", &120)?;
+    /// let report = cluster.preview_restore(std::io::Cursor::new(backup), &["limits"]).await?;
+    /// assert_eq!((report.total().changed, limits.get("cars")), (1, Some(120)));
+    /// # Ok(()) }).unwrap();
+    /// ```
     #[doc(alias = "dry_run")]
     pub async fn preview_restore<R>(&self, reader: R, tables: &[&str]) -> Result<RestoreReport, ImportError>
     where

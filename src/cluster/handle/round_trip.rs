@@ -12,7 +12,7 @@ use crate::util::text::Escaped;
 /// How long to wait for the engine, which probes for 4 s.
 pub(crate) const PROBE_REPLY_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Why [`Cluster::round_trip`] has no result.
+/// The error returned by [`Cluster::round_trip`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RoundTripError {
@@ -22,42 +22,46 @@ pub enum RoundTripError {
     /// This member is Down.
     #[error("node {} is Down; start it, or run the doctor to see why it is not responding", Escaped(.0))]
     Down(NodeId),
-    /// Datagrams are lost between the two nodes, or between this node and `from`.
+    /// No measurement arrived in time: datagrams are being lost between the two nodes, or between this node and `from`.
     #[error(
         "no round-trip time from {from} to {to} was reported within 4 s; run the doctor on {from}",
         from = Escaped(.from), to = Escaped(.to)
     )]
     NoAnswer {
-        /// The node that was to measure.
+        /// The node that was asked to measure the round-trip time.
         from: NodeId,
-        /// The node that was to answer.
+        /// The node that `from` was asked to ping.
         to: NodeId,
     },
-    /// The node does not run any more.
+    /// This node has stopped.
     #[error("this node has stopped: {0}; use another node")]
     Gone(Ended),
 }
 
+/// # Network latency
 impl Cluster {
-    /// Measures how long a datagram takes from one member to another and back. Neither has to be this node.
+    /// Measures the UDP round-trip time between two members. Neither member has to be this node.
     ///
-    /// `from` measures with its own clock. The result is the shortest of up to three trips, and includes the time that
-    /// both nodes need to handle a datagram. It is zero from a node to itself. The call takes 0.3 s, and at most 5 s.
+    /// `from` measures with its own clock. The result is the shortest of up to three round trips, and includes both
+    /// nodes' processing time. The round-trip time from a node to itself is zero. The call normally takes 0.3 s, and at
+    /// most 5 s.
     ///
     /// # Errors
     ///
-    /// See [`RoundTripError`]. Cancel safe.
+    /// Returns a [`RoundTripError`] if either member is unknown, is Down or does not respond, or if this node has
+    /// stopped.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
+    ///
+    /// # Examples
     ///
     /// ```
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let cluster = unisono::Cluster::builder().name("doc-round-trip").port(0).start().await?;
-    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
-    /// for node in cluster.active_nodes() {
-    ///     println!("{node}: {:?}", cluster.round_trip(cluster.node(), &node).await?);
-    /// }
-    /// # Ok(())
-    /// # }
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// let time = cluster.round_trip(cluster.node(), cluster.node()).await?;
+    /// assert!(time.is_zero());
+    /// # Ok(()) }).unwrap();
     /// ```
     #[doc(alias("rtt", "ping"))]
     pub async fn round_trip(&self, from: &NodeId, to: &NodeId) -> Result<Duration, RoundTripError> {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::Cluster;
 use crate::cluster::table::{JsonTable, ReadableRow, TableContext, split_table_name_and_crdt_suffix};
 use crate::engine::{RoleHost, RoleStatus, Status};
 use crate::persistence::StorageStatus;
@@ -13,90 +14,147 @@ use crate::roles::ClaimState;
 use crate::store::{Store, StoreStats, TableName};
 use crate::util::text::Escaped;
 
-/// The data and the view of a node at one moment.
+/// # Snapshots
+impl Cluster {
+    /// Returns a snapshot of this node's status and a summary of its tables, to print, log or compare in a test.
+    ///
+    /// # Panics
+    ///
+    /// Panics if called inside a table's `update` closure or index function.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// cluster.table::<String, unisono::Lww<u32>>("cars")?.insert("ABC 123", &1)?;
+    ///
+    /// let snapshot = cluster.snapshot();
+    /// assert_eq!(snapshot.table("cars").map(|table| table.rows), Some(1));
+    /// println!("{snapshot}");
+    /// # Ok(()) }).unwrap();
+    /// ```
+    pub fn snapshot(&self) -> ClusterSnapshot {
+        ClusterSnapshot::capture(&self.status(), &self.node.context, self.storage(), false)
+    }
+
+    /// Returns a [snapshot](Cluster::snapshot) that also contains every row of every table, so it may be large.
+    ///
+    /// [`ClusterSnapshot::rows`] returns the rows of [readable](crate::Table::readable) tables as JSON.
+    ///
+    /// # Panics
+    ///
+    /// Panics if called inside a table's `update` closure or index function.
+    pub fn snapshot_with_rows(&self) -> ClusterSnapshot {
+        ClusterSnapshot::capture(&self.status(), &self.node.context, self.storage(), true)
+    }
+
+    /// Returns hashes of all replicated data, in constant time. Nodes with equal data have equal digests.
+    ///
+    /// # Panics
+    ///
+    /// Panics if called inside a table's `update` closure or index function.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// let before = cluster.digest();
+    /// cluster.table::<String, unisono::Lww<u32>>("cars")?.insert("ABC 123", &1)?;
+    /// assert_ne!(cluster.digest().root, before.root);
+    /// # Ok(()) }).unwrap();
+    /// ```
+    pub fn digest(&self) -> Digests {
+        Digests::from_store(&self.node.context.store)
+    }
+}
+
+/// A node's status and a summary of its data at one moment, returned by [`Cluster::snapshot`].
 ///
 /// The snapshots of two converged nodes differ at most in `status.node`, `status.replica`, `store`, `storage` and
 /// `readable`; their `tables`, `digest.root` and `status.fingerprint` are equal.
 ///
-/// The parts are read one after the other. If there are writes meanwhile, the parts may be from slightly different
-/// moments.
+/// The snapshot is not atomic: under concurrent writes, its fields may be from slightly different moments.
 ///
-/// Print it with `{}` to read it, or serialize it, for example with `serde_json`.
+/// Print a snapshot with `{}` to read it, or serialize it, for example with `serde_json`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ClusterSnapshot {
-    /// Members, view, roles, and whether all members agree, as this node sees them.
+    /// The members, the roles, and whether all members agree on them, as this node sees it.
     pub status: Status,
     /// The replicated tables that have rows, ordered by name.
     pub tables: Vec<TableSummary>,
-    /// The tables of this node alone that have rows, ordered by name.
+    /// This node's local (unreplicated) tables that have rows, ordered by name.
     #[serde(default)]
     pub local_tables: Vec<TableSummary>,
-    /// Digests of everything that is replicated.
+    /// Hashes of all replicated data.
     pub digest: Digests,
-    /// Counters of this node's store.
+    /// Statistics of this node's in-memory row store.
     pub store: StoreCounters,
     /// The state of this node's data directory, if it has one.
     #[serde(default)]
     pub storage: Option<StorageStatus>,
-    /// The rows of the [readable](crate::Table::readable) tables, by the name of the table and ordered by key. Only in
-    /// a [snapshot with rows](crate::Cluster::snapshot_with_rows). They are not serialized with the snapshot, so that it
-    /// can be sent in a message.
+    /// The rows of the [readable](crate::Table::readable) tables, by table name and ordered by key.
+    ///
+    /// Only a [snapshot with rows](crate::Cluster::snapshot_with_rows) fills this field. Serialization skips it, so
+    /// that the snapshot can be sent in a message.
     #[serde(skip)]
     pub readable: BTreeMap<String, Vec<ReadableRow>>,
 }
 
-/// One table.
+/// The size and digest of one table in a [`ClusterSnapshot`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct TableSummary {
-    /// Its name.
+    /// The table's name.
     pub name: String,
-    /// The form of its values: `lww`, or `set`, `bag`, `counter`, `multi` or `merge` for values made of shares.
+    /// The table's CRDT type: `lww`, or one of the multi-writer types `set`, `bag`, `counter`, `multi` and `merge`.
     pub form: String,
-    /// The number of rows, without removed ones. A value made of shares has one row per share.
+    /// The number of rows, excluding tombstones. A multi-writer value has one row per share (one writer's part).
     pub rows: usize,
-    /// The size of its encoded keys and values, in bytes.
+    /// The size of the table's encoded keys and values, in bytes.
     pub bytes: u64,
-    /// Its digest, in hexadecimal: equal digests mean equal rows, removed ones included.
+    /// A hash of the table's rows, in hexadecimal. Equal digests mean equal rows, including tombstones.
     pub digest: String,
-    /// The encoded keys and values, in hexadecimal. Only in a [snapshot with rows](crate::Cluster::snapshot_with_rows).
+    /// The encoded keys and values, in hexadecimal. `None` except in a [snapshot with
+    /// rows](crate::Cluster::snapshot_with_rows).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub content: Option<BTreeMap<String, String>>,
-    /// Whether it is [durable](crate::TableConfig::durable).
+    /// Whether the table is [durable](crate::TableConfig::durable).
     #[serde(default)]
     pub durable: bool,
 }
 
-/// The digests that nodes compare with each other, in hexadecimal.
+/// The hashes that nodes compare to detect differences in their replicated data, in hexadecimal. Returned by
+/// [`Cluster::digest`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Digests {
-    /// The digest of the known writes of present members.
+    /// A hash of which writes of the current members this node has seen.
     pub context: String,
-    /// The digest of the rows of all ordinary tables.
+    /// A hash of the rows of all ordinary tables.
     pub root: String,
-    /// The digest of the rows that only their owner writes: declarations and claims.
+    /// A hash of the internal rows that only one node may write: each member's declarations and role claims.
     pub owners: String,
-    /// The digest of the known writes of departed members.
+    /// A hash of which writes of former members this node has seen.
     pub departed: String,
 }
 
-/// Counters of a store: its present content, and totals since its start.
+/// Statistics of a node's in-memory row store: its current size, and totals since the node started.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct StoreCounters {
-    /// Rows, including those of system tables.
+    /// The number of rows, including those of internal tables.
     pub rows: u64,
-    /// Tombstones that cannot be collected yet.
+    /// The number of tombstones (markers of removed rows) that cannot be garbage-collected yet.
     pub tombstones: u64,
-    /// Bytes of keys and values.
+    /// The size of all keys and values, in bytes.
     pub bytes: u64,
-    /// Tombstones collected since the start.
+    /// The number of tombstones garbage-collected since the node started.
     pub collected: u64,
-    /// Rows that came back after they had been removed elsewhere, since the start.
+    /// The number of rows that reappeared after they had been removed elsewhere, since the node started.
     pub resurrected: u64,
-    /// Rows left to repair because the outbox was full, since the start.
+    /// The number of writes that were left to anti-entropy repair because the replication queue was full, since the
+    /// node started.
     pub outbox_dropped: u64,
 }
 
@@ -118,18 +176,20 @@ impl ClusterSnapshot {
         }
     }
 
-    /// The rows of a table in [`readable`](Self::readable); **empty also if the table is not readable**, or if this is
-    /// no snapshot with rows. In tests, `testkit::ConvergedState::rows` has an error for what it cannot show.
+    /// Returns a table's rows from [`readable`](Self::readable).
+    ///
+    /// **The slice is also empty if the table is not readable**, or if the snapshot was taken without rows. In tests,
+    /// `testkit::ConvergedState::rows` returns an error for rows that it cannot show.
     pub fn rows(&self, table: &str) -> &[ReadableRow] {
         self.readable.get(table).map_or(&[], Vec::as_slice)
     }
 
-    /// The table with this name, if it exists here.
+    /// Returns the summary of the replicated table with this name, or `None` if the snapshot has no such table.
     pub fn table(&self, name: &str) -> Option<&TableSummary> {
         self.tables.iter().find(|table| table.name == name)
     }
 
-    /// The names of the members in the view, ordered.
+    /// Returns the names of the members in the view (the active members), in sorted order.
     pub fn view(&self) -> Vec<&str> {
         self.status.members.iter().filter(|member| member.in_view).map(|member| member.node.as_str()).collect()
     }

@@ -12,26 +12,42 @@ use crate::cluster::node::status_marked_as_left;
 use crate::driver::WatchReceiver;
 use crate::engine::{RoleStatus, Status};
 
+/// # Watching the status
 impl Cluster {
-    /// The present [status](Self::status) of this node, and each later one, as a stream.
+    /// Returns a stream that yields this node's current [status](Self::status), and then the latest status after each
+    /// change.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// let mut statuses = cluster.watch_status();
+    /// let first = statuses.next().await.ok_or("the node has stopped")?;
+    /// assert!(first.roles.is_empty());
+    ///
+    /// cluster.add_role(unisono::RoleSpec::new("gate")).await?;
+    /// let next = statuses.next().await.ok_or("the node has stopped")?;
+    /// assert_eq!(next.roles.len(), 1);
+    /// # Ok(()) }).unwrap();
+    /// ```
     pub fn watch_status(&self) -> StatusWatch<Arc<Status>> {
         StatusWatch::new(self, Arc::clone)
     }
 
-    /// The present status of one role, and each later one, as a stream. An item is `None` while there is no such role.
+    /// Returns a stream that yields a role's current status, and then its latest status after each change.
+    ///
+    /// An item is `None` while the role does not exist.
+    ///
+    /// # Examples
     ///
     /// ```
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let cluster = unisono::Cluster::builder().name("doc-watch-role").port(0).start().await?;
-    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// # unisono::internal::example::with_node(async |cluster| {
     /// let mut gate = cluster.watch_role("gate");
     /// assert_eq!(gate.next().await, Some(None));
     ///
     /// cluster.add_role(unisono::RoleSpec::new("gate").count(2)).await?;
     /// assert_eq!(gate.next().await.flatten().map(|role| role.wanted), Some(2));
-    /// # Ok(())
-    /// # }
+    /// # Ok(()) }).unwrap();
     /// ```
     pub fn watch_role(&self, role: &str) -> StatusWatch<Option<Arc<RoleStatus>>> {
         let name = role.to_owned();
@@ -42,11 +58,11 @@ impl Cluster {
     }
 }
 
-/// The stream of [`Cluster::watch_status`] or [`Cluster::watch_role`].
+/// A stream of status changes, returned by [`Cluster::watch_status`] and [`Cluster::watch_role`].
 ///
-/// Each item is the newest value, and differs from the item before it. A slow reader skips values, and never lags. The
-/// stream ends with the node, and does not keep it running. The last status has the phase `Left`, whatever ended the
-/// node.
+/// Each item is the latest value, and differs from the previous item. A slow reader skips intermediate values, and
+/// never gets a lag error. The stream finishes when the node stops, and does not keep the node running. The last status
+/// has the phase `Left`, whatever stopped the node.
 ///
 /// Implements [`futures_core::Stream`].
 pub struct StatusWatch<T> {
@@ -88,7 +104,12 @@ impl<T: Clone + PartialEq + Send + Sync + 'static> StatusWatch<T> {
         }
     }
 
-    /// The next value; `None` once the node is gone. Cancel safe.
+    /// Returns the current value on the first call, and waits for a changed value on later calls. Returns `None` once
+    /// the node has stopped.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
     pub async fn next(&mut self) -> Option<T> {
         poll_fn(|context| Pin::new(&mut *self).poll_next(context)).await
     }

@@ -7,17 +7,25 @@ use crate::cluster::table::WaitError;
 use crate::engine::{Blocker, Command};
 use crate::persistence::{FlushError, StorageStatus};
 
+/// # Durable storage
 impl Cluster {
-    /// Waits until everything that this node wrote to [durable](crate::TableConfig::durable) tables before this call is
-    /// on its disk. So is everything that it had received from other nodes, and the roles that were changed.
+    /// Waits until all of this node's earlier writes to [durable](crate::TableConfig::durable) tables are on its disk.
     ///
-    /// This takes about one sync of the disk. Concurrent calls share it. Other nodes write the rows to their own disks
-    /// as they receive them; see [`wait_replicated`](Self::wait_replicated) to outlast the loss of this disk. Cancel
-    /// safe.
+    /// The wait also covers the rows that this node has already received from other nodes, and role changes.
+    ///
+    /// It takes about one disk sync, which concurrent calls share. Other nodes write the rows to their own disks as
+    /// they receive them; to survive the loss of this disk, also call [`wait_replicated`](Self::wait_replicated).
     ///
     /// # Errors
-    /// [`WaitError::NoDataDir`], [`WaitError::Storage`] while the disk fails, and others. The writes stay in memory, and
-    /// reach the disk when it works again.
+    ///
+    /// - [`WaitError::NoDataDir`] if this node has no data directory.
+    /// - [`WaitError::Storage`] while the disk is failing. The writes stay in memory, and reach the disk once it
+    ///   recovers.
+    /// - [`WaitError::Timeout`] if the timeout expires, or [`WaitError::Stopped`] if this node has stopped.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe: cancelling it does not undo the writes.
     #[doc(alias("flush", "fsync", "sync"))]
     pub async fn wait_durable(&self, timeout: Duration) -> Result<(), WaitError> {
         let (disk, context) = (self.node.disk.get().ok_or(WaitError::NoDataDir)?, &self.node.context);
@@ -31,10 +39,11 @@ impl Cluster {
         }
     }
 
-    /// The state of this node's data directory; `None` if it has none.
+    /// Returns the status of this node's data directory, or `None` if the node has no data directory.
     ///
     /// # Panics
-    /// If called in an `update` closure or an index function, on a node that has a data directory.
+    ///
+    /// Panics if called inside a table's `update` closure or index function, on a node that has a data directory.
     pub fn storage(&self) -> Option<StorageStatus> {
         let store = &self.node.context.store;
         Some(self.node.disk.get()?.status(store.disk_backlog() + store.unsent().disk_backlog()))

@@ -7,32 +7,40 @@ use super::engine_request::EngineRequestError;
 use crate::cluster::table::WaitError;
 use crate::engine::{Command, ReplicateTo, Reply};
 
+/// # Waiting for replication
 impl Cluster {
-    /// Waits until other nodes hold everything that this node wrote to replicated tables before this call. A read on
-    /// those nodes then returns these writes, or newer ones.
+    /// Waits until the nodes selected by `who` hold all of this node's earlier writes to replicated tables.
     ///
-    /// On this node itself, a write is visible as soon as it returns. Up to 1,024 such calls can be open on a node at a
-    /// time; further calls wait, within their timeout, until one of these ends. Cancel safe.
+    /// A read on those nodes then returns these writes, or newer ones. On this node, a write is visible as soon as it
+    /// returns.
+    ///
+    /// Up to 1,024 such calls can be pending on a node at a time. Further calls wait for a free slot, within their
+    /// timeout.
     ///
     /// # Errors
-    /// [`WaitError`]. The writes stay, and are still sent. With [`ReplicateTo::All`], members that go Down or are
-    /// leaving are not waited for: [`WaitError::Down`] names them once all other members hold the writes.
+    ///
+    /// - [`WaitError::Timeout`] if the timeout expires. The writes are not rolled back, and replication continues.
+    /// - [`WaitError::Down`] if, with [`ReplicateTo::All`], members went Down or are leaving. The call does not wait
+    ///   for those members, and reports them once all other members hold the writes.
+    /// - [`WaitError::Stopped`] if this node has stopped.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe: the writes are still replicated.
+    ///
+    /// # Examples
     ///
     /// ```
-    /// # use std::time::Duration;
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let cluster = unisono::Cluster::builder().name("doc-visible").port(0).start().await?;
-    /// # cluster.wait_ready(Duration::from_secs(10)).await?;
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// use std::time::Duration;
     /// use unisono::{Lww, member::ReplicateTo};
     ///
     /// let cars = cluster.table::<String, Lww<u32>>("cars")?;
     /// cars.insert("B-AB 123", &417)?;
     /// cluster.wait_replicated(ReplicateTo::All, Duration::from_secs(5)).await?;
-    /// // This node is alone, so no other node can hold it.
+    /// // This node is alone, so no other node can hold the row.
     /// assert!(cluster.wait_replicated(ReplicateTo::Count(1), Duration::from_millis(50)).await.is_err());
-    /// # Ok(())
-    /// # }
+    /// # Ok(()) }).unwrap();
     /// ```
     pub async fn wait_replicated(&self, who: ReplicateTo, timeout: Duration) -> Result<(), WaitError> {
         let until = self.node.context.store.contiguous_seq(self.replica());

@@ -11,20 +11,37 @@ use crate::engine::{Blocker, Command, Phase, Reply, RequestId, Status};
 /// How long the engine may take to report the [`Blocker`] of a wait that has timed out.
 const WAIT_REASON_QUERY_TIMEOUT: Duration = Duration::from_millis(100);
 
+/// # Waiting for readiness and convergence
 impl Cluster {
-    /// Waits until this node has joined and may write: it has pulled the tables from another node, or found that it is
-    /// the first. Cancel safe.
+    /// Waits until this node has joined the cluster and accepts writes: it has finished its initial sync from another
+    /// node, or has bootstrapped a new cluster.
     ///
-    /// It also returns `Ok` on a node that is [unconfirmed](Status::unconfirmed) because a lookup fails. Before you
-    /// stop another node, wait for [`Cluster::is_ready`].
+    /// This method also returns `Ok` on a node that is [unconfirmed](Status::unconfirmed) because a discovery lookup is
+    /// failing. Before you stop another node, wait for [`Cluster::is_ready`].
     ///
-    /// By then one other member knows this node, and the others learn of it within milliseconds. If all members must
-    /// know it, await [`Cluster::converged`] as well, for example before other nodes [call](Cluster::on_node) this
-    /// node.
+    /// When a joining node becomes ready, one other member knows it, and the others learn of it within milliseconds. If
+    /// all members must know this node, for example before they [call](Cluster::on_node) it, also await
+    /// [`Cluster::converged`].
     ///
     /// # Errors
-    /// [`WaitError::NameTaken`] as soon as a member reports that a live node has this node's name, which takes less
-    /// than two seconds. Otherwise [`WaitError::Timeout`] or [`WaitError::Stopped`].
+    ///
+    /// - [`WaitError::NameTaken`] as soon as a member reports that a live node has this node's name, which takes less
+    ///   than two seconds.
+    /// - [`WaitError::Timeout`] if the timeout expires, or [`WaitError::Stopped`] if this node has stopped.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_builder(async |builder| {
+    /// let cluster = builder.start().await?;
+    /// cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// assert!(cluster.is_ready());
+    /// # Ok(()) }).unwrap();
+    /// ```
     pub async fn wait_ready(&self, timeout: Duration) -> Result<(), WaitError> {
         let ready = |status: &Status| matches!(status.phase, Phase::Standalone | Phase::Clustered);
         match self.wait_until(|status| ready(status) || status.name_taken_by.is_some(), timeout).await {
@@ -58,17 +75,31 @@ impl Cluster {
         }
     }
 
-    /// Waits until `condition` is true for the status of this node, and returns that status. The condition is checked
-    /// at once and after every change. Cancel safe.
+    /// Waits until this node's status satisfies `condition`, and returns that status.
     ///
-    /// ```no_run
-    /// # async fn f(cluster: unisono::Cluster) -> Result<(), unisono::error::WaitError> {
+    /// The condition is checked immediately, and after every status change.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`WaitError::Timeout`] if the timeout expires, or [`WaitError::Stopped`] if this node has stopped.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
     /// use std::time::Duration;
+    /// use unisono::{Cluster, Status};
     ///
-    /// let three = |status: &unisono::Status| status.members.iter().filter(|member| member.in_view).count() == 3;
-    /// cluster.wait_until(three, Duration::from_secs(30)).await?;
-    /// # Ok(())
-    /// # }
+    /// let _gary = Cluster::builder().node("gary").port(0).peer(cluster.address()).start().await?;
+    ///
+    /// let two = |status: &Status| status.members.iter().filter(|member| member.in_view).count() == 2;
+    /// let status = cluster.wait_until(two, Duration::from_secs(10)).await?;
+    /// assert_eq!(status.members[0].node.as_str(), "gary");
+    /// # Ok(()) }).unwrap();
     /// ```
     pub async fn wait_until(
         &self,
@@ -94,37 +125,83 @@ impl Cluster {
             .unwrap_or(Err(WaitError::Timeout { after: timeout, blocker: Blocker::Condition }))
     }
 
-    /// Waits until all members in the view see the same members, hold the same tables, and run the roles where they
-    /// belong. The timeout is [`Config::converge_timeout`](crate::Config::converge_timeout), 10 s by default.
+    /// Waits until the cluster has converged: all members in the view see the same members, hold the same table
+    /// contents, and run their assigned roles.
     ///
-    /// Only members that this node considers alive count. In a network partition, these are the members on this side. A
-    /// member that stops answering is waited for until it is Down. A role that no member can build, or that failed
-    /// wherever it was tried, is not waited for; see [`Cluster::roles`].
+    /// The timeout is [`Config::converge_timeout`](crate::Config::converge_timeout), 10 s by default.
     ///
-    /// From 18 members on, the members agree only after a pause in joins. [`Event::Converged`](crate::Event::Converged)
-    /// says less than this method: the members agree on members and roles, but their tables may still differ.
+    /// Only members that this node considers alive count. In a network partition, these are the members on this node's
+    /// side. The call waits for an unresponsive member until that member is declared Down. It does not wait for a role
+    /// that no member can run, or that has failed on every node that tried it; see [`Cluster::roles`].
     ///
-    /// While nodes write steadily, there may be no moment at which all tables are equal. After a second of that, it is
-    /// enough that each member holds all writes that any of them made before this call.
+    /// With 18 or more members, the cluster converges only after nodes have stopped joining for a while.
+    /// [`Event::Converged`](crate::Event::Converged) is a weaker guarantee than this method: the members agree on
+    /// membership and roles, but their tables may still differ.
     ///
-    /// The error names the member or the condition that was waited for last. Cancel safe.
+    /// Under continuous writes, the tables may never be identical. After a second of such writes, this method only
+    /// requires each member to hold all writes that any member made before the call.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`WaitError::Timeout`] if the timeout expires, or [`WaitError::Stopped`] if this node has stopped. A
+    /// timeout error names the member or condition that the call was last waiting for.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |larry| {
+    /// use unisono::{Cluster, Lww};
+    ///
+    /// let gary = Cluster::builder().node("gary").port(0).peer(larry.address()).start().await?;
+    /// gary.wait_ready(std::time::Duration::from_secs(10)).await?;
+    ///
+    /// gary.table::<String, Lww<u32>>("cars")?.insert("ABC 123", &1)?;
+    /// gary.converged().await?;
+    /// assert_eq!(larry.table::<String, Lww<u32>>("cars")?.get("ABC 123"), Some(1));
+    /// # Ok(()) }).unwrap();
+    /// ```
     pub async fn converged(&self) -> Result<(), WaitError> {
         self.wait_converged(self.node.timeouts.converge).await
     }
 
-    /// [`Cluster::converged`] with this timeout. Up to 1,024 such calls can be open on a node at a time; further calls
-    /// wait, within their timeout, until one of these ends.
+    /// Waits until the cluster has converged, like [`Cluster::converged`], but with the given timeout.
+    ///
+    /// Up to 1,024 such calls can be pending on a node at a time. Further calls wait for a free slot, within their
+    /// timeout.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`WaitError::Timeout`] if the timeout expires, or [`WaitError::Stopped`] if this node has stopped. A
+    /// timeout error names the member or condition that the call was last waiting for.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
     pub async fn wait_converged(&self, timeout: Duration) -> Result<(), WaitError> {
         self.await_convergence(|request| Command::AwaitConverged { request }, timeout).await
     }
 
-    /// Waits until all members in the view see the same members and hold the same tables, whatever the roles do.
+    /// Waits until all members in the view see the same members and hold the same table contents, regardless of the
+    /// state of the roles.
     ///
-    /// When this returns, this node knows everything that any living and reachable member knew at the time of the call.
-    /// Use it in a role that needs all of that before it begins, see
-    /// [`RoleContext::starting`](crate::RoleContext::starting): [`Cluster::converged`] would wait for that role.
+    /// When this returns, this node has all data that any live, reachable member had at the time of the call. Use it in
+    /// a role that needs this data while it is [starting](crate::RoleContext::starting): [`Cluster::converged`] would
+    /// wait for that role itself.
     ///
-    /// Steady writes, the error and the limit on open calls are as for [`Cluster::wait_converged`]. Cancel safe.
+    /// Continuous writes and the limit on pending calls are handled as in [`Cluster::wait_converged`].
+    ///
+    /// # Errors
+    ///
+    /// Returns [`WaitError::Timeout`] if the timeout expires, or [`WaitError::Stopped`] if this node has stopped. A
+    /// timeout error names the member or condition that the call was last waiting for.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
     pub async fn wait_tables(&self, timeout: Duration) -> Result<(), WaitError> {
         self.await_convergence(|request| Command::AwaitTables { request }, timeout).await
     }

@@ -15,9 +15,11 @@ use crate::util::sync::IgnorePoison as _;
 /// A failed request counts for as long as one that runs into the default timeout of a call.
 const FAILURE_PENALTY: Duration = Duration::from_secs(5);
 
-/// The member that was chosen for one request by
-/// [`Cluster::allocate_least_requests`](crate::Cluster::allocate_least_requests). The request counts against that
-/// member until this is dropped.
+/// A guard for one in-flight request, returned by
+/// [`Cluster::allocate_least_requests`](crate::Cluster::allocate_least_requests).
+///
+/// The guard dereferences to the chosen member's [`NodeLoad`]. The request counts against that member until the guard
+/// is dropped.
 #[derive(Debug)]
 #[must_use = "the request counts only until this guard is dropped"]
 pub struct Allocation {
@@ -27,8 +29,9 @@ pub struct Allocation {
 }
 
 impl Allocation {
-    /// Ends the request as failed, so that it counts for 5 s more. Otherwise a member that fails quickly would look
-    /// idle, and attract most requests.
+    /// Marks the request as failed, so that it counts against the member for another 5 s.
+    ///
+    /// Without this penalty, a member that fails quickly would look idle, and attract most requests.
     pub fn fail(mut self) {
         self.has_failed = true;
     }

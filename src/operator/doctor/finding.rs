@@ -8,18 +8,19 @@ use serde::{Deserialize, Serialize};
 use crate::engine::{Event, Uncompared};
 use crate::util::text::Escaped;
 
-/// A problem that the [doctor](crate::doctor) has found. The texts are for people, and may change in any version.
+/// A problem that the [doctor](crate::doctor) has found, and its remedy. The texts are meant for humans, and may change
+/// in any release.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 #[doc(alias = "diagnostic")]
 pub struct Finding {
-    /// The check that found it.
+    /// The check that found the problem.
     pub check: Check,
-    /// How much it matters.
+    /// How serious the problem is.
     pub severity: Severity,
-    /// What is wrong, with names and addresses. Without a period at its end.
+    /// A description of the problem, with node names and addresses. It has no trailing period.
     pub problem: String,
-    /// What to do. Without a period at its end.
+    /// How to fix the problem. The text has no trailing period.
     pub remedy: String,
     /// The other nodes that `problem` names.
     #[serde(skip)]
@@ -37,20 +38,21 @@ impl Finding {
     }
 }
 
-/// How much a [`Finding`] matters. The order is from least to most.
+/// How serious a [`Finding`] is. Severities are ordered from least to most serious.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Severity {
-    /// It may be intended, or a check was not completed.
+    /// The situation may be intentional, or a check could not be completed.
     Note,
     /// The cluster can work, but not as well or as safely as it should.
     Warning,
-    /// Nodes cannot start, meet, exchange data or store it, or a role runs nowhere.
+    /// Nodes cannot start, connect to each other, exchange data or store it, or a role is not running on any node.
     Error,
 }
 
-/// A check of the [doctor](crate::doctor).
+/// Identifies the [doctor](crate::doctor) check that produced a [`Finding`]. Each variant describes the problem that
+/// its check detects.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -220,21 +222,21 @@ impl Check {
     }
 }
 
-/// One line: `severity (check): problem; remedy`.
+/// Formats the finding on one line: `severity (check): problem; remedy`.
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} ({}): {}; {}", self.severity, self.check, self.problem, self.remedy)
     }
 }
 
-/// The same word as in JSON.
+/// Formats the severity as its JSON name, such as `warning`.
 impl fmt::Display for Severity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.serialize(f)
     }
 }
 
-/// The same word as in JSON.
+/// Formats the check as its JSON name, such as `udp_blocked`.
 impl fmt::Display for Check {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.serialize(f)

@@ -12,18 +12,35 @@ use crate::patterns::timer::OpenTimers;
 use crate::roles::OwnedPlacementInput;
 use crate::util::sync::IgnorePoison as _;
 
+/// # Diagnosing problems
 impl Cluster {
-    /// Checks this node, its paths to other nodes, the members and the roles. Returns the problems that last, the most
-    /// severe one first. See [`doctor`](crate::doctor) for an example.
+    /// Diagnoses this node, its network paths to other nodes, the members and the roles. Returns the ongoing problems,
+    /// most severe first. See [`doctor`](crate::doctor).
     ///
-    /// It takes half a second if all probes pass, and at most 5 s. The node does not have to be ready. Calls at the
-    /// same time share their probes. The shards of an entity type share one finding of each check.
+    /// The call takes half a second if all network probes succeed, and at most 5 s. The node does not have to be ready.
+    /// Concurrent calls share their probes. Each check reports one finding for all shards of an entity type.
     ///
-    /// One call examines at most 32 members, and 64 addresses in all.
+    /// One call examines at most 32 members, and 64 addresses in total.
     ///
     /// # Errors
     ///
-    /// [`OperateError::Gone`], unless the node has ended because its name is taken: that is a finding. Cancel safe.
+    /// Returns [`OperateError::Gone`] if this node has stopped. If the node stopped because another process has its
+    /// name, that is reported as a finding instead.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// use unisono::doctor::Severity;
+    ///
+    /// let findings = cluster.doctor().await?;
+    /// assert!(findings.iter().all(|finding| finding.severity < Severity::Error), "{findings:?}");
+    /// # Ok(()) }).unwrap();
+    /// ```
     #[doc(alias = "diagnose")]
     pub async fn doctor(&self) -> Result<Vec<Finding>, OperateError> {
         let examined = tokio::time::timeout(PROBE_REPLY_TIMEOUT, async {

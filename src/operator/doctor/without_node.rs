@@ -31,18 +31,24 @@ enum ProbePort {
 }
 
 impl Config {
-    /// Checks whether a node with these settings could start here and reach the others. Returns the problems, the most
-    /// severe one first. See [`doctor`](crate::doctor).
+    /// Checks whether a node with this configuration could start on this host and reach the other nodes. Returns the
+    /// problems, most severe first. See [`doctor`](crate::doctor).
     ///
-    /// For 4 s, it listens at the port that the node would take, and probes the nodes that discovery finds. It does not
-    /// join them, and they do not list it. They report a wrong key as they do for any process. If the node could not
-    /// start, that is the only finding. Cancel safe.
+    /// For 4 s, the check listens on the port that the node would use, and probes the nodes that discovery finds. It
+    /// does not join their cluster, and does not appear in their member lists. Those nodes report a wrong cluster key
+    /// as they would for any process. If the node could not start, that is the only finding.
     ///
     /// [`Settings::doctor`] also checks the data directory.
     ///
     /// # Panics
     ///
-    /// Outside of a tokio runtime with IO and timers.
+    /// Panics if called outside a tokio runtime with I/O and timers enabled.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
+    ///
+    /// # Examples
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -81,13 +87,19 @@ impl Config {
         doctor::sort_by_severity(findings)
     }
 
-    /// Tries broadcast, as [`discover`](Self::discover) tries the other strategies. It returns the nodes of this
-    /// cluster that answer a beacon, and joins none. It takes rounds of 4 s, until a node answers or `span` is over.
-    /// If nodes are there but hold other keys, the status has that as its error.
+    /// Tests broadcast discovery without joining a cluster, as [`discover`](Self::discover) tests the other strategies.
+    ///
+    /// The returned status lists the nodes of this cluster that answered a broadcast beacon. The test runs in rounds of
+    /// 4 s, until a node answers or `span` has elapsed. If the only nodes found have different cluster keys, the status
+    /// reports that as its error.
     ///
     /// # Errors
     ///
-    /// [`StartError`], if a setting is wrong. Cancel safe.
+    /// Returns a [`StartError`] if a setting is invalid, or if the sockets cannot be bound.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
     pub async fn discover_by_broadcast(&self, span: Duration) -> Result<StrategyStatus, StartError> {
         let config = Self { broadcast: true, peers: Vec::new(), discovery: Vec::new(), ..self.clone() };
         let (driver, ..) = config.start_probe_only_node(ProbePort::Free).await?;
@@ -158,8 +170,15 @@ impl Config {
 }
 
 impl Settings {
-    /// As [`Config::doctor`], for all settings. It also checks that this user could create and write the data
-    /// directory, which it neither creates nor reads.
+    /// Checks whether a node with these settings could start and reach the other nodes, like [`Config::doctor`].
+    /// Returns the problems, most severe first.
+    ///
+    /// This method validates all settings, and also checks that the current user could create and write to the data
+    /// directory. It neither creates nor reads that directory.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
     pub async fn doctor(&self) -> Vec<Finding> {
         if let Err(error) = self.check() {
             return vec![start_error_to_doctor_finding(&error.into())];

@@ -22,9 +22,10 @@ use crate::util::sync::IgnorePoison as _;
 type JsonResult = Result<Json<Value>, InspectorApiError>;
 type UrlQueryPairs = Query<Vec<(String, String)>>;
 
-/// Only `/alive` and `/ready`, for a web server of your own. They answer 200 or 503, as [`Cluster::is_alive`] and
-/// [`Cluster::is_ready`] say. The router is a service of `tower`, so `hyper` can serve it, too. It does not keep the
-/// node alive.
+/// Returns a router with only the health probes `/alive` and `/ready`, to add to your own web server.
+///
+/// The routes respond with 200 or 503, according to [`Cluster::is_alive`] and [`Cluster::is_ready`]. The router is a
+/// `tower` service, so `hyper` can serve it too. It does not keep the node running.
 pub fn probes(cluster: &Cluster) -> Router {
     let answer = |yes| if yes { (StatusCode::OK, "yes\n") } else { (StatusCode::SERVICE_UNAVAILABLE, "no\n") };
     Router::new()

@@ -37,93 +37,109 @@ const MAX_UNAUTHORIZED_CONNECTIONS: usize = 32;
 /// How long a connection may take to send the complete head of a request.
 const HTTP_REQUEST_READ_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The settings of an [inspector](crate::inspector). By default it is read-only, and shows no rows.
+/// A builder for a node's [inspector](crate::inspector): an HTTP server with a web UI, health probes, metrics and a
+/// JSON API.
+///
+/// By default, the inspector is read-only and hides table contents.
+///
+/// # Examples
+///
+/// ```
+/// # unisono::internal::example::with_node(async |cluster| {
+/// use unisono::inspector::Inspector;
+///
+/// let server = Inspector::new(&cluster).show_rows().serve("127.0.0.1:0".parse()?)?;
+/// assert!(server.at().starts_with("http://127.0.0.1:"));
+/// # Ok(()) }).unwrap();
+/// ```
 ///
 /// # JSON routes
 ///
-/// | Route | Answer |
+/// | Route | Response or effect |
 /// |---|---|
 /// | `/api/state` | the node, its [recording](crate::Cluster::recording), and all lists of the next two lines |
 /// | `/api/members`, `roles`, `moves`, `tables`, `load`, `discovery` | one list each; an entity type is one role |
 /// | `/api/presences`, `topics`, `entities`, `queues`, `timers` | one list each; at most 200 topics and 200 timers |
-/// | `/api/events`, `/api/load/history?after=AT_MS&limit=100` | what is kept |
+/// | `/api/events`, `/api/load/history?after=AT_MS&limit=100` | the retained events; the retained load samples |
 /// | `/api/live`, `/api/events/live` | server-sent events: `state` and `event`, or only `event` |
-/// | `/api/explain?role=ROLE` | why a role runs where it does |
-/// | `/api/what-if?without=NODE&with=NODE&count=ROLE=3` | the moves after up to 256 such changes |
-/// | `/api/doctor`, `/api/rtt?from=NODE&to=NODE`, `/api/story` | findings, a round trip, the flight recorder |
+/// | `/api/explain?role=ROLE` | why a role is placed on its current nodes |
+/// | `/api/what-if?without=NODE&with=NODE&count=ROLE=3` | the role moves that up to 256 such changes would cause |
+/// | `/api/doctor`, `/api/rtt?from=NODE&to=NODE`, `/api/story` | the doctor's findings; a round-trip time; the event log |
 /// | `/api/entries?table=NAME&search=TEXT&limit=100&from=NEXT` | a page of [rows](#rows) |
 /// | `/api/get?table=NAME&key=KEY` | one row, or 404 |
 /// | `/api/watch?table=NAME&key=KEY`, `/api/watch?table=NAME&readable=true` | server-sent events: `change`, with key and value in `entry` |
-/// | `/api/rows?table=NAME&limit=100`, `/api/watch?table=NAME` | the rows of the store and their changes, as escaped bytes |
-/// | `POST /api/set?table=NAME&key=KEY`, `POST /api/remove?table=NAME&key=KEY` | the value is the body |
+/// | `/api/rows?table=NAME&limit=100`, `/api/watch?table=NAME` | the raw stored rows and their changes, as escaped bytes |
+/// | `POST /api/set?table=NAME&key=KEY`, `POST /api/remove?table=NAME&key=KEY` | sets a row to the value in the request body; removes a row |
 /// | `POST /api/remove-role?role=NAME` | [removes](crate::Cluster::remove_role) a role |
-/// | `POST /api/cordon`, `POST /api/uncordon` | [cordons](crate::Cluster::cordon) this node; ends its cordon |
-/// | `POST /api/drain`, `POST /api/forget?node=NODE` | lets this node [leave](crate::Cluster::leave); [forgets](crate::Cluster::forget) another one |
-/// | `/api/failed-jobs?queue=NAME&limit=100` | the jobs that have failed for good |
-/// | `/api/job?queue=NAME&id=ID` | whether it waits, runs or has failed |
-/// | `POST /api/retry-failed-jobs?queue=NAME`, `POST /api/discard-failed-jobs?queue=NAME`, `POST /api/pause-queue?queue=NAME`, `POST /api/resume-queue?queue=NAME` | what was done |
-/// | `/api/entity-type?type=NAME` | its ten busiest entities, ten that are stuck, and ten whose alarm or outbox fails |
-/// | `/api/entity?type=NAME&key=KEY` | the shard, host, activity, alarm and conflicts of one; its state if rows are shown |
-/// | `POST /api/end-entity?type=NAME&key=KEY` | ends it, also if it hangs |
-/// | `POST /api/retry-job?queue=NAME&id=ID`, `POST /api/discard-job?queue=NAME&id=ID`, `POST /api/remove-entity-type?type=NAME`, `POST /api/reset-role?role=NAME` | what was done |
-/// | `/api/export?table=NAME&table=NAME` | a [backup](crate::Cluster::export) of these tables or of all |
-/// | `POST /api/import` | [imports](crate::Cluster::import) the body |
-/// | `POST /api/restore?table=NAME&dry_run=true` | [restores](crate::Cluster::restore) these tables of the body or all, or only counts the changes |
+/// | `POST /api/cordon`, `POST /api/uncordon` | [cordons](crate::Cluster::cordon) this node; lifts its cordon |
+/// | `POST /api/drain`, `POST /api/forget?node=NODE` | makes this node [leave](crate::Cluster::leave); [evicts](crate::Cluster::forget) a Down member |
+/// | `/api/failed-jobs?queue=NAME&limit=100` | the permanently failed (dead-lettered) jobs |
+/// | `/api/job?queue=NAME&id=ID` | whether the job is waiting, is running or has failed |
+/// | `POST /api/retry-failed-jobs?queue=NAME`, `POST /api/discard-failed-jobs?queue=NAME`, `POST /api/pause-queue?queue=NAME`, `POST /api/resume-queue?queue=NAME` | performs the action, and reports the outcome |
+/// | `/api/entity-type?type=NAME` | the type's ten busiest entities, ten that are stuck, and ten whose alarm or outbox is failing |
+/// | `/api/entity?type=NAME&key=KEY` | one entity's shard, host, activity, alarm and conflicts; also its state if rows are shown |
+/// | `POST /api/end-entity?type=NAME&key=KEY` | stops the entity, even if it hangs |
+/// | `POST /api/retry-job?queue=NAME&id=ID`, `POST /api/discard-job?queue=NAME&id=ID`, `POST /api/remove-entity-type?type=NAME`, `POST /api/reset-role?role=NAME` | performs the action, and reports the outcome |
+/// | `/api/export?table=NAME&table=NAME` | a [backup](crate::Cluster::export) of the named tables, or of all tables |
+/// | `POST /api/import` | [imports](crate::Cluster::import) the backup in the request body |
+/// | `POST /api/restore?table=NAME&dry_run=true` | [restores](crate::Cluster::restore) the named tables, or all, from the backup in the request body; a dry run only counts the changes |
 ///
-/// A `POST` needs `Content-Type: application/json`, or `application/octet-stream` for a backup.
-/// A request that fails gets `{"error": "…"}`, which says what to do.
+/// A `POST` request needs `Content-Type: application/json`, or `application/octet-stream` for a backup. A failed
+/// request gets the response `{"error": "…"}`, which names the remedy.
 ///
 /// # Rows
 ///
 /// A row has the fields of [`ReadableRow`](crate::table::ReadableRow), with its times as `at_ms` and `expires_at_ms`.
-/// With `text=true`, keys and values come as JSON within a string, for readers that round large numbers. An answer has
-/// at most 10,000 rows, and the body of `set` at most 2 MiB.
+/// With `text=true`, keys and values are returned as strings that contain JSON, for clients that would round large
+/// numbers. A response has at most 10,000 rows, and the request body of `set` at most 2 MiB.
 ///
-/// If rows are shown, `set` and `remove` answer with the previous row as `former`. You can give its value to `set`
-/// again, unless [JSON cannot hold it](crate::Table::readable). In a job, `set` refuses only an edit of the part that
-/// JSON cannot hold, such as a `Uuid`.
+/// If rows are shown, `set` and `remove` return the previous row as `former`. You can pass that row's value to `set`
+/// again, unless [JSON cannot represent it](crate::Table::readable). For a job, `set` rejects only edits to a part that
+/// JSON cannot represent, such as a `Uuid`.
 ///
-/// `search` finds the keys that contain a text, in any case; a key that equals it comes first. Each page is sorted, but
-/// the pages have no order. Pass `next` as `from` until it is null: a page can be short or empty before that. The pages
-/// are no snapshot, so while the table is written, a row can appear twice or, rarely, not at all.
+/// `search` finds the keys that contain a text, ignoring case; an exact match comes first. Each page is sorted, but
+/// there is no order across pages. Pass `next` as `from` until `next` is null; earlier pages can be short or empty. The
+/// pages are not a snapshot, so under concurrent writes a row can appear twice or, rarely, not at all.
 #[must_use = "an inspector does nothing until `serve` or `router` is called"]
 pub struct Inspector {
     cluster: Cluster,
     options: InspectorOptions,
 }
 
-/// Why an inspector did not start.
+/// The error returned when an [`Inspector`] fails to start.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum InspectorError {
-    /// Other hosts could reach the address, and there is no token.
+    /// The address is not a loopback address, so other hosts could reach it, and no token is set.
     #[error("other hosts can reach {0}; give the inspector a token, or bind it to 127.0.0.1")]
     NeedsToken(SocketAddr),
-    /// [`Inspector::router`] was called, and there is no token.
+    /// [`Inspector::router`] was called without a token being set.
     #[error("other hosts may reach this router; give the inspector a token, or use `Inspector::router_without_token`")]
     RouterNeedsToken,
-    /// The token could be guessed, or does not fit a header.
+    /// A token is too short to be safe, or contains characters other than visible ASCII.
     #[error(
         "a token needs at least {MIN_TOKEN_BYTES} visible ASCII characters; generate one with `openssl rand -hex 16`"
     )]
     Token,
-    /// The socket or the thread could not be made.
+    /// The listening socket or the server thread could not be created.
     #[error("the inspector cannot listen on {at}: {why}; choose another address")]
     Listen {
-        /// The address or the path.
+        /// The requested address or Unix socket path.
         at: String,
-        /// What the operating system said.
+        /// The operating system's error.
         why: io::Error,
     },
-    /// There is no tokio runtime.
+    /// The router was created outside a tokio runtime.
     #[error("no tokio runtime is running on this thread; create the router from within a runtime")]
     NoRuntime,
-    /// The [metrics token](Inspector::metrics_token) would open more than the metrics.
+    /// The [metrics token](Inspector::metrics_token) would grant access to more than the metrics, because the main
+    /// token is missing or identical.
     #[error("a metrics token requires a separate main token; give the inspector two different tokens")]
     MetricsToken,
 }
 
-/// A running inspector. It stops when this is dropped, and does not keep its node alive.
+/// A running inspector, returned by [`Inspector::serve`]. Dropping this value stops the server. It does not keep the
+/// node running.
 #[derive(Debug)]
 #[must_use = "the inspector stops when this is dropped"]
 pub struct InspectorServer {
@@ -132,67 +148,72 @@ pub struct InspectorServer {
 }
 
 impl InspectorServer {
-    /// Where it listens: `http://127.0.0.1:4869`, or the path of its socket. The command `unisono` takes this as
-    /// `--at`.
+    /// Returns the server's URL, such as `http://127.0.0.1:4869`, or the path of its Unix socket. The `unisono` CLI
+    /// accepts this value as `--at`.
     pub fn at(&self) -> &str {
         &self.at
     }
 }
 
 impl Inspector {
-    /// Where the command `unisono` looks by default: port 4869 on loopback.
+    /// The address that the `unisono` CLI connects to by default: `127.0.0.1:4869`.
     pub const ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 4_869);
 
-    /// An inspector of this node.
+    /// Creates a read-only inspector for this node. Call [`serve`](Self::serve) or [`router`](Self::router) to run it.
     pub fn new(cluster: &Cluster) -> Self {
         Self { cluster: cluster.clone_non_owning(), options: InspectorOptions::default() }
     }
 
-    /// Requires this token for everything except the probes and the empty page. It travels in clear, so use a proxy
-    /// with TLS on a network that others can read. Never use a key of the cluster for it.
+    /// Requires this access token for every route except the health probes and the web UI's static page, which has no
+    /// data.
+    ///
+    /// The token is sent unencrypted, so use a TLS proxy on untrusted networks. Never use a cluster key as the token.
     pub fn token(mut self, token: impl Into<String>) -> Self {
         self.options.token = Some(token.into());
         self
     }
 
-    /// Adds a second token, which opens only `/metrics`. Give this one to Prometheus. It needs a [token](Self::token)
-    /// beside it, and must differ from that.
+    /// Adds a second token, which grants access only to `/metrics`. Give this token to Prometheus.
+    ///
+    /// A different main [token](Self::token) must also be set.
     pub fn metrics_token(mut self, token: impl Into<String>) -> Self {
         self.options.metrics_token = Some(token.into());
         self
     }
 
-    /// Also shows the keys and values of rows, and allows an [export](Cluster::export). They are JSON if their
-    /// table is [readable](crate::Table::readable), and encoded bytes otherwise.
+    /// Exposes the keys and values of table rows, and allows [exports](Cluster::export).
     ///
-    /// **Without this, the holder of the token can still see personal data.** The doctor names the keys of entities
-    /// that hang or fail. It, the events and the story quote the errors of your roles, entities and jobs. The names
-    /// of roles, tables and topics are always shown.
+    /// Rows are shown as JSON if their table is [readable](crate::Table::readable), and as encoded bytes otherwise.
+    ///
+    /// **Even without this option, a token holder can see personal data.** The doctor reports the keys of entities that
+    /// hang or fail. Findings, events and the event log quote the errors of your roles, entities and jobs. The names of
+    /// roles, tables and topics are always shown.
     pub fn show_rows(mut self) -> Self {
         self.options.shows_rows = true;
         self
     }
 
-    /// Allows [all changes](crate::inspector#who-can-do-what): the commands `set`, `remove`, `import`, `restore`,
-    /// `cordon`, `uncordon`, `drain`, `forget`, `retry`, `discard`, `pause`, `resume`, `end-entity`, `remove-role`,
-    /// `reset-role` and `remove-entity-type`.
+    /// Enables [all commands that change the cluster](crate::inspector#who-can-do-what): `set`, `remove`, `import`,
+    /// `restore`, `cordon`, `uncordon`, `drain`, `forget`, `retry`, `discard`, `pause`, `resume`, `end-entity`,
+    /// `remove-role`, `reset-role` and `remove-entity-type`.
     ///
-    /// `import` and `restore` store the backup in the temporary directory while they read it.
+    /// `import` and `restore` store the uploaded backup in the system's temporary directory while they read it.
     pub fn allow_changes(mut self) -> Self {
         self.options.allows_changes = true;
         self
     }
 
-    /// Adds the metrics of the application at each scrape.
+    /// Sets a function that adds your application's metrics to `/metrics`. The function is called on each scrape.
     pub fn metrics(mut self, add: impl Fn(&mut Metrics) + Send + Sync + 'static) -> Self {
         self.options.metrics = Some(Box::new(add));
         self
     }
 
-    /// Adds a link to the page, for example to a page of the application.
+    /// Adds a link to the web UI, for example to a page of your application.
     ///
-    /// The address begins with `http://` or `https://`, or is relative to the host of the page, as `/shop` is. It has
-    /// no backslash, no control character and no leading blank. Any other link is left out, with a warning.
+    /// The URL must start with `http://` or `https://`, or be relative to the UI's host, such as `/shop`. It must not
+    /// contain a backslash or a control character, or start with whitespace. An invalid link is ignored, and a warning
+    /// is logged.
     pub fn link(mut self, name: impl Into<String>, url: impl Into<String>) -> Self {
         let (name, url) = (name.into(), url.into());
         if is_http_or_relative(&url) {
@@ -208,12 +229,14 @@ impl Inspector {
         self
     }
 
-    /// All routes, to nest in a router of your own under a path that ends with `/`. This needs a [token](Self::token),
-    /// because the inspector cannot know which hosts reach that server.
+    /// Returns a router with all inspector routes, to nest in your own router under a path that ends with `/`.
+    ///
+    /// A [token](Self::token) is required, because the inspector cannot know which hosts can reach your server.
     ///
     /// # Errors
     ///
-    /// [`InspectorError::RouterNeedsToken`], and those of [`router_without_token`](Self::router_without_token).
+    /// Returns [`InspectorError::RouterNeedsToken`] if no token is set, and the errors of
+    /// [`router_without_token`](Self::router_without_token).
     pub fn router(self) -> Result<Router, InspectorError> {
         if self.options.token.is_none() {
             return Err(InspectorError::RouterNeedsToken);
@@ -221,14 +244,17 @@ impl Inspector {
         self.router_without_token()
     }
 
-    /// Like [`router`](Self::router), but a token is optional. If one is set, requests still need it.
+    /// Returns a router like [`router`](Self::router), but does not require a token. If a token is set, requests still
+    /// need it.
     ///
-    /// **Use this only for a server that listens on loopback.** Without a token, only the headers `Host` and
-    /// `Sec-Fetch-Site` are checked, which keeps the scripts of other sites out and no other client.
+    /// **Use this method only for a server that listens on loopback.** Without a token, only the `Host` and
+    /// `Sec-Fetch-Site` headers are checked. That blocks scripts of other websites, but no other client.
     ///
     /// # Errors
     ///
-    /// [`InspectorError::Token`], [`InspectorError::MetricsToken`], [`InspectorError::NoRuntime`].
+    /// - [`InspectorError::Token`] if a token is too short or has invalid characters.
+    /// - [`InspectorError::MetricsToken`] if a metrics token is set without a different main token.
+    /// - [`InspectorError::NoRuntime`] if called outside a tokio runtime.
     pub fn router_without_token(self) -> Result<Router, InspectorError> {
         let Self { cluster, options } = self;
         let is_good = |token: &String| token.len() >= MIN_TOKEN_BYTES && token.bytes().all(|it| it.is_ascii_graphic());
@@ -244,12 +270,14 @@ impl Inspector {
         Ok(api::inspector_api_router(Arc::new(InspectorState { cluster, options, history, stream_slots, row_slots })))
     }
 
-    /// Listens at an address; port 0 is any free one. The server has a thread of its own, so it also answers while the
-    /// application is blocked.
+    /// Starts the inspector's HTTP server on `address`. Port 0 picks a free port.
+    ///
+    /// The server runs on its own thread, so it responds even while the application is blocked.
     ///
     /// # Errors
     ///
-    /// [`InspectorError`].
+    /// Returns an [`InspectorError`] if the address is not a loopback address and no token is set, if a token is
+    /// invalid, or if the address cannot be bound.
     pub fn serve(self, address: SocketAddr) -> Result<InspectorServer, InspectorError> {
         if !address.ip().is_loopback() && self.options.token.is_none() {
             return Err(InspectorError::NeedsToken(address));
@@ -261,12 +289,13 @@ impl Inspector {
         })
     }
 
-    /// Serves on a Unix socket that only the user of this process may use. A socket that a former process left at the
-    /// path is replaced.
+    /// Starts the inspector's HTTP server on a Unix socket that only this process's user can access.
+    ///
+    /// A stale socket that an earlier process left at `path` is replaced.
     ///
     /// # Errors
     ///
-    /// [`InspectorError`].
+    /// Returns an [`InspectorError`] if a token is invalid, or if the socket cannot be created.
     #[cfg(unix)]
     pub fn serve_unix(self, path: impl AsRef<std::path::Path>) -> Result<InspectorServer, InspectorError> {
         use std::os::unix::fs::{FileTypeExt, PermissionsExt};

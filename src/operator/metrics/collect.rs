@@ -21,12 +21,27 @@ const METRIC_OVERFLOW_LABEL: &str = "(other)";
 /// The name of a metric, and its help.
 type MetricNameAndHelp = (&'static str, &'static str);
 
+/// # Metrics
 impl Cluster {
-    /// The [metrics](crate::metrics) of this node now. Cancel safe.
+    /// Collects this node's current [metrics](crate::metrics).
     ///
     /// # Errors
     ///
-    /// [`OperateError::Gone`], or [`OperateError::NoAnswer`] if the event loop does not answer within 5 s.
+    /// - [`OperateError::NoAnswer`] if the node's event loop does not respond within 5 s.
+    /// - [`OperateError::Gone`] if this node has stopped or is shutting down.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// let metrics = cluster.metrics().await?;
+    /// assert_eq!(metrics.get("unisono_members", &["alive"]), Some(1.0));
+    /// # Ok(()) }).unwrap();
+    /// ```
     pub async fn metrics(&self) -> Result<Metrics, OperateError> {
         let engine_metrics = self
             .engine_metrics()

@@ -4,43 +4,54 @@ use std::borrow::Cow;
 
 use crate::time::Histogram;
 
-/// The metrics of one node at one moment, from [`Cluster::metrics`](crate::Cluster::metrics).
+/// A snapshot of one node's metrics, returned by [`Cluster::metrics`](crate::Cluster::metrics).
+///
+/// # Examples
+///
+/// ```
+/// let mut metrics = unisono::metrics::Metrics::default();
+/// metrics.add("entries_total", "Cars that came in.", 417.0);
+/// metrics.add_by("free_spaces", "Free spaces per deck.", "deck", [("north", 12.0), ("south", 3.0)]);
+///
+/// assert_eq!(metrics.get("entries_total", &[]), Some(417.0));
+/// assert_eq!(metrics.get("free_spaces", &["south"]), Some(3.0));
+/// ```
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Metrics(pub(super) Vec<Metric>);
 
-/// All series of one name.
+/// A metric family: all time series with the same name.
 #[derive(Clone, PartialEq, Debug)]
 #[non_exhaustive]
 pub struct Metric {
-    /// The whole name, as in `unisono_calls_total`.
+    /// The full metric name, such as `unisono_calls_total`.
     pub name: &'static str,
-    /// What it means, in one sentence.
+    /// A one-sentence description of the metric.
     pub help: &'static str,
-    /// Its kind.
+    /// Whether the metric is a counter, a gauge or a histogram.
     pub kind: MetricKind,
-    /// One for each combination of labels. The value of a histogram is its count.
+    /// One sample for each combination of label values. A histogram sample's value is its number of observations.
     pub samples: Vec<Sample>,
 }
 
-/// How a metric changes.
+/// The Prometheus type of a [`Metric`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum MetricKind {
-    /// It only rises while the process runs.
+    /// A value that only increases while the process runs.
     Counter,
-    /// It rises and falls.
+    /// A value that can increase and decrease.
     Gauge,
-    /// It counts durations. This is the sum of all its series.
+    /// A distribution of durations. The field aggregates all of the metric's series.
     Histogram(Histogram),
 }
 
-/// The value of one series.
+/// The current value of one time series of a [`Metric`].
 #[derive(Clone, PartialEq, Debug)]
 #[non_exhaustive]
 pub struct Sample {
-    /// Names and values of its labels.
+    /// The series' labels, as pairs of name and value.
     pub labels: Vec<(&'static str, Cow<'static, str>)>,
-    /// In seconds, in bytes or as a count, as the name of the metric says.
+    /// The value: seconds, bytes or a count, as the metric's name indicates.
     pub value: f64,
     /// The buckets, if the metric is a histogram.
     pub histogram: Option<Histogram>,
@@ -57,24 +68,28 @@ impl Sample {
 }
 
 impl Metrics {
-    /// All metrics.
+    /// Returns an iterator over all metrics.
     pub fn iter(&self) -> impl Iterator<Item = &Metric> {
         self.0.iter()
     }
 
-    /// The value of the series with this name and these values of its labels.
+    /// Returns the value of the series with this metric name and these label values, in label order. Returns `None` if
+    /// there is no such series.
     pub fn get(&self, name: &str, labels: &[&str]) -> Option<f64> {
         let has_labels = |sample: &&Sample| sample.labels.iter().map(|(_, value)| value).eq(labels);
         self.iter().find(|metric| metric.name == name)?.samples.iter().find(has_labels).map(|sample| sample.value)
     }
 
-    /// Adds a metric without labels, for example one of the application. It is a counter if its name ends with
-    /// `_total`, and otherwise a gauge. The name must be new, and consist of letters, digits and `_`.
+    /// Adds a metric without labels, such as one of your application's metrics.
+    ///
+    /// The metric is a counter if its name ends with `_total`, and a gauge otherwise. The name must be unique, and
+    /// consist of letters, digits and `_`.
     pub fn add(&mut self, name: &'static str, help: &'static str, value: f64) {
         self.push(name, help, vec![Sample::new(Vec::new(), value)]);
     }
 
-    /// The same with one label: a series for each of its values.
+    /// Adds a metric with one label, and one series for each pair of label value and metric value. The naming rules of
+    /// [`add`](Self::add) apply.
     pub fn add_by<L: Into<Cow<'static, str>>>(
         &mut self,
         name: &'static str,

@@ -11,13 +11,22 @@ use crate::cluster::handle::Cluster;
 /// The value that is recorded for a duration in the unbounded last bucket of a histogram, in seconds.
 const LAST_HISTOGRAM_BUCKET_SECONDS: f64 = 60.0;
 
+/// # Exporting to the `metrics` crate
 impl Cluster {
-    /// Gives the [metrics](crate::metrics) of this node to the recorder of the crate `metrics`, at this interval, until
-    /// the node ends. Spawn the future. It does not keep the node alive, and can be dropped at any time.
+    /// Returns a future that reports this node's [metrics](crate::metrics) to the `metrics` crate's recorder every
+    /// `interval`, until the node stops.
     ///
-    /// The facade has only whole counters and single durations. So counters of seconds are rounded down, and a duration
-    /// counts as the upper bound of its bucket. Gauges become 0 when their role or table is gone, or the node has
-    /// ended.
+    /// Spawn the future. It does not keep the node running.
+    ///
+    /// The `metrics` crate supports only integer counters and individual histogram samples. So counters of seconds are
+    /// rounded down, and a duration is recorded as the upper bound of its bucket. A gauge is set to 0 when its role or
+    /// table no longer exists, or when the node has stopped.
+    ///
+    /// # Cancel safety
+    ///
+    /// The future can be dropped at any time, which stops the reporting.
+    ///
+    /// # Examples
     ///
     /// ```no_run
     /// # fn f(cluster: unisono::Cluster) {

@@ -10,7 +10,8 @@ use prometheus_client::registry::Registry;
 use super::data::{Metric, MetricKind, Metrics, Sample};
 
 impl Metrics {
-    /// The page in the format of OpenMetrics: `application/openmetrics-text; version=1.0.0; charset=utf-8`.
+    /// Encodes the metrics in the OpenMetrics text format. Its content type is
+    /// `application/openmetrics-text; version=1.0.0; charset=utf-8`.
     pub fn into_openmetrics(self) -> String {
         let (mut registry, mut page) = (Registry::default(), String::new());
         registry.register_collector(Box::new(PrometheusCollector(self)));
@@ -18,7 +19,16 @@ impl Metrics {
         page
     }
 
-    /// The page in the older format of Prometheus, which every scraper reads: `text/plain; version=0.0.4`.
+    /// Encodes the metrics in the classic Prometheus text format, which every scraper supports. Its content type is
+    /// `text/plain; version=0.0.4`.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// let mut metrics = unisono::metrics::Metrics::default();
+    /// metrics.add("entries_total", "Cars that came in.", 417.0);
+    /// assert!(metrics.into_text().contains("entries_total 417"));
+    /// ```
     pub fn into_text(self) -> String {
         let counters: Vec<&str> = self.iter().filter_map(|metric| metric.name.strip_suffix("_total")).collect();
         let open = self.into_openmetrics();

@@ -81,7 +81,7 @@ fn mean_usage(cores: &[(&str, f32)], allowed: Option<&BTreeSet<usize>>) -> f64 {
         (count > 0).then(|| sum / f64::from(count))
     };
     // lxcfs shows only a container's cores, and numbers them from 0. The allowed ones keep the numbers of the host.
-    mean(allowed.filter(|allowed| allowed.len() < cores.len())).or_else(|| mean(None)).unwrap_or_default()
+    mean(allowed.filter(|allowed| allowed.len() != cores.len())).or_else(|| mean(None)).unwrap_or_default()
 }
 
 /// The cores that this process may run on. A cpuset or an affinity can restrict them; the usage of the other cores does

@@ -28,18 +28,19 @@ use serde::{Deserialize, Serialize};
 use crate::time::WallTime;
 use crate::util::sync::IgnorePoison as _;
 
-/// How much of a host was in use, in percent of what this process may use.
+/// One measurement of a host's CPU and memory usage, in percent of the resources available to this process. Returned by
+/// [`Cluster::usage`](crate::Cluster::usage).
 #[derive(Clone, Copy, PartialEq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Usage {
-    /// When it was measured, by the clock of this node, as in [`Member::since`](crate::Member::since).
+    /// The time of the measurement, by this node's clock, as in [`Member::since`](crate::Member::since).
     #[serde(rename = "at_ms")]
     pub at: WallTime,
-    /// CPU usage since the previous measurement: the higher one of two values. One is 100 if all cores that this
-    /// process may run on were busy, the other is 100 if the process used all CPU time that its cgroups allow.
+    /// CPU usage since the previous measurement. This is the higher of two percentages: the utilization of the cores
+    /// that this process may run on, and the process's use of its cgroup CPU quota.
     pub cpu_percent: f32,
-    /// Memory usage: of the host's memory, or of the limit of the cgroups, whichever is higher. Memory that can be
-    /// freed at once, such as cached files, does not count.
+    /// Memory usage, in percent of the host's memory or of the cgroup limit, whichever percentage is higher.
+    /// Immediately reclaimable memory, such as the page cache, does not count.
     pub memory_percent: f32,
 }
 
