@@ -26,7 +26,8 @@ where
     /// Creates a view of the table sorted by key, for range queries and for the first and last row.
     ///
     /// Every later write updates the view. Creating the view sorts all n rows in O(n log n) time, so create it once, at
-    /// startup. Other threads can write meanwhile. The view needs about 30 bytes per row, plus the key.
+    /// startup. Other threads can write meanwhile, until they have changed a quarter as many rows as the table has;
+    /// then they wait for the view. The view needs about 30 bytes per row, plus the key.
     ///
     /// A key whose `Ord` implementation panics stays in the table, but is omitted from the view. The first such panic
     /// is logged.

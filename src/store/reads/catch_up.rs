@@ -2,10 +2,15 @@
 //!
 //! ```text
 //!   locked:    take a snapshot, and begin to buffer changes
-//!   unlocked:  send the snapshot; send the buffer, and again while it is large
-//!   locked:    send the rest of the buffer, and attach the sink
+//!   unlocked:  send the snapshot, and then the buffer
+//!   locked:    send the rest of both, and attach the sink
 //! ```
+//!
+//! Writers may be faster than the sink. So the last step begins early once they have changed a quarter as many rows
+//! as the snapshot has. That bounds the buffer, and the sink's work.
 
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 
 use crate::store::Store;
@@ -15,13 +20,15 @@ use crate::store::rows::table::{RowsSnapshot, StoredTable};
 use crate::store::state::write_lock::ROWS_PER_HOLD;
 use crate::util::sync::IgnorePoison as _;
 
-/// Writers may be faster than the sink. After this many rounds they wait for it.
-const MAX_UNLOCKED_ROUNDS: usize = 8;
-
-type Batches = Vec<Vec<RowChange>>;
+#[derive(Default)]
+struct ChangeBuffer {
+    batches: Mutex<VecDeque<Vec<RowChange>>>,
+    /// Including those that have been sent.
+    received_rows: AtomicUsize,
+}
 
 /// Buffers changes for as long as the buffer exists.
-struct BufferingSink(Weak<Mutex<Batches>>);
+struct BufferingSink(Weak<ChangeBuffer>);
 
 impl ChangeSink for BufferingSink {
     fn on_change(&self, change: &RowChange) -> bool {
@@ -29,7 +36,10 @@ impl ChangeSink for BufferingSink {
     }
 
     fn on_change_batch(&self, changes: &[RowChange]) -> bool {
-        self.0.upgrade().map(|buffer| buffer.lock().ignore_poison().push(changes.to_vec())).is_some()
+        let Some(buffer) = self.0.upgrade() else { return false };
+        buffer.received_rows.fetch_add(changes.len(), Ordering::Relaxed);
+        buffer.batches.lock().ignore_poison().push_back(changes.to_vec());
+        true
     }
 
     fn is_alive(&self) -> bool {
@@ -42,30 +52,35 @@ impl Store {
     /// Sends `sink` every existing row as if it were put now, and then every change.
     pub fn watch_with_existing_rows(&self, table: &StoredTable, sink: Arc<dyn ChangeSink>) {
         let core = self.lock();
-        let rows = table.snapshot();
-        if rows.len() <= ROWS_PER_HOLD {
-            if send_rows(rows, &*sink) {
+        let snapshot = table.snapshot();
+        let row_count = snapshot.len();
+        if row_count <= ROWS_PER_HOLD {
+            if as_changes(snapshot).all(|row| sink.on_change(&row)) {
                 table.watch(sink);
             }
             return;
         }
-        let buffer = Arc::new(Mutex::new(Batches::new()));
+        let buffer = Arc::new(ChangeBuffer::default());
         table.watch(Arc::new(BufferingSink(Arc::downgrade(&buffer))));
         drop(core);
 
-        let buffered_rows = || buffer.lock().ignore_poison().iter().map(Vec::len).sum::<usize>();
-        let send_buffer = || {
-            let batches = std::mem::take(&mut *buffer.lock().ignore_poison());
-            batches.iter().all(|batch| sink.on_change_batch(batch))
+        let mut rows = as_changes(snapshot);
+        // Returns whether the sink wants more, or `None` if nothing waits.
+        let mut send_next = || match rows.next() {
+            Some(row) => Some(sink.on_change(&row)),
+            None => {
+                let batch = buffer.batches.lock().ignore_poison().pop_front()?;
+                Some(sink.on_change_batch(&batch))
+            }
         };
+        let keeps_up = || buffer.received_rows.load(Ordering::Relaxed) <= row_count / 4;
         // A write within an index function fails, whatever the size of the table.
         let marker = StoreLockHeldMarker::begin();
-        let mut rounds = (0..MAX_UNLOCKED_ROUNDS).take_while(|_| buffered_rows() > ROWS_PER_HOLD);
-        let is_alive = send_rows(rows, &*sink) && rounds.all(|_| send_buffer());
+        let is_alive = std::iter::from_fn(|| if keeps_up() { send_next() } else { None }).all(|is_alive| is_alive);
         drop(marker);
 
         let _core = self.lock();
-        if is_alive && send_buffer() {
+        if is_alive && std::iter::from_fn(send_next).all(|is_alive| is_alive) {
             table.watch(sink);
         }
         drop(buffer);
@@ -73,10 +88,7 @@ impl Store {
     }
 }
 
-/// Returns whether the sink wants more.
-fn send_rows(snapshot: RowsSnapshot, sink: &dyn ChangeSink) -> bool {
-    let mut rows = snapshot.iter();
-    // A write copies its shard while a snapshot holds it.
-    drop(snapshot);
-    rows.all(|(key, value)| sink.on_change(&RowChange { key, old: None, new: Some(value), origin: Origin::Local }))
+/// Sorts the rows, and then releases the snapshot, since a write copies a shard that a snapshot holds.
+fn as_changes(snapshot: RowsSnapshot) -> impl Iterator<Item = RowChange> {
+    snapshot.iter().fuse().map(|(key, value)| RowChange { key, old: None, new: Some(value), origin: Origin::Local })
 }

@@ -293,12 +293,12 @@ mod large_tables {
         let sort_key = move |key: &RowKey, _: &crate::crdt::Value| {
             assert!(thread_holds_store_lock(), "a write from here must fail");
             let is_builder = *builder.get_or_init(|| std::thread::current().id()) == std::thread::current().id();
-            // During the snapshot, and then during the first round.
-            let first = [ROWS - 1, ROWS + ROWS_PER_HOLD].contains(&calls.fetch_add(1, Ordering::Relaxed));
+            // During the snapshot, and then while the buffer is sent.
+            let first = [ROWS - 1, ROWS + 50].contains(&calls.fetch_add(1, Ordering::Relaxed));
             if first && is_builder {
                 let began = writer.table(&cars_table()).len();
                 let write = || {
-                    (began..began + ROWS_PER_HOLD + 10).for_each(|number| put(&writer, at_ms(1), number + 2, None));
+                    (began..began + 100).for_each(|number| put(&writer, at_ms(1), number + 2, None));
                     writer.remove(at_ms(1), &cars_table(), &(began % 7).to_be_bytes()).unwrap();
                 };
                 std::thread::scope(|scope| scope.spawn(write).join().unwrap());
@@ -308,8 +308,29 @@ mod large_tables {
         let view = Arc::new(SortedView::new(table.batch_lock(), sort_key));
         store.watch_with_existing_rows(&table, Arc::clone(&view) as _);
         put(&store, at_ms(2), usize::MAX, None);
-        assert!(table.len() > ROWS + 2 * ROWS_PER_HOLD);
+        assert!(table.len() > ROWS + 150);
         assert_eq!(view.distinct_sort_keys(), Vec::from_iter(table.snapshot().iter().map(|(key, _)| key.to_vec())));
         assert_eq!(table.watcher_count(), 1);
+    }
+
+    /// While the store is unlocked, ten rows are written for each one that the view gets.
+    #[test]
+    fn a_writer_that_outruns_a_new_view_waits_for_it() {
+        let store = full_store();
+        let table = store.table(&cars_table());
+        let (calls, writer) = (Arc::new(AtomicUsize::new(0)), Arc::clone(&store));
+        let counter = Arc::clone(&calls);
+        let sort_key = move |key: &RowKey, _: &crate::crdt::Value| {
+            let call = counter.fetch_add(1, Ordering::Relaxed);
+            if call < 2 * ROWS && writer.core.try_lock().is_ok() {
+                let write = || (0..10).for_each(|number| put(&writer, at_ms(1), ROWS + 10 * call + number, None));
+                std::thread::scope(|scope| scope.spawn(write).join().unwrap());
+            }
+            Some(key.to_vec())
+        };
+        let view = Arc::new(SortedView::new(table.batch_lock(), sort_key));
+        store.watch_with_existing_rows(&table, Arc::clone(&view) as _);
+        assert!(calls.load(Ordering::Relaxed) <= ROWS + ROWS / 4 + 10);
+        assert_eq!(view.distinct_sort_keys().len(), table.len());
     }
 }

@@ -89,7 +89,7 @@ impl ElementsVersion {
 
     /// One row for each of the `most` elements that are last in the log, and how many other elements there are.
     pub(crate) fn newest_rows(&self, most: usize) -> (ReplicaShareRows, usize) {
-        let (mut rows, mut end) = (ReplicaShareRows::new(), self.length);
+        let (mut rows, mut end) = (Vec::new(), self.length);
         while end > 0 && rows.len() < most {
             let (log, start) = (self.log.read().ignore_poison(), end.saturating_sub(MAX_ENTRIES_PER_LOCK));
             let present = log[start..end].iter().rev().filter(|entry| entry.removals_before >= self.removals);
@@ -97,7 +97,7 @@ impl ElementsVersion {
             end = start;
         }
         let others = self.length - self.removals - rows.len();
-        (rows, others)
+        (rows.into_iter().collect(), others)
     }
 
     /// One row for each element.

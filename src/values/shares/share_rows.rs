@@ -152,7 +152,9 @@ impl Extend<ShareRow> for ReplicaShareRows {
 
 impl FromIterator<ShareRow> for ReplicaShareRows {
     fn from_iter<I: IntoIterator<Item = ShareRow>>(rows: I) -> Self {
-        let mut all = Self::new();
+        let (mut all, mut rows) = (Self::new(), Vec::from_iter(rows));
+        // In order, each row is appended.
+        rows.sort_by(|(one, _), (other, _)| one.cmp(other));
         all.extend(rows);
         all
     }

@@ -124,6 +124,7 @@ mod tests {
         };
         assert_eq!([usage(&[4, 5]), usage(&[1, 5]), usage(&[5]), usage(&[0, 1])], [90.0; 4]);
         assert_eq!(usage(&[1]), 80.0);
+        assert_eq!(usage(&[1, 2, 3]), 80.0, "cores that could be plugged in are allowed too");
     }
 
     #[test]
