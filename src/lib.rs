@@ -56,7 +56,7 @@
 //! # }
 //! ```
 //!
-//! # Next steps
+//! # Guides
 //!
 //! | Question | Page |
 //! |---|---|
@@ -64,17 +64,23 @@
 //! | How does unisono differ from Beethoven, libcluster or Horde? | [`migrating`] |
 //! | How do I build something? | [`tutorial`] |
 //! | How do I elect a leader, cache or rate-limit? | [`recipes`] |
-//! | What must I know before production? | [`guide`] |
+//! | What about threads, logs and shutdown? | [`embedding`] |
+//! | How do I evolve my types? | [`versions`] |
+//! | How do I use OpenTelemetry? | [`traces`] |
+//! | What must I know before production? | [`guide`], [limits](operations::limits), [time](operations::time), [performance](operations::performance) |
+//! | How do I deploy and monitor? | [`operations`], [Kubernetes](operations::kubernetes), [services](operations::service) |
 //! | Something is wrong. What now? | [`troubleshooting`] |
 //! | What does a term mean? | [`glossary`] |
 //!
-//! Each subject has a page:
+//! # API
+//!
+//! Start with [`Cluster`] and its [`Builder`].
 //!
 //! | Module | Subject |
 //! |---|---|
 //! | [`member`] | cluster membership and its events |
 //! | [`table`] | replicated data that every node reads and writes |
-//! | [`storage`] | tables on disk, and backups (feature `storage`) |
+//! | [`storage`] | tables on disk, and backups |
 //! | [`role`] | tasks that run on a given number of nodes, and calls to them |
 //! | [`timer`] | scheduled work in a role |
 //! | [`entity`] | virtual actors: one task per key, with saved state |
@@ -82,20 +88,36 @@
 //! | [`server`] | servers that keep their state in a table |
 //! | [`presence`] | tracking who is online |
 //! | [`topic`] | publish and subscribe by name |
-//! | [`versions`] | schema evolution of messages and presence entries in a rolling upgrade |
-//! | [`traces`] | distributed tracing with OpenTelemetry (feature `opentelemetry`) |
 //! | [`load`] | load signals, and picking the least busy node for new work |
 //! | [`discovery`] | peer discovery where broadcast is unavailable |
 //! | [`security`] | cluster keys for encryption and authentication, and key rotation |
 //! | [`recorder`] | the event log, and recordings for replay |
-//! | [`embedding`] | threads, runtimes, logs, signals and shutdown |
 //! | [`config`] | settings in code, from TOML, from the environment |
 //! | [`doctor`] | diagnosing why nodes cannot connect: firewalls, clocks, names, keys |
 //! | [`error`] | errors, and how to handle them |
-//! | `testkit` | simulated clusters for your tests (`cargo doc --features testkit`) |
-//! | `metrics` | Prometheus metrics (feature `metrics`) |
-//! | `inspector` | a status web page and health probes (feature `inspector`) |
-//! | `clouds` | preemption notices from cloud providers (feature `clouds`) |
+//! | `testkit` | simulated clusters for your tests |
+//! | `metrics` | Prometheus metrics |
+//! | `inspector` | a status web page and health probes |
+//! | `clouds` | preemption notices from cloud providers |
+//!
+//! # Feature flags
+//!
+//! Default:
+//!
+//! - `config`: TOML and environment loaders
+//! - `encryption`: cluster keys; needs a C compiler
+//! - `monitor`: CPU and memory load signals
+//! - `shutdown`: `shutdown_signal`
+//!
+//! Optional (`cargo doc --all-features` shows their items):
+//!
+//! - `storage`: durable tables (Rust 1.90)
+//! - `dns`, `kubernetes`: discovery strategies; `kubernetes-unversioned` selects no `k8s-openapi` version
+//! - `metrics`, `metrics-facade`, `metrics-data`: Prometheus text, the `metrics` crate, or plain values
+//! - `opentelemetry`: distributed tracing
+//! - `clouds`, `inspector`, `testkit`: the modules above
+//! - `cli`: the `unisono` command
+//! - `crdts-all`: all `crdts` types
 //!
 //! # Example programs
 //!
@@ -118,6 +140,7 @@
 //! | `inspect --features inspector` | a node with the inspector's web page |
 //! | `discover -- unisono.toml` | which nodes a configuration discovers, without starting a node |
 
+#![cfg_attr(docsrs, feature(doc_cfg))]
 #![cfg_attr(all(test, not(feature = "slow-tests")), allow(dead_code, unused_imports, reason = "slow tests use them"))]
 #![cfg_attr(
     not(feature = "testkit"),
@@ -170,6 +193,8 @@ pub use facade::{
 pub use facade::inspector;
 #[cfg(feature = "metrics-data")]
 pub use facade::metrics;
+#[cfg(all(doc, not(doctest)))]
+pub use facade::operations;
 
 /// The version of `crdts` whose `CvRDT` is the bound of [`table::Merge`].
 pub use crdts;

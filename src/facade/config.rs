@@ -2,7 +2,7 @@
 //!
 //! With the defaults, nodes on one host discover each other. For several hosts, set [`Config::net`] to their subnet.
 //! [`Settings`] holds every setting; `docs/reference/settings.md` in the repository lists each with its environment
-//! variable.
+//! variable. Use the loaders of `Settings`: those of [`Config`] reject a `[founding]` or `[storage]` section.
 //!
 //! ```
 //! use unisono::{Cluster, config::Settings};
@@ -29,7 +29,7 @@
 //! # Caveats
 //!
 //! - **No file or environment variable is loaded implicitly.** Load settings with [`Settings::from_toml_file`] and
-//!   [`Settings::with_env`]. Unlike `Settings`, [`Config`] rejects a file with a `[founding]` or `[storage]` section.
+//!   [`Settings::with_env`].
 //! - **Later configuration sources override earlier ones.** Call [`Builder::settings`] first, because it replaces all
 //!   earlier settings.
 //! - **A misspelt key in a file is an error**, but a misspelt environment variable is only logged, so install your

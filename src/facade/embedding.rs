@@ -58,7 +58,7 @@
 //! - With [`own_thread`](crate::Config::own_thread) off, the node runs on your runtime. Sharing your runtime makes
 //!   calls faster, but if it blocks, the other nodes declare this node Down.
 //! - A very low-priority thread can delay other threads' calls (priority inversion): a cast or a write briefly holds an
-//!   internal lock, and on busy cores its holder can be preempted (`docs/performance.md` has the measurement). If
+//!   internal lock, and on busy cores its holder can be preempted ([measured](crate::operations::performance)). If
 //!   latency matters, have low-priority threads pass their casts and writes to a normal-priority thread.
 //!
 //! # Callbacks and locks

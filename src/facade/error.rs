@@ -1,4 +1,6 @@
-//! All error types. Each kind of operation has its own error type, and each message states the problem and the remedy.
+//! The common error types. Each kind of operation has its own, and each message states the problem and the remedy.
+//!
+//! Other errors are in their subject's module, such as [`discovery`] or [`recorder`](crate::recorder).
 //!
 //! ```
 //! # use std::time::Duration;

@@ -20,7 +20,7 @@
 //!    [data directories](crate::storage). Keep an [export](Cluster::export) as a backup.
 //! 5. **Use a [`FencingToken`] in each role for which a duplicate instance is harmful.**
 //! 6. **Give each growing table a [TTL](TableConfig::ttl) or a [quota](TableConfig::quota)**, because every node holds
-//!    every table in memory. The repository's `docs/limits.md` lists size limits.
+//!    every table in memory. See the [size limits](crate::operations::limits).
 //! 7. **Start the service after NTP has set the clock.** Clocks decide which write wins, and when rows expire.
 //! 8. **Put blocking code into `spawn_blocking`.** A node whose [runtime](crate::embedding) is blocked for 30 s loses
 //!    its roles.

@@ -31,7 +31,7 @@
 //! non-loopback address, or to mount the [router](Inspector::router) in your own web server.
 //!
 //! **Behind a reverse proxy, set a token even on loopback:** nginx rewrites the `Host` header, so the inspector treats
-//! every proxied request as local. `docs/service.md` has an nginx configuration.
+//! every proxied request as local. See the [nginx configuration](crate::operations::service).
 //!
 //! Tokens are sent unencrypted, so use a TLS proxy on untrusted networks. Give Prometheus only the metrics token, so
 //! that readers of the scrape configuration cannot change rows or drain a node.

@@ -23,8 +23,8 @@
 //! metric label contains a member name. Label cardinality is capped at 1,000 roles or tables; the rest are aggregated
 //! as `(other)`. All shards of an entity type, such as `cart`, are reported as one role, `entity:cart`.
 //!
-//! In the repository, `docs/operations.md` says which metrics to alert on, and `examples/kubernetes/monitoring` has
-//! alert rules and a dashboard.
+//! [Operations](crate::operations#metrics) says which metrics to alert on. The repository's
+//! `examples/kubernetes/monitoring` has alert rules and a dashboard.
 
 pub use crate::operator::metrics::{Metric, MetricKind, Metrics, Sample};
 pub use crate::time::Histogram;

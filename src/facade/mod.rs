@@ -17,6 +17,9 @@ pub mod member;
 #[cfg(feature = "metrics-data")]
 pub mod metrics;
 pub mod migrating;
+// Its code blocks are fragments, which would fail as doctests.
+#[cfg(all(doc, not(doctest)))]
+pub mod operations;
 pub mod presence;
 pub mod recipes;
 pub mod recorder;

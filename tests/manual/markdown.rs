@@ -76,6 +76,9 @@ fn link(label: &str, target: &str, folder: &str) -> String {
     if let Some(page) = PAGES.iter().find(|page| page.item == item) {
         return format!("[{label}]({folder}{}{anchor})", page.file_name());
     }
+    if let Some(name) = operations_page(item) {
+        return format!("[{label}](../{name}.md{anchor})");
+    }
     let (name, file) = ITEMS.find(item).unwrap_or_else(|| panic!("the link to {target} has no target"));
     let last_segment = name.rsplit("::").next().unwrap();
     if label.contains('`') && label.contains(last_segment) {
@@ -83,6 +86,11 @@ fn link(label: &str, target: &str, folder: &str) -> String {
     } else {
         format!("{label} ([`{name}`](../../{file}))")
     }
+}
+
+/// The name of the page in `docs` that rustdoc shows as this module.
+fn operations_page(module: &str) -> Option<&str> {
+    if module == "operations" { Some(module) } else { module.strip_prefix("operations::") }
 }
 
 #[test]

@@ -84,7 +84,8 @@ fn each_page_equals_its_source() {
 fn each_public_module_has_a_page() {
     for item in source::parse("src/facade/mod.rs").items {
         if let syn::Item::Mod(syn::ItemMod { ident, .. }) = item {
-            assert!(ident == "internal" || PAGES.iter().any(|page| ident == page.item), "{ident}");
+            let needs_no_page = ident == "internal" || ident == "operations";
+            assert!(needs_no_page || PAGES.iter().any(|page| ident == page.item), "{ident}");
         }
     }
 }

@@ -23,6 +23,20 @@ fn the_reference_has_each_feature() {
 }
 
 #[test]
+fn the_front_page_lists_each_feature_for_users() {
+    let front_page = source::doc_text("src/lib.rs", &source::parse("src/lib.rs").attrs);
+    let (_, list) = front_page.split_once("# Feature flags").unwrap();
+    let (list, _) = list.split_once("\n# ").unwrap();
+    let manifest = source::read("Cargo.toml");
+    let (_, features) = manifest.split_once("[features]\n").unwrap();
+    let lines = features.lines().take_while(|line| !line.starts_with('['));
+    for (feature, _) in lines.filter_map(|line| line.split_once(" = [")) {
+        let is_internal = ["default", "example-otlp", "sabotage", "slow-tests"].contains(&feature);
+        assert!(is_internal || list.contains(&format!("`{feature}`")), "{feature}");
+    }
+}
+
+#[test]
 fn each_check_is_in_the_reference_and_has_a_remedy() {
     let file = "src/operator/doctor/finding.rs";
     let remedies = source::read("src/facade/troubleshooting.rs");
