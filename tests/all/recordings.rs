@@ -5,6 +5,18 @@
 //!
 //! To make one, start `parking_lot node larry --cluster fixture`, and gary likewise with `UNISONO_RECORD=FILE`. One of
 //! gary's cars is `KLM 012`. The `.steps` are the numbered lines of `unisono replay FILE --steps`.
+//!
+//! A change of the recorded types needs:
+//!
+//! - for a new field of `EngineConfig`, `Timing`, a command or a rare input: `#[serde(default)]`, and a value in the
+//!   conversion in `format_1`;
+//! - for a new variant of `Input` or `Command`: nothing;
+//! - for a new name of such a field or variant: `#[serde(alias)]` with the old name;
+//! - for any change of a positional type (`Now`, `JournalWrite`, `JournalEdit`, the inputs in `stored_input.rs`): a new
+//!   format, a decoder for the old one, and a fixture.
+//!
+//! A replay compares hashes of the encoded outputs. So an earlier recording diverges at the first output that has
+//! changed, even if it has only gained a field. The remaining steps are then listed, and the tests accept that.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};

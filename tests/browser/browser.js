@@ -1,4 +1,9 @@
 //! Chromium, and the checks that every view must pass.
+//!
+//! Three variables take absolute paths of directories: `UNISONO_EXAMPLES` is where the examples were built,
+//! `UNISONO_SCREENSHOTS` gets pictures of all views, and `UNISONO_PAGE` replaces the scripts and styles without a new
+//! build. `UNISONO_PARKING_LOT` is the path of that program, if it is not among the examples. `UNISONO_ROWS=1000000`
+//! sets the size of the table that `rows.test.js` searches.
 // @ts-nocheck: it has no type annotations, and checked files import it.
 
 import assert from 'node:assert/strict';

@@ -39,7 +39,7 @@ fn is_readable(link: &str, from: &Path) -> bool {
 
 #[test]
 fn no_link_is_dead_or_leads_to_the_source_of_a_page() {
-    let top = ["README.md", "ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "benches/README.md"];
+    let top = ["README.md", "ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md", "benches/README.md"];
     let mut files = top.map(source::path).to_vec();
     files.extend(source::files("docs", "md"));
     files.extend(source::files("src", "md"));
@@ -55,4 +55,25 @@ fn no_link_is_dead_or_leads_to_the_source_of_a_page() {
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+/// In rustdoc, a link to a file would be dead. `src/facade/operations.rs` says how to write such a link.
+#[test]
+fn no_link_of_the_operations_pages_leads_to_a_file_in_rustdoc() {
+    let file = "src/facade/operations.rs";
+    let module = source::parse(file);
+    let mut pages = vec![source::doc_text(file, &module.attrs)];
+    for item in &module.items {
+        if let syn::Item::Mod(page) = item {
+            pages.push(source::doc_text(file, &page.attrs));
+        }
+    }
+    let in_docs = source::files("docs", "md").into_iter().filter(|page| page.parent().unwrap().ends_with("docs"));
+    assert_eq!(pages.len(), in_docs.count(), "a page in docs has no module");
+    for (event, _) in pages.iter().flat_map(|page| markdown::events(page)) {
+        if let Event::Start(Tag::Link { dest_url, .. }) = event {
+            let is_in_rustdoc = dest_url.starts_with("crate") || dest_url.starts_with('#');
+            assert!(is_in_rustdoc || dest_url.contains("://"), "{dest_url}");
+        }
+    }
 }

@@ -4,6 +4,14 @@
 //! ```text
 //! cargo test-long --test simulations
 //! ```
+//!
+//! `UNISONO_SEEDS=500` or `=long` sets the number of seeds of each trial. For thousands of seeds, use the profile
+//! `trials`, as `.ci/long` does. In every second trial, all nodes write through the last heal and the last checks, so
+//! that no digests match. The trials in `old_clusters` always do; their pods are short-lived, and stay away for up to
+//! ten days.
+//!
+//! A run prints how often each known anomaly was used, and in what share of its trials each check was on. Remove a
+//! known anomaly that a long run never uses.
 
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "tests")]
 #![allow(clippy::disallowed_methods, reason = "the ban on reading clocks is for the library's core")]

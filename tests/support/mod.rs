@@ -1,4 +1,8 @@
 //! Helpers of the tests with real time: child processes, hosts, ports, directories and measurements.
+//!
+//! The test programs share this folder and `tests/workloads` as a library, which has `SECOND` and the role `idle` too.
+//! A test starts nodes of `parking_lot` with `ProcessHarness` in `harness.rs`, and other child processes with `Process`
+//! in `examples/support/process.rs`. `child.rs` runs a test again in a child process.
 
 pub mod child;
 pub mod lab;

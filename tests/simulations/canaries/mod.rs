@@ -8,6 +8,11 @@
 //! A workload is a random schedule, of the replicated map alone or of whole engines. Where schedules take long to find
 //! the error, it is a scenario written for the rule. To run the schedules of the map with a broken rule:
 //! `UNISONO_VARIANT=dot-gc cargo test-long --test simulations schedule::variants::by_hand`.
+//!
+//! `UNISONO_VARIANT=dot-gc cargo test-long --test simulations canaries::by_hand -- --nocapture` runs the canary of one
+//! rule, and `canaries::random` with `UNISONO_VARIANT=copy-joins` its search. For a rule of whole nodes, `.ci/run` runs
+//! its scenario, and `.ci/long` searches the random trials. A rule that only a scripted scenario is to check needs no
+//! switch: write an ordinary test.
 
 mod random;
 

@@ -1,4 +1,21 @@
 //! Calls with a number, which the other side returns.
+//!
+//! - On Valkey the command is `ECHO`. With 64 in flight, 64 tasks call, and `floor` and Valkey send the waiting calls
+//!   in one write.
+//! - `call-batch`: one task starts 64 calls, and then awaits them all. `floor`, Valkey and NATS send them in one write.
+//! - `call-starved`: one thread per core is busy. One task calls in a series, first for 20 s alone, and then for a
+//!   minute beside a thread at nice 19 that casts continuously.
+//! - `call-named`: the same two nodes send the same struct in self-describing and positional encoding, in turns.
+//!
+//! # Bottlenecks
+//!
+//! - `call-remote`, `call-rare`: wake-ups. The node's own thread receives, and then wakes the application, where a
+//!   Valkey client wakes once. Without that thread, a blocked application would stop the node.
+//! - `call-64`, `call-batch`: the 64 calls pass through four threads mostly as one group, so the two cores are idle
+//!   half of the time. Of the rest, the kernel has 40 %, and no function of the library more than 2 %. A call sets one
+//!   timer, and takes about twelve short locks on both nodes together.
+//! - `call-named`: with 64 in flight, the field names, which are written, checked as UTF-8 and compared.
+//! - `call-starved`: the caster is preempted while it holds the lock of the message queue, or one in the allocator.
 
 use anyhow::Result;
 

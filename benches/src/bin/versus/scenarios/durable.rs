@@ -1,4 +1,19 @@
 //! Durable tables, beside tables in memory and beside redb alone.
+//!
+//! All data directories are in `TMPDIR`.
+//!
+//! - `durable-put`: CPU time of the calling thread. "Memory" is a table that is not durable.
+//! - `durable-commit`: a put with `wait_durable` and a commit of redb alone take turns, so that both find the disk in
+//!   the same state.
+//! - `durable-million`: the CPU time of a pull includes the contact node's. The file shrinks while one task puts and
+//!   waits for the disk. Peak memory is `VmHWM`, and that of the pulled rows is `VmRSS` of a node that has pulled them.
+//!   A node that starts beside a member reads its disk and then pulls all rows; equal rows share their memory.
+//!
+//! # Bottlenecks
+//!
+//! A start with a million rows uses one thread at a time, and a pull two. redb reads the file twice to verify it, which
+//! is 12 % of the time. Reading the rows is 45 %, a third of it for new pages of memory. Handing them over and sorting
+//! them is 14 %, and merging them 29 %.
 
 use anyhow::{Context, Result};
 use unisono_benches::{KEYS, Key, Value};

@@ -1,4 +1,7 @@
 //! A fleet under an ordinary load. The nodes are simulated, except for the row about the disk. It needs valgrind.
+//!
+//! The workloads of `tests/workloads/fleet.rs` run on a `TestCluster`, with seed 1. cachegrind counts the instructions
+//! of all nodes and of the simulator.
 
 use std::process::Command;
 

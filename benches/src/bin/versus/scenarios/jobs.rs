@@ -1,4 +1,9 @@
 //! Jobs and alarms on three nodes, beside a stream of Valkey with two replicas.
+//!
+//! The nodes have no disks, and the queue has 30 shards. A node runs 64 jobs at once; Valkey has a group of 64
+//! consumers, which acknowledge and delete with `WAIT 1`. The start of a job and a saved call take turns, with pauses
+//! of 2 ms. The memory of an alarm is the difference to a cluster without alarms, so it includes about 20 bytes in its
+//! row.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,19 @@
 //! What membership costs: at rest, when nodes join one by one, and when all start at once.
+//!
+//! - `idle`: one node of three. Its bytes include the IP and UDP headers. Its memory is `RssAnon` of the process, with
+//!   the application's threads.
+//! - `join`: a node joins when the one before it is ready. The CPU time of all nodes counts until each sees all.
+//! - `start`: the nodes have no roles. They have 60 s until each sees all, and `wait_converged` has returned on the
+//!   first. Above 128 members, loads wait for some seconds after the last join, so that work is mostly not counted.
+//!
+//! # Bottlenecks
+//!
+//! - `join`: a join wakes each member about four times, mostly with cold caches: for the admission, for the joining
+//!   node's rows, and for timers. It also opens about seven TCP connections, most of them to watch for a crash.
+//!   chitchat only gossips, once a second.
+//! - `start`: the cores are idle for a fifth of the time or more, because joining nodes back off from busy contact
+//!   nodes, and reports wait for the end of the joins. Most connections are refused requests, and repairs between nodes
+//!   that joined at the same time.
 
 use std::time::{Duration, Instant};
 

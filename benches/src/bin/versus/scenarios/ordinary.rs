@@ -1,4 +1,13 @@
 //! What an ordinary load costs: more than rest, and far less than a flood.
+//!
+//! - `ordinary-rows`: three nodes of a `TestCluster` with a delay of 20 ms, for a simulated minute; each makes the
+//!   writes. On loopback, too few rows are in flight to cause repairs.
+//! - `ordinary-bytes`: all that the writer and its one peer send, with their probes and digests, divided by the writes.
+//!   Valkey's peer is a replica.
+//! - `ordinary-disk`: each second, each of three nodes writes six rows, makes a saved call that sets an alarm, and
+//!   enqueues a job. No two of these coincide, and each must be on disk within 10 ms. So a node makes about 13 commits
+//!   a second, and redb copies about eight pages of 4 KiB for each. A commit interval gives that promise up, and saves
+//!   most of the bytes: see `fleet`.
 
 use anyhow::Result;
 

@@ -1,4 +1,10 @@
 //! Presence and entities on three nodes: their delay, the kill of a node, and their cost at rest.
+//!
+//! The first node sends. `rest` counts the bytes of one node, from 70 to 90 s after the last call, because connections
+//! close only a minute after their last message. "None" is a cluster without entries or entities.
+//!
+//! After a SIGKILL, the member gets two last pings, and each waits for a recent round trip plus 2 ms. In
+//! `presence-kill`, the nodes have just been busy with 100,000 entries.
 
 use std::time::Duration;
 

@@ -1,4 +1,6 @@
 //! Many roles on three nodes: how long until all run, after the start and after a kill.
+//!
+//! The killed process is the one with the most roles.
 
 use anyhow::{Context, Result};
 

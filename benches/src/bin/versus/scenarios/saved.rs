@@ -1,4 +1,10 @@
 //! Saved entities on three nodes, beside plain ones and beside Valkey with two replicas.
+//!
+//! The nodes have no disks. Each of Valkey's 64 clients has a connection, and sends `INCR` and `WAIT 1`. "One caller"
+//! is the rate that follows from the time of one call.
+//!
+//! CPU time limits `saved-64` and `jobs-rate`, since all three nodes merge each version on the same two cores. No
+//! function of the library has more than about 1 %.
 
 use std::time::Duration;
 

@@ -1,4 +1,8 @@
 //! The longest write to a small table, while the store works through a large one.
+//!
+//! There are two nodes; the first one writes and is timed. The durable row has one node. The TTL is 12 s. A counter's
+//! memory is the growth of the writer's `RssAnon`. Valkey has no replica, and a second connection sends the timed
+//! `SET`.
 
 use anyhow::Result;
 

@@ -1,4 +1,12 @@
 //! Rows of a table: their delay, their rate, the initial sync, and the put alone.
+//!
+//! - `visible`: until the last node's watcher has the write. The writer pauses for 0.2 ms per node, and at least 1 ms.
+//!   Wake-ups are the bottleneck: a write costs each node four, and fewer than two without the node's own thread.
+//! - `beside`: has a figure only if the machine reaches three quarters of the rate of the other writes.
+//! - `sustained`: 400,000 writes over 100,000 keys (20,000 writes on etcd), until the peer holds the last write to each
+//!   key. unisono and chitchat need not send a write that is overwritten.
+//! - `pull`, `million`: from the start of the node, in a process that is already running.
+//! - `put`: on a node without peers.
 
 use anyhow::{Result, ensure};
 use unisono_benches::KEYS;

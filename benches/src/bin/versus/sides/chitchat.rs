@@ -1,4 +1,8 @@
 //! A node of chitchat. Each node writes only its own keys, so a read looks at those of all nodes.
+//!
+//! It gossips every 50 ms. For sustained writes and the pull, it gossips every 200 ms, since a round must have time to
+//! copy all rows; for the joins, every second, which is its default. A longer interval costs less at rest, and delays
+//! each write. Many writes take its lock only once.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};

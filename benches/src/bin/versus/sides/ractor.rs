@@ -1,4 +1,7 @@
 //! Nodes of `ractor_cluster`. They find each other's actors by a process group, which also serves as the topic.
+//!
+//! Each process has one actor. A call has a timeout of 5 s, as ours has. A publisher casts to each member of the group,
+//! which passes the message to a channel.
 
 use std::net::TcpListener;
 use std::time::{Duration, Instant};
