@@ -4,20 +4,21 @@ use std::time::Duration;
 
 use crate::roles::{FencingToken, InstanceId};
 
-/// The behaviour of simulated role tasks. By default they start at once, end within 1 ms and never fail.
+/// The behaviour of the mock role tasks in a [`Simulation`](super::Simulation). By default, tasks start immediately,
+/// stop within 1 ms and never fail.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[doc(alias("TaskBehaviour", "TaskBehavior"))]
 pub struct Habits {
-    /// Maximum time that a task takes to start.
+    /// The maximum time that a task takes to start.
     pub start: Duration,
-    /// Maximum time that a task takes to end after a stop request, besides a millisecond that each task takes.
+    /// The maximum time that a task takes to exit after a stop request, in addition to a fixed 1 ms.
     pub stop: Duration,
-    /// Percentage of starts that fail, within [`Habits::FAILS_WITHIN`].
+    /// The percentage of started tasks that fail, each within [`Habits::FAILS_WITHIN`].
     pub fails_percent: u64,
 }
 
 impl Habits {
-    /// How long after it came up a failing task fails, at most.
+    /// The maximum time between a failing task's startup and its failure.
     pub const FAILS_WITHIN: Duration = Duration::from_millis(500);
 }
 

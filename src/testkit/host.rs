@@ -31,7 +31,8 @@ use crate::wire::Versions;
 /// Number of datagrams that the buffers of a host hold while its process is paused.
 pub(super) const MAX_DATAGRAMS_WHILE_PAUSED: usize = 256;
 
-/// The index of a simulated host, in the order of [`Simulation::add`](super::Simulation::add).
+/// Identifies a simulated host. Hosts are numbered in the order of their [`Simulation::add`](super::Simulation::add)
+/// calls.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub struct NodeIndex(pub(super) usize);
 
@@ -56,11 +57,11 @@ pub struct NodeOptions {
 }
 
 impl NodeOptions {
-    /// Creates the options of a node with this name, with the timing for hosts on one network.
+    /// Creates the options of a node with the given name and LAN timing.
     ///
     /// # Panics
     ///
-    /// If the name is not a valid [`NodeId`].
+    /// Panics if the name is not a valid [`NodeId`].
     pub fn named(name: &str) -> Self {
         let node = NodeId::new(name).expect("the name of a simulated node is well formed");
         Self {
@@ -80,8 +81,8 @@ impl NodeOptions {
         }
     }
 
-    /// Sets the cluster of this node, to simulate several clusters on one network. By
-    /// default all nodes are in the same cluster.
+    /// Sets the node's cluster name, to simulate several clusters on one network. By default, all nodes are in the same
+    /// cluster.
     #[must_use]
     pub fn cluster(mut self, name: &str) -> Self {
         name.clone_into(&mut self.engine.cluster);
@@ -89,12 +90,14 @@ impl NodeOptions {
         self
     }
 
-    /// Sets the keys of this node, the most preferred one first. Datagrams and beacons are sealed as in production. Of
-    /// streams, the simulation only checks that both ends share a key.
+    /// Sets the node's cluster keys; earlier keys take precedence.
+    ///
+    /// UDP datagrams and discovery beacons are encrypted as in production. For TCP connections, the simulation only
+    /// checks that both ends share a key.
     ///
     /// # Panics
     ///
-    /// If there are more than four keys, or two with one id.
+    /// Panics if there are more than four keys, or if two keys have the same id.
     #[must_use]
     pub fn keys(mut self, keys: &[Key], mode: Mode) -> Self {
         self.keys = KeySet::empty(&self.engine.cluster).with_mode(mode);
@@ -111,7 +114,7 @@ impl NodeOptions {
         self
     }
 
-    /// Requests a role, and lets this node build its kind. Replaces an earlier request with the same role name.
+    /// Declares a role, and lets this node run the role's kind. Replaces an earlier spec with the same role name.
     #[must_use]
     pub fn role(mut self, spec: RoleSpec) -> Self {
         self.engine.kinds.insert(spec.kind.clone());
@@ -120,7 +123,7 @@ impl NodeOptions {
         self
     }
 
-    /// Requests many roles, and lets this node build their kinds. Their names must not have been requested before.
+    /// Declares several roles, and lets this node run their kinds. The role names must not have been declared before.
     #[must_use]
     pub fn roles(mut self, specs: impl IntoIterator<Item = RoleSpec>) -> Self {
         for spec in specs {
@@ -130,7 +133,7 @@ impl NodeOptions {
         self
     }
 
-    /// Sets whether running roles move for balance.
+    /// Sets the rebalancing policy, which decides whether running roles move between nodes.
     #[must_use]
     pub fn balance(mut self, balance: Balance) -> Self {
         self.engine.balance = balance;
@@ -144,7 +147,8 @@ impl NodeOptions {
         self
     }
 
-    /// Sets the behaviour of the simulated role tasks. Has no effect if a real application runs the tasks.
+    /// Sets how fast the node's mock role tasks start and stop, and how often they fail. Has no effect if a real
+    /// application runs the tasks.
     #[must_use]
     #[doc(alias = "task_behaviour")]
     pub fn habits(mut self, habits: Habits) -> Self {
@@ -152,30 +156,30 @@ impl NodeOptions {
         self
     }
 
-    /// Sets the maximum number of tombstones kept for members that are Down.
+    /// Sets the maximum number of tombstones that are retained for members that are Down.
     #[must_use]
     pub fn tombstone_quota(mut self, quota: u64) -> Self {
         self.tombstone_quota = quota;
         self
     }
 
-    /// Sets the maximum number of departed processes that are remembered as authors of rows.
+    /// Sets how many processes that have left the cluster are still tracked as the authors of rows.
     #[must_use]
     pub fn departed_authors(mut self, authors: usize) -> Self {
         self.departed_authors = authors;
         self
     }
 
-    /// Sets the maximum number of other members to which a node pushes new rows directly.
-    /// In a larger cluster, members forward them.
+    /// Sets the maximum number of other members to which a node pushes deltas (new writes) directly. In a larger
+    /// cluster, members forward the deltas.
     #[must_use]
     pub fn eager_to_all(mut self, members: usize) -> Self {
         self.eager_to_all = members;
         self
     }
 
-    /// Sets the range of protocol versions that this node speaks. All of them are
-    /// the current protocol under other numbers.
+    /// Sets the range of protocol versions that this node advertises. Every version behaves like the current protocol;
+    /// only the number differs.
     #[must_use]
     pub fn protocol(mut self, low: u8, high: u8) -> Self {
         self.protocol = Versions { low, high };
@@ -190,8 +194,10 @@ impl NodeOptions {
         self
     }
 
-    /// Sets the maximum size of datagrams of rows, and the approximate size of frames in repair sessions, in bytes.
-    /// Small values split everything into pieces. See [`Engine::set_packing`].
+    /// Sets the maximum size of UDP datagrams that carry rows, and the approximate size of TCP frames in anti-entropy
+    /// repair, in bytes.
+    ///
+    /// Small values split all data across many packets. See [`Engine::set_packing`].
     #[must_use]
     #[doc(alias = "max_packet_sizes")]
     pub fn packing(mut self, datagram_bytes: usize, frame_bytes: usize) -> Self {
@@ -199,7 +205,7 @@ impl NodeOptions {
         self
     }
 
-    /// Sets the error of this node's wall clock.
+    /// Sets the skew of this node's wall clock.
     #[must_use]
     pub fn skew(mut self, skew: Skew) -> Self {
         self.skew_ms = skew.0;

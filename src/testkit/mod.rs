@@ -18,6 +18,9 @@
 //! - [`Trial`] injects faults derived from a random seed, removes them, and asserts that the cluster recovers, checking
 //!   invariants throughout. `examples/simulate` runs thousands of randomized fault-injection trials.
 //!
+//! Application tests do not need `Engine`, `Store`, `Input` or `Output`. These types expose the library's internals to
+//! tests of its protocols, which use a `Simulation`:
+//!
 //! ```
 //! use std::time::Duration;
 //! use unisono::testkit::{NodeOptions, Simulation};

@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
-/// How far the wall clock of a simulated host is from true time, with a resolution of one millisecond. The default is
-/// a correct clock.
+/// The clock skew of a simulated host: the offset of its wall clock from true time, with millisecond resolution. The
+/// default is no skew.
+///
+/// # Examples
 ///
 /// ```
 /// use std::time::Duration;
@@ -15,17 +17,17 @@ use std::time::Duration;
 pub struct Skew(pub(super) i64);
 
 impl Skew {
-    /// A clock that shows a later time than the true one.
+    /// Creates the skew of a clock that is ahead of true time.
     pub fn ahead(by: Duration) -> Self {
         Self(i64::try_from(by.as_millis()).unwrap_or(i64::MAX))
     }
 
-    /// A clock that shows an earlier time than the true one.
+    /// Creates the skew of a clock that is behind true time.
     pub fn behind(by: Duration) -> Self {
         Self(-Self::ahead(by).0)
     }
 
-    /// A clock that is ahead by this number of milliseconds, or behind if the number is negative.
+    /// Creates a skew from milliseconds: positive for a clock that is ahead, negative for one that is behind.
     pub const fn from_millis(millis: i64) -> Self {
         Self(millis)
     }

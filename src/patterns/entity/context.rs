@@ -13,41 +13,44 @@ use crate::cluster::messaging::{
 };
 use crate::roles::FencingToken;
 
-/// What the task of an entity knows and can use. `K` is the type of its key.
+/// The context of a plain [entity](crate::entity)'s task: its key, its mailbox and its node. `K` is the key type.
+///
+/// [`EntityRef`](crate::entity::EntityRef) has an example.
 ///
 /// # When an entity fails or hangs
 ///
 /// | The entity | What happens |
 /// |---|---|
-/// | returns an error or panics | its current call is refused, and the waiting calls go to a new task |
-/// | fails before it takes any call | the waiting calls are refused with the reason |
-/// | hangs in its start | after 3 s, others start; [`start_deadline`](crate::entity::EntitySpec::start_deadline) aborts it |
-/// | hangs in a call | its own calls time out |
-/// | hangs after its mailbox has ended | it is aborted after the [stop grace](crate::entity::EntitySpec::stop_grace) |
-/// | is in a call of more than a second | its shard does not move for balance; a leave aborts it after the stop grace |
-/// | calls itself, directly or through others | the cycle ends in a timeout |
+/// | returns an error or panics | its current call is rejected, and its queued calls go to a new task |
+/// | fails before it receives any call | its queued calls are rejected with the error |
+/// | hangs while starting | after 3 s, it stops delaying other entities' starts; [`start_deadline`](crate::entity::EntitySpec::start_deadline) aborts it |
+/// | hangs in a call | calls to that entity time out |
+/// | hangs after its mailbox has closed | it is aborted after the [shutdown grace period](crate::entity::EntitySpec::stop_grace) |
+/// | spends more than a second in a call | its shard is not rebalanced; a leaving node aborts it after the shutdown grace period |
+/// | calls itself, directly or indirectly | the calls deadlock and time out |
 ///
-/// The doctor names the keys of entities that hang. The log has at most one warning a second for the failures of a
-/// type.
+/// The doctor reports the keys of hung entities. Failures are logged at most once per second for each entity type.
 ///
-/// # Leaves, crashes and splits
+/// # Shutdowns, crashes and network partitions
 ///
-/// While its node leaves, an entity can still call other entities, also from its clean-up. That does not hold for a
-/// task that it spawns, or for a role. On the last node, a call to a shard that has ended times out.
+/// While its node is leaving, an entity can still call other entities, even from its clean-up code. This guarantee does
+/// not cover roles, or tasks that the entity spawns. On the cluster's last node, a call to a stopped shard times out.
 ///
-/// After a crash, the next host fetches the writes that the other members hold, but starts without them after 3 s.
+/// After a crash, the next host fetches the table writes that the other members hold, but starts without them after 3
+/// s.
 ///
-/// When a split heals, an entity ends if its shard may have run on the other side. Calls wait until the other instance
-/// has ended, and then up to 3 s for its writes. There is one exception: the entity goes on if its shard started here
-/// after the other side was evicted, and the instance there ended before the heal.
+/// When a network partition heals, an entity stops if its shard may have run on the other side. Calls wait until the
+/// other instance has stopped, and then up to 3 s for that instance's writes. There is one exception: the entity keeps
+/// running if its shard started here after the other side was evicted, and the other instance stopped before the
+/// partition healed.
 ///
 /// # Changing to a saved entity
 ///
-/// 1. Register the saved type **under a new name**, beside the old one, and deploy that. The two kinds do not
-///    understand each other's calls.
-/// 2. Give the state a field `is_imported`. A call that finds it false first copies the old row, and sets it. An entity
-///    that deletes itself must remove the old row too.
-/// 3. Switch all callers together, for example by a row of a table. The saved entity does not see what the old one
+/// 1. Register the saved entity type **under a new name**, alongside the old type, and deploy. Plain and saved entities
+///    cannot deserialize each other's calls.
+/// 2. Add an `is_imported` field to the state. If the field is false, a call first copies the old row and sets the
+///    field. An entity that deletes itself must remove the old row too.
+/// 3. Switch all callers at once, for example with a flag in a table. The saved entity does not see what the old entity
 ///    writes after the copy.
 #[non_exhaustive]
 pub struct EntityContext<K> {
@@ -58,7 +61,7 @@ pub struct EntityContext<K> {
     pub(super) overdraft: Arc<BudgetOverdraft>,
 }
 
-/// The calls to an entity, one after the other; from [`EntityContext::mailbox`].
+/// The queue of incoming calls and casts of one entity. Created by [`EntityContext::mailbox`].
 #[non_exhaustive]
 pub struct EntityMailbox<P: RoleProtocol> {
     /// A mailbox is unwind safe. The router behind this is not, but a mailbox only counts dropped casts there.
@@ -70,27 +73,29 @@ pub struct EntityMailbox<P: RoleProtocol> {
 }
 
 impl<K> EntityContext<K> {
-    /// The key of this entity.
+    /// Returns this entity's key.
     pub fn key(&self) -> &K {
         &self.key
     }
 
-    /// The fencing token of the shard when this entity started. It does not change: if the token of the shard is
-    /// raised, its entities end.
+    /// Returns the fencing token that the entity's shard had when this entity started. The value never changes: if the
+    /// shard gets a higher token, the shard's entities stop.
     ///
-    /// A successor on another node has a higher token. One in the same instance of the shard has the same token, and
-    /// starts only after this task has ended.
+    /// A later task for the same key on another node has a higher token. A later task in the same shard instance has
+    /// the same token, and starts only after this task has exited.
     #[doc(alias = "fencing_token")]
     pub fn token(&self) -> FencingToken {
         self.token
     }
 
-    /// The node that this entity runs on. This handle and its clones do not keep the node alive.
+    /// Returns a handle to the node that runs this entity. The handle and its clones do not keep the node alive.
     pub fn cluster(&self) -> &Cluster {
         &self.cluster
     }
 
-    /// The calls to this entity. Use one mailbox at a time: of several that wait, only the last is woken.
+    /// Returns the mailbox that receives this entity's calls and casts.
+    ///
+    /// Use one mailbox at a time: if several are waiting for a message, only the last one is woken.
     pub fn mailbox<P: RoleProtocol>(&self) -> EntityMailbox<P> {
         EntityMailbox {
             receiver: AssertUnwindSafe(self.receiver.clone()),
@@ -102,11 +107,18 @@ impl<K> EntityContext<K> {
 }
 
 impl<P: RoleProtocol> EntityMailbox<P> {
-    /// The next message; `None` once the entity is asked to end, because it is idle, its shard moves, or its state may
-    /// be stale. The task must then return within its stop grace: its successor waits for that. Cancel safe.
+    /// Waits for the next message.
     ///
-    /// A call that is returned here counts as begun: its caller does not send it again. Calls and casts that still wait
-    /// go to the successor. A call with other types than those of `P` is refused.
+    /// Returns `None` once the entity is asked to stop, because it is idle, its shard is moving, or its state may be
+    /// stale. The task must then return within its shutdown grace period; the next task for this key waits until it
+    /// does.
+    ///
+    /// A call that this method returns counts as started, so its caller does not resend it. Calls and casts that are
+    /// still queued go to the entity's next task. A call whose types do not match `P` is rejected.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe: dropping the future loses no message.
     pub async fn next(&mut self) -> Option<Message<P>> {
         self.span = MessageSpan::default();
         let next = poll_fn(|context| self.receiver.poll_next_with_overdraft(&self.overdraft, context));
@@ -115,12 +127,14 @@ impl<P: RoleProtocol> EntityMailbox<P> {
         Some(message)
     }
 
-    /// The next message if one is queued, otherwise as [`next`](Self::next). It never waits or yields. An entity that
-    /// finds its mailbox empty counts as idle until it takes the next message.
+    /// Returns the next message if one is queued. Unlike [`next`](Self::next), this method never waits or yields.
+    ///
+    /// An entity that finds its mailbox empty counts as idle until it receives the next message.
     ///
     /// # Errors
     ///
-    /// [`TryNextError::Empty`] if no message is queued, and [`TryNextError::Closed`] once the entity is asked to stop.
+    /// Returns [`TryNextError::Empty`] if no message is queued, and [`TryNextError::Closed`] once the entity is asked
+    /// to stop.
     #[doc(alias = "try_recv")]
     pub fn try_next(&mut self) -> Result<Message<P>, TryNextError> {
         self.span = MessageSpan::default();
@@ -130,7 +144,8 @@ impl<P: RoleProtocol> EntityMailbox<P> {
         Ok(message)
     }
 
-    /// As [`Mailbox::span`](crate::role::Mailbox::span).
+    /// Returns the tracing span of the last received message, or a disabled span if the message is not part of a
+    /// [trace](crate::traces). See [`Mailbox::span`](crate::role::Mailbox::span) for how to use the span.
     pub fn span(&self) -> tracing::Span {
         self.span.to_span()
     }

@@ -55,14 +55,20 @@ pub(crate) fn hosts_of_type<'a>(status: &'a Status, entity: &str) -> BTreeSet<&'
     hosts
 }
 
+/// # Running entities
 impl Cluster {
-    /// The keys of the [entities](crate::entity) of this type that run now, on any node, in no order. It starts no
-    /// entity. One that starts, ends or moves meanwhile may be missing.
+    /// Returns the keys of the running [entities](crate::entity) of the given type, from all nodes, in arbitrary order.
+    ///
+    /// This method starts no entity. An entity that starts, stops or moves during the query may be missing.
     ///
     /// # Errors
     ///
-    /// [`MessageError`] if there is no such type, if a host does not answer, or if the keys have
-    /// another type. Cancel safe.
+    /// Returns a [`MessageError`] if the entity type does not exist, a host does not reply, or a key fails to
+    /// deserialize as `K`.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe: it only reads.
     pub async fn live_keys<K: Serialize + DeserializeOwned>(&self, entity: &str) -> Result<Vec<K>, MessageError> {
         let status = self.status();
         if status.shard_count(entity).is_none() {

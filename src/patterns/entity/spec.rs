@@ -11,11 +11,27 @@ const MAX_SHARDS: u32 = 4_096;
 /// Maximum of each number of entities or calls. A semaphore holds as many permits on all platforms.
 const MAX_ENTITY_BOUND: usize = 100_000_000;
 
-/// An entity type, for [`Builder::saved_entity`](crate::Builder::saved_entity) and
+/// The name and settings of an entity type, for [`Builder::saved_entity`](crate::Builder::saved_entity) and
 /// [`Builder::entity_kind`](crate::Builder::entity_kind).
 ///
-/// Give all nodes the same shards, labels, partition policy and stop grace. The other settings apply to each node by
-/// itself. A setting out of range fails the start of the node with [`ConfigError::Entity`].
+/// Use the same shard count, labels, partition policy and shutdown grace period on all nodes. The other settings are
+/// per node. If a setting is out of range, starting the node fails with [`ConfigError::Entity`].
+///
+/// # Examples
+///
+/// ```
+/// # unisono::internal::example::with_builder(async |builder| {
+/// use std::time::Duration;
+/// use unisono::entity::{EntityContext, EntitySpec};
+///
+/// let spec = EntitySpec::new("cart").shards(8).idle(Duration::from_secs(600));
+/// # let cart = |_: EntityContext<String>| async { Ok(()) };
+/// let cluster = builder.entity_kind(spec, cart).start().await?;
+/// # cluster.wait_ready(Duration::from_secs(10)).await?;
+/// cluster.converged().await?;
+/// assert_eq!(cluster.lookup("entity:cart/7").len(), 1); // each shard is a role
+/// # Ok(()) }).unwrap();
+/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[must_use]
 #[non_exhaustive]
@@ -38,7 +54,7 @@ pub struct EntitySpec {
 }
 
 impl EntitySpec {
-    /// A type with this name, of 1 to 100 bytes, and the default settings.
+    /// Creates the spec of an entity type with default settings. The name must have 1 to 100 bytes.
     pub fn new(name: impl Into<String>) -> Self {
         let name = name.into();
         Self {
@@ -57,62 +73,70 @@ impl EntitySpec {
         }
     }
 
-    /// Sets the number of shards: 1 to 4,096, by default 256. Take about ten for each node that the cluster may get.
+    /// Sets the number of shards, from 1 to 4,096. Default: 256. Use about ten per node of the largest expected
+    /// cluster.
     ///
-    /// Each shard is one of the [`RoleSpec::MAX_ROLES`]. The number changes only with a stop of all nodes; see
-    /// [`Event::EntityShardsDiffer`](crate::Event::EntityShardsDiffer).
+    /// Each shard is a role, and counts towards [`RoleSpec::MAX_ROLES`]. Changing the shard count requires a
+    /// full-cluster restart; see [`Event::EntityShardsDiffer`](crate::Event::EntityShardsDiffer).
     ///
-    /// The first node of a cluster decides the number, and the hash of a key selects its shard. The shards of `cart`
-    /// are the roles `entity:cart/0` to `entity:cart/255`, of the kind `entity:cart`. Do not give other roles such
-    /// names. The cluster balances the number of roles, and not of entities.
+    /// The cluster's first node decides the shard count, and a key's hash selects its shard. The shards of `cart` are
+    /// the roles `entity:cart/0` to `entity:cart/255`, of the kind `entity:cart`. Do not give other roles such names.
+    /// The cluster balances the number of roles per node, not the number of entities.
     ///
     /// [`Cluster::roles`](crate::Cluster::roles) and [`Cluster::events`](crate::Cluster::events) show each shard, while
-    /// the inspector and the metrics show the type as one role. The log has one line for similar events of its shards
-    /// within 10 s, and the others at the level `debug`.
+    /// the inspector and the metrics show the entity type as one role. Similar events of a type's shards are logged
+    /// once per 10 s; the rest are logged at `debug` level.
     pub fn shards(mut self, shards: u32) -> Self {
         self.shards = shards;
         self
     }
 
-    /// Sets how long an entity waits for a call before its mailbox ends: by default two minutes. It may wait up to a
-    /// quarter longer. With [`Duration::MAX`], no entity ends for this reason.
+    /// Sets the idle timeout: how long an entity waits for a call before its mailbox closes and it is passivated.
+    /// Default: two minutes.
     ///
-    /// An idle entity has no timer and causes no traffic. A saved entity needs no task to wait for its alarm.
+    /// The actual wait may be up to 25 % longer. [`Duration::MAX`] disables passivation.
+    ///
+    /// An idle entity has no timer and causes no traffic. A saved entity needs no running task to wait for its alarm.
     #[doc(alias("passivation", "collection_age"))]
     pub fn idle(mut self, idle: Duration) -> Self {
         self.idle = idle;
         self
     }
 
-    /// Sets the maximum number of entities on this node, with those that wait for their start: by default 100,000.
-    /// Calls for further keys wait for room, and then fail with
+    /// Sets the maximum number of entities of this type on this node, including those waiting to start. Default:
+    /// 100,000.
+    ///
+    /// At the limit, calls to other keys wait for capacity, and then fail with
     /// [`MessageError::Full`](crate::error::MessageError::Full).
     pub fn max_active(mut self, entities: usize) -> Self {
         self.max_active = entities;
         self
     }
 
-    /// Sets how many entities may start at once on this node: by default 64. The others wait for their turn.
+    /// Sets how many entities may be starting concurrently on this node; the others are queued. Default: 64.
     ///
-    /// An entity is starting until it first asks its mailbox for a call. So this limits the concurrent loads from a
-    /// database. An entity that is starting should not call its own type: the callee may have to wait for the caller.
+    /// An entity is starting until it first polls its mailbox, so this setting limits concurrent loads from a database.
+    /// A starting entity should not call an entity of its own type: the callee may be queued behind the caller.
     ///
-    /// A start that has lasted 3 s no longer counts, so entities that hang keep no other one from starting. Half as
-    /// many [alarms](crate::entity#alarms) may run at once.
+    /// A start no longer counts towards the limit after 3 s, so hung entities cannot block the others. Half as many
+    /// [alarms](crate::entity#alarms) as starts may run concurrently.
     pub fn max_starting(mut self, entities: usize) -> Self {
         self.max_starting = entities;
         self
     }
 
-    /// Sets how long an entity may be starting: by default without a limit. It is then aborted, and the calls that wait
-    /// are refused.
+    /// Sets how long an entity may take to start, that is, to first poll its mailbox. Default: no limit.
+    ///
+    /// After the deadline, the entity is aborted and its queued calls are rejected.
     pub fn start_deadline(mut self, deadline: Duration) -> Self {
         self.start_deadline = Some(deadline);
         self
     }
 
-    /// Sets how many calls can wait for one entity: by default 1,024. Further calls wait for room, and then fail with
-    /// [`MessageError::Full`](crate::error::MessageError::Full). A shard holds 16 MiB of calls from other nodes.
+    /// Sets how many calls can be queued for one entity. Default: 1,024.
+    ///
+    /// Further calls wait for capacity, and then fail with [`MessageError::Full`](crate::error::MessageError::Full).
+    /// Each shard buffers up to 16 MiB of calls from other nodes.
     pub fn mailbox_capacity(mut self, calls: usize) -> Self {
         self.mailbox_capacity = calls;
         self
@@ -124,30 +148,34 @@ impl EntitySpec {
         self
     }
 
-    /// Sets on which sides of a partition the entities run: by default on all.
+    /// Sets which sides of a network partition run the entities. Default: all sides.
     pub fn partition(mut self, policy: PartitionPolicy) -> Self {
         self.role = self.role.partition(policy);
         self
     }
 
-    /// Sets how long the entities of a shard may take to end when it moves, see
-    /// [`RoleSpec::stop_grace`](field@RoleSpec::stop_grace). An entity has as long after its mailbox has ended.
+    /// Sets the shutdown grace period: how long a shard's entities may take to stop when the shard moves. See
+    /// [`RoleSpec::stop_grace`](field@RoleSpec::stop_grace).
+    ///
+    /// A single entity has the same period to stop after its mailbox has closed.
     pub fn stop_grace(mut self, grace: Duration) -> Self {
         self.role = self.role.stop_grace(grace);
         self
     }
 
-    /// Forbids answers with only one copy: a saved entity on a node that sees no other member takes no calls. With
-    /// `Majority`, that member must be a voter.
+    /// Forbids a saved entity to acknowledge changes that are not replicated: on a node that sees no other member, the
+    /// entity accepts no calls. With the `Majority` partition policy, the other member must be a voter.
     pub fn require_copy(mut self) -> Self {
         self.requires_copy = true;
         self
     }
 
-    /// Lets a saved entity answer only when its state is also on the disk of its host, so that a power cut of all nodes
-    /// loses nothing. That costs one sync of the disk, which concurrent calls share. The node needs a
-    /// [data directory](crate::storage). If its disk fails for 2 s or hangs for 6 s, members whose disks work take its
-    /// shards until it has worked for 10 s, see [`Event::HostDiskFails`](crate::Event::HostDiskFails).
+    /// Makes a saved entity reply only after its state is also on its host's disk, so that no acknowledged change is
+    /// lost if all nodes lose power.
+    ///
+    /// This costs one disk sync, which concurrent calls share. The node needs a [data directory](crate::storage). If a
+    /// host's disk fails for 2 s or hangs for 6 s, its shards move to members with healthy disks until the disk has
+    /// worked for 10 s; see [`Event::HostDiskFails`](crate::Event::HostDiskFails).
     #[doc(alias("durable", "fsync"))]
     pub fn wait_for_disk(mut self) -> Self {
         self.waits_for_disk = true;

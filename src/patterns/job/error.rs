@@ -5,55 +5,56 @@ use crate::cluster::messaging::MessageError;
 use crate::cluster::table::{TableError, WriteError};
 use crate::values::RowError;
 
-/// Why a [job](crate::job) was not enqueued, changed or read.
+/// An error from enqueueing, changing or reading a [job](crate::job).
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum JobError {
-    /// No queue can have this name.
+    /// The queue name is invalid: it must have 1 to 95 bytes, and contain neither `|` nor `/`.
     #[error("{queue:?} is not a valid queue name; use 1 to {MAX_QUEUE_NAME_BYTES} bytes, without `|` or `/`")]
     Name {
-        /// The name.
+        /// The invalid name.
         queue: String,
     },
-    /// The queue holds as many jobs as it may. The job was not enqueued.
+    /// The queue is at capacity. The job was not enqueued.
     #[error(
         "the queue {queue:?} is full ({capacity} jobs); try again later, discard failed jobs, or raise its `capacity`"
     )]
     Full {
-        /// The queue.
+        /// The queue's name.
         queue: String,
-        /// Its [capacity](crate::job::QueueSpec::capacity).
+        /// The queue's [capacity](crate::job::QueueSpec::capacity), in jobs.
         capacity: usize,
     },
     /// The job is too large. It was not enqueued.
     #[error("the job has {bytes} bytes, which exceeds the limit of {limit}; store its data elsewhere")]
     TooLarge {
-        /// Its size with field names, in bytes.
+        /// The job's serialized size in bytes, including field names.
         bytes: usize,
-        /// The maximum.
+        /// The maximum size in bytes.
         limit: usize,
     },
-    /// The job cannot be encoded, or its key is too long. It was not enqueued.
+    /// The job failed to serialize, or its key is too long. The job was not enqueued.
     #[error(transparent)]
     Encoding(#[from] RowError),
-    /// The call to the node that keeps the job has failed. It may have taken effect, unless
-    /// [`MessageError::is_safe_to_retry`].
+    /// The call to the job's shard owner failed. The operation may still have taken effect, unless
+    /// [`MessageError::is_safe_to_retry`] returns `true`.
+    ///
     /// [`MessageError::NoSuchRole`] means that no node has registered the queue.
     #[error(transparent)]
     Message(#[from] MessageError),
     /// The table of the queue cannot be opened.
     #[error(transparent)]
     Table(#[from] TableError),
-    /// The queue was not paused or resumed.
+    /// The table write that pauses or resumes the queue failed, so the queue is unchanged.
     #[error(transparent)]
     Write(#[from] WriteError),
-    /// A node of an earlier release has registered the queue, and would go on with its jobs. The queue was not paused.
+    /// The queue was not paused, because a node of an earlier release has registered it and would keep running jobs.
     #[error(
         "a node that runs an earlier release has registered the queue {queue:?} and cannot pause it; finish the \
          rolling upgrade first"
     )]
     CannotPause {
-        /// The queue.
+        /// The queue's name.
         queue: String,
     },
 }

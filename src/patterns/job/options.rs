@@ -6,7 +6,25 @@ use serde::{Deserialize, Serialize};
 
 use crate::time::WallTime;
 
-/// The settings of one job. By default it is due at once, and gets a new id.
+/// The options of one job: a unique key, and a delay or start time. By default, a job is due immediately and gets a
+/// generated id.
+///
+/// # Examples
+///
+/// ```
+/// # unisono::internal::example::with_builder(async |builder| {
+/// # let cluster = builder.job_queue_without_handler(unisono::job::QueueSpec::new("mail")).start().await?;
+/// use std::time::Duration;
+/// use unisono::job::JobOptions;
+///
+/// let jobs = cluster.jobs::<String>("mail")?;
+/// let address = "ada@example.org".to_owned();
+/// let reminder = JobOptions::new().key("remind-ada").delay(Duration::from_secs(3_600));
+///
+/// assert_eq!(jobs.enqueue_with(&address, reminder.clone()).await?.id, "remind-ada");
+/// assert!(jobs.enqueue_with(&address, reminder).await?.is_duplicate);
+/// # Ok(()) }).unwrap();
+/// ```
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 #[must_use]
 #[non_exhaustive]
@@ -25,26 +43,29 @@ pub(crate) enum JobStart {
 }
 
 impl JobOptions {
-    /// The default.
+    /// Creates the default options: no key and no delay.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Makes this the id of the job. While a job with this id waits, runs or is kept as failed, no other is enqueued.
-    /// So a job cannot enqueue its own key: let it [snooze](super::JobContext::snooze) to repeat.
+    /// Sets a unique key, which becomes the job's id. While a job with this id is waiting, running or dead-lettered,
+    /// another job with the same key is dropped as a duplicate.
+    ///
+    /// A running job therefore cannot enqueue its own key; use [`snooze`](super::JobContext::snooze) to repeat a job.
     #[doc(alias("unique", "id"))]
     pub fn key(mut self, key: impl Into<String>) -> Self {
         self.key = Some(key.into());
         self
     }
 
-    /// Lets the job wait for this time, as [`set_alarm`](crate::entity::SavedContext::set_alarm) does.
+    /// Delays the job by the given duration. The delay is measured as in
+    /// [`set_alarm`](crate::entity::SavedContext::set_alarm).
     pub fn delay(mut self, delay: Duration) -> Self {
         self.start = JobStart::After(delay);
         self
     }
 
-    /// Lets the job wait until this [time of the cluster](crate::Cluster::now), in place of a delay.
+    /// Schedules the job for the given [cluster time](crate::Cluster::now), replacing any delay.
     pub fn at(mut self, time: WallTime) -> Self {
         self.start = JobStart::At(time);
         self

@@ -31,9 +31,32 @@ use crate::values::entity_state::saved::SAVED_LAYOUT;
 /// How many failed jobs are retried or discarded at once.
 const MAX_CONCURRENT_CHANGES: usize = 64;
 
-/// A handle to a [job queue](crate::job); from [`Cluster::jobs`]. It does not keep the node alive.
+/// A handle for enqueueing and managing the jobs of a [job queue](crate::job). Created by [`Cluster::jobs`].
 ///
-/// Its asynchronous methods are calls to saved entities: each call has a timeout of 5 s, and is cancel safe.
+/// The async methods are implemented as calls to saved entities, and each call times out after 5 s. The handle does not
+/// keep the node alive.
+///
+/// # Examples
+///
+/// ```
+/// # unisono::internal::example::with_builder(async |builder| {
+/// use unisono::job::{JobContext, QueueSpec};
+///
+/// let (outbox, mut sent) = tokio::sync::mpsc::unbounded_channel();
+/// let send_mail = move |address: String, _: JobContext| {
+///     let outbox = outbox.clone();
+///     async move {
+///         outbox.send(address)?;
+///         Ok(())
+///     }
+/// };
+/// let cluster = builder.job_queue(QueueSpec::new("mail"), send_mail).start().await?;
+///
+/// let jobs = cluster.jobs::<String>("mail")?;
+/// jobs.enqueue(&"ada@example.org".to_owned()).await?;
+/// assert_eq!(sent.recv().await.as_deref(), Some("ada@example.org"));
+/// # Ok(()) }).unwrap();
+/// ```
 #[non_exhaustive]
 pub struct Jobs<J> {
     cluster: Cluster,
@@ -42,34 +65,39 @@ pub struct Jobs<J> {
     job: PhantomData<fn() -> J>,
 }
 
-/// A job that is safe in its queue.
+/// The result of [`Jobs::enqueue`]: the job is in its queue, and safely replicated.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Enqueued {
-    /// Its id.
+    /// The job's id.
     pub id: String,
-    /// Whether the queue had a job with this [key](JobOptions::key) already. That one stays as it is.
+    /// Whether the queue already had a job with the same [key](JobOptions::key). If so, the existing job is unchanged.
     pub is_duplicate: bool,
 }
 
-/// What [`Jobs::cancel`] has found.
+/// The result of [`Jobs::cancel`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum CancelOutcome {
-    /// The queue has no such job. It may have finished, or still be in the outbox of an entity and run later.
+    /// The queue has no such job. The job may have finished, or may still be in a saved entity's outbox and run later.
     NotFound,
-    /// The job waited, or had failed for good.
+    /// The job was waiting or dead-lettered, and has been removed.
     Removed,
-    /// An attempt had begun, and is aborted when its node hears of this. It may do any part of its work.
+    /// The job was running. The attempt is aborted when its worker learns of the cancellation, and may complete any
+    /// part of its work before that.
     Aborted,
 }
 
+/// # Job queues
 impl Cluster {
-    /// The [job queue](crate::job) with this name. This node need not have registered it.
+    /// Returns a handle to the [job queue](crate::job) with the given name. This node need not have registered the
+    /// queue.
+    ///
+    /// `J` is the payload type. [`Jobs`] has an example.
     ///
     /// # Errors
     ///
-    /// [`JobError::Name`].
+    /// Returns [`JobError::Name`] unless the name has 1 to 95 bytes and contains neither `|` nor `/`.
     #[doc(alias("queue", "background_job"))]
     pub fn jobs<J: Serialize + DeserializeOwned>(&self, queue: &str) -> Result<Jobs<J>, JobError> {
         let entity = checked_entity_type(queue)?;
@@ -78,18 +106,33 @@ impl Cluster {
 }
 
 impl<J: Serialize + DeserializeOwned> Jobs<J> {
-    /// Adds a job that is due at once. It is safe when this returns.
+    /// Enqueues a job that is due immediately. Returns once the job is safely replicated.
     ///
     /// # Errors
     ///
-    /// [`JobError`]. To try again after a timeout without a second job, give it a [key](JobOptions::key).
-    /// Under [overload](crate::error#overload), a call first waits up to 5 s for its turn, or fails with
+    /// Returns a [`JobError`] if the job is invalid, the queue is full, or the call to the job's shard owner fails. To
+    /// retry after a timeout without creating a duplicate, give the job a [key](JobOptions::key).
+    ///
+    /// Under [overload](crate::error#overload), the call first waits up to 5 s for its turn, or fails with
     /// [`MessageError::Full`].
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the job is enqueued once or not at all.
     pub fn enqueue(&self, job: &J) -> impl Future<Output = Result<Enqueued, JobError>> + use<'_, J> {
         self.enqueue_with(job, JobOptions::new())
     }
 
-    /// [`enqueue`](Self::enqueue) with a key, a delay or a time.
+    /// Enqueues a job like [`enqueue`](Self::enqueue), with a unique key, a delay or a start time. [`JobOptions`] has
+    /// an example.
+    ///
+    /// # Errors
+    ///
+    /// Returns the same errors as [`enqueue`](Self::enqueue), and [`JobError::Encoding`] if the key is too long.
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the job is enqueued once or not at all.
     pub fn enqueue_with(
         &self,
         job: &J,
@@ -118,11 +161,31 @@ impl<J: Serialize + DeserializeOwned> Jobs<J> {
         async move { span.finish(span.instrument(enqueued).await) }
     }
 
-    /// Removes a job in any state. If the queue had it, no further attempt begins.
+    /// Cancels and removes a job in any state. If the queue had the job, no further attempt starts.
     ///
     /// # Errors
     ///
-    /// [`JobError::Message`].
+    /// Returns [`JobError::Message`] if the call to the job's shard owner fails.
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the job may or may not be cancelled.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_builder(async |builder| {
+    /// # let cluster = builder.job_queue_without_handler(unisono::job::QueueSpec::new("mail")).start().await?;
+    /// use unisono::job::{CancelOutcome, JobState};
+    ///
+    /// let jobs = cluster.jobs::<String>("mail")?; // no worker is running
+    /// let id = jobs.enqueue(&"ada@example.org".to_owned()).await?.id;
+    /// assert!(matches!(jobs.state(&id).await?, JobState::Waiting { .. }));
+    ///
+    /// assert_eq!(jobs.cancel(&id).await?, CancelOutcome::Removed);
+    /// assert_eq!(jobs.state(&id).await?, JobState::Unknown);
+    /// # Ok(()) }).unwrap();
+    /// ```
     #[doc(alias = "discard")]
     pub async fn cancel(&self, id: &str) -> Result<CancelOutcome, JobError> {
         Ok(match self.call(id, JobCall::Cancel).await? {
@@ -132,36 +195,58 @@ impl<J: Serialize + DeserializeOwned> Jobs<J> {
         })
     }
 
-    /// Gives a job that has failed for good all its attempts again. Returns whether there was such a job.
+    /// Requeues a dead-lettered job, and resets its attempt count. Returns whether there was such a job.
     ///
     /// # Errors
     ///
-    /// [`JobError::Message`].
+    /// Returns [`JobError::Message`] if the call to the job's shard owner fails.
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the job is requeued once or not at all.
     pub async fn retry(&self, id: &str) -> Result<bool, JobError> {
         Ok(matches!(self.call(id, JobCall::Retry).await?, JobReply::Done))
     }
 
-    /// [Retries](Self::retry) all jobs that have failed for good, as far as this node knows. Returns their number.
+    /// [Retries](Self::retry) all dead-lettered jobs in the local replica. Returns the number of retried jobs.
     ///
     /// # Errors
     ///
-    /// [`JobError`]. Some of the jobs may have been retried.
+    /// Returns a [`JobError`] if the queue's table cannot be opened, or a call to a shard owner fails. Some jobs may
+    /// already have been retried.
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, only some of the jobs may be retried.
     pub async fn retry_failed(&self) -> Result<usize, JobError> {
         call_failed_jobs(&self.cluster, &self.entity, || JobCall::Retry).await
     }
 
-    /// As [`retry_failed`](Self::retry_failed), but removes the jobs.
+    /// Removes all dead-lettered jobs that the local replica lists. Returns the number of removed jobs.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`JobError`] if the queue's table cannot be opened, or a call to a shard owner fails. Some jobs may
+    /// already have been removed.
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, only some of the jobs may be removed.
     pub async fn discard_failed(&self) -> Result<usize, JobError> {
         let call: fn() -> JobCall =
             if self.has_released_shard_owner() { || JobCall::Cancel } else { || JobCall::Discard };
         call_failed_jobs(&self.cluster, &self.entity, call).await
     }
 
-    /// Asks the node that keeps a job for its state.
+    /// Returns a job's current state, by asking the job's shard owner.
     ///
     /// # Errors
     ///
-    /// [`JobError`].
+    /// Returns a [`JobError`] if the call to the shard owner fails, or the queue's table cannot be opened.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe: it does not change the job.
     pub async fn state(&self, id: &str) -> Result<JobState, JobError> {
         if self.has_released_shard_owner() {
             return Ok(JobTable::open(&self.cluster, &self.entity)?.state(id));
@@ -173,13 +258,31 @@ impl<J: Serialize + DeserializeOwned> Jobs<J> {
         })
     }
 
-    /// Lets no worker begin a job until [`resume`](Self::resume). Jobs that run go on, and new ones are taken in.
+    /// Pauses the queue: no worker starts a job until [`resume`](Self::resume). Running jobs continue, and new jobs can
+    /// still be enqueued.
     ///
-    /// This writes a row, which reaches the workers like any other. It is durable if the jobs are.
+    /// The pause is a table write, which replicates to the workers asynchronously. It is durable if the jobs are.
     ///
     /// # Errors
     ///
-    /// [`JobError`].
+    /// Returns [`JobError::CannotPause`] if a node of an earlier release has registered the queue, and
+    /// [`JobError::Table`] or [`JobError::Write`] if the pause cannot be written.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_builder(async |builder| {
+    /// # let send_mail = |_: String, _: unisono::job::JobContext| async { Ok(()) };
+    /// # let cluster = builder.job_queue(unisono::job::QueueSpec::new("mail"), send_mail).start().await?;
+    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// let jobs = cluster.jobs::<String>("mail")?;
+    /// jobs.pause()?;
+    /// assert!(jobs.status()?.is_paused);
+    ///
+    /// jobs.resume()?;
+    /// assert!(!jobs.status()?.is_paused);
+    /// # Ok(()) }).unwrap();
+    /// ```
     pub fn pause(&self) -> Result<(), JobError> {
         if self.has_released_shard_owner() {
             return Err(JobError::CannotPause { queue: self.queue.clone() });
@@ -187,29 +290,29 @@ impl<J: Serialize + DeserializeOwned> Jobs<J> {
         Ok(PausedQueues::open(&self.cluster, false)?.set(&self.queue, true)?)
     }
 
-    /// Ends a [`pause`](Self::pause).
+    /// Resumes a [paused](Self::pause) queue.
     ///
     /// # Errors
     ///
-    /// [`JobError`].
+    /// Returns [`JobError::Table`] or [`JobError::Write`] if the change cannot be written.
     pub fn resume(&self) -> Result<(), JobError> {
         Ok(PausedQueues::open(&self.cluster, false)?.set(&self.queue, false)?)
     }
 
-    /// The numbers of jobs in the cluster, as far as this node knows.
+    /// Returns the queue's cluster-wide job counts, read from the local replica.
     ///
     /// # Errors
     ///
-    /// [`JobError::Table`].
+    /// Returns [`JobError::Table`] if the queue's table cannot be opened.
     pub fn status(&self) -> Result<QueueStatus, JobError> {
         Ok(JobTable::open(&self.cluster, &self.entity)?.status())
     }
 
-    /// Up to `most` of the jobs that have failed for good, oldest first, as far as this node knows.
+    /// Returns up to `most` dead-lettered jobs, oldest first, read from the local replica.
     ///
     /// # Errors
     ///
-    /// [`JobError::Table`].
+    /// Returns [`JobError::Table`] if the queue's table cannot be opened.
     pub fn failed(&self, most: usize) -> Result<Vec<FailedJob<J>>, JobError> {
         Ok(JobTable::open(&self.cluster, &self.entity)?.failed_jobs(most, Payload::decode))
     }
@@ -240,20 +343,27 @@ impl<J: Serialize + DeserializeOwned> Jobs<J> {
 }
 
 impl<E: SavedEntity> SavedContext<E> {
-    /// Enqueues a [job](crate::job) as a part of this save: both happen, or neither. Returns the id of the job.
+    /// Enqueues a [job](crate::job) atomically with the entity's state change (a transactional outbox). Returns the
+    /// job's id.
     ///
-    /// The job is stored with the state, and counts against its size, until its queue has taken it. While that queue is
-    /// full or missing, the entity tries again, and [reports](crate::Event::EntityRetries) it.
+    /// Until the queue accepts the job, the job is stored with the state and counts towards the state's size limit.
+    /// While the queue is full or does not exist, the entity retries the delivery and
+    /// [reports](crate::Event::EntityRetries) the failure.
     ///
     /// # Errors
     ///
-    /// [`JobError`] if the name of the queue or the job is not valid.
+    /// Returns a [`JobError`] if the queue name is invalid, or the job is too large or fails to serialize.
     #[doc(alias = "outbox")]
     pub fn enqueue<J: Serialize + DeserializeOwned>(&mut self, queue: &str, job: &J) -> Result<String, JobError> {
         self.enqueue_with(queue, job, JobOptions::new())
     }
 
-    /// [`enqueue`](Self::enqueue) with a key, a delay or a time. The delay begins when the queue takes the job.
+    /// Enqueues a job like [`enqueue`](Self::enqueue), with a unique key, a delay or a start time. The delay starts
+    /// when the queue accepts the job.
+    ///
+    /// # Errors
+    ///
+    /// Returns the same errors as [`enqueue`](Self::enqueue), and [`JobError::Encoding`] if the key is too long.
     pub fn enqueue_with<J: Serialize + DeserializeOwned>(
         &mut self,
         queue: &str,

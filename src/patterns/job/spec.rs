@@ -10,10 +10,10 @@ use crate::roles::{PartitionPolicy, QUEUE_PREFIX};
 pub(super) const MAX_QUEUE_NAME_BYTES: usize = 95;
 const MAX_CONCURRENCY: usize = 100_000;
 
-/// A job queue, for [`Builder::job_queue`](crate::Builder::job_queue).
+/// The name and settings of a job queue, for [`Builder::job_queue`](crate::Builder::job_queue).
 ///
-/// Give all nodes the same settings, except for the concurrency. One that is out of range fails the start of the node
-/// with [`ConfigError::Entity`].
+/// Use the same settings on all nodes, except for the concurrency. If a setting is out of range, starting the node
+/// fails with [`ConfigError::Entity`]. [`JobContext`](crate::job::JobContext) has an example.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[must_use]
 #[non_exhaustive]
@@ -39,7 +39,7 @@ pub(super) fn is_valid_queue_name(name: &str) -> bool {
 }
 
 impl QueueSpec {
-    /// A queue with this name, of 1 to 95 bytes without `|` and `/`, and the default settings.
+    /// Creates the spec of a queue with default settings. The name must have 1 to 95 bytes, without `|` or `/`.
     pub fn new(name: impl Into<String>) -> Self {
         let name = name.into();
         Self {
@@ -55,77 +55,85 @@ impl QueueSpec {
         }
     }
 
-    /// Sets how many jobs of this queue run at once on this node: 1 to 100,000, by default 10.
+    /// Sets how many of the queue's jobs run concurrently on this node, from 1 to 100,000. Default: 10.
     ///
-    /// With `shards(1).concurrency(1)`, a single worker takes the jobs, so one runs at a time in the cluster. That is
-    /// no lock: two can run while the worker changes, is paused, or is cut off.
+    /// With `shards(1).concurrency(1)`, a single worker takes all jobs, so they run one at a time across the cluster.
+    /// This is not a distributed lock: two jobs can overlap while the worker changes, is frozen, or is partitioned.
     pub fn concurrency(mut self, jobs: usize) -> Self {
         self.concurrency = jobs;
         self
     }
 
-    /// Sets after how many attempts a job has failed for good: by default 20, which takes about eight hours.
+    /// Sets the number of attempts after which a job is dead-lettered. Default: 20, which takes about eight hours.
     ///
-    /// An attempt counts before it runs. So with one attempt, a job whose worker dies just then has failed without
-    /// running.
+    /// An attempt is counted before it runs. So with a single attempt, a job whose worker crashes at that moment is
+    /// dead-lettered without having run.
     ///
-    /// A job also fails when its workers have died four times in a row, or a fifth of `attempts` times if that is more.
-    /// From the second death on it waits, at first for 15 to 25 s. Before the last one it is a *suspect*: it waits for
-    /// 60 to 90 s, and suspects run one at a time. The count begins anew when an attempt has run for 90 s, or its node
-    /// leaves.
+    /// A job is also dead-lettered after four consecutive worker crashes, or `attempts / 5` crashes if that is more.
+    /// After two worker crashes, retries are delayed, initially by 15 to 25 s. One crash short of the limit, the job is
+    /// a *suspected poison job*: it is delayed by 60 to 90 s, and such jobs run one at a time. The crash count resets
+    /// when an attempt has run for 90 s, or its node shuts down gracefully.
     pub fn max_attempts(mut self, attempts: u32) -> Self {
         self.max_attempts = attempts;
         self
     }
 
-    /// Sets the pause after the first failed attempt, and its limit: by default a second and an hour. It doubles with
-    /// each attempt, and is up to a quarter shorter by chance.
+    /// Sets the retry backoff: `first` after the first failed attempt, doubling with each attempt up to `most`.
+    /// Default: one second and one hour.
+    ///
+    /// Random jitter shortens each backoff by up to 25 %.
     pub fn backoff(mut self, first: Duration, most: Duration) -> Self {
         self.first_backoff = first;
         self.max_backoff = most;
         self
     }
 
-    /// Sets how long an attempt may run: by default without a limit. It is then aborted, and has failed.
+    /// Sets how long an attempt may run before it is aborted and counts as failed. Default: no limit.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self
     }
 
-    /// Sets how many jobs the queue holds, with those that run or have failed: by default 100,000. Further ones are
-    /// refused with [`JobError::Full`](crate::error::JobError::Full). Jobs that are enqueued within the same round trip
-    /// may exceed it.
+    /// Sets the maximum number of jobs in the queue, including running and dead-lettered jobs. Default: 100,000.
+    ///
+    /// Further jobs are rejected with [`JobError::Full`](crate::error::JobError::Full). Jobs that are enqueued within
+    /// the same network round trip may exceed the capacity.
     pub fn capacity(mut self, jobs: usize) -> Self {
         self.capacity = jobs;
         self
     }
 
-    /// As [`EntitySpec::shards`]; by default 32.
+    /// Sets the number of shards across which the queue's jobs are spread. Default: 32. See [`EntitySpec::shards`].
     pub fn shards(mut self, shards: u32) -> Self {
         self.entities = self.entities.shards(shards);
         self
     }
 
-    /// Restricts the workers, and the nodes that keep the jobs, to those that have this label with this value. To
-    /// restrict only the workers, register the handler only on them.
+    /// Restricts the queue's workers and shard owners to nodes that have the given label value.
+    ///
+    /// To restrict only the workers, register the handler only on those nodes.
     pub fn only_on(mut self, label: impl Into<String>, value: impl Into<String>) -> Self {
         self.entities = self.entities.only_on(label, value);
         self
     }
 
-    /// As [`EntitySpec::partition`]. A worker on a side without the queue aborts its attempts.
+    /// Sets which sides of a network partition run the queue. Default: all sides. See [`EntitySpec::partition`].
+    ///
+    /// A worker on a side that does not run the queue aborts its running attempts.
     pub fn partition(mut self, policy: PartitionPolicy) -> Self {
         self.entities = self.entities.partition(policy);
         self
     }
 
-    /// Sets how long a node that leaves waits for its jobs: by default
-    /// [`Config::stop_grace`](crate::Config::stop_grace). They may use all but its last 1.5 s, and at least half of it.
-    /// Meanwhile the node begins no job. Its roles, and the shards of the queue, stay and move afterwards.
+    /// Sets the shutdown grace period: how long a leaving node waits for its running jobs. Default:
+    /// [`Config::stop_grace`](crate::Config::stop_grace).
     ///
-    /// So a leave can take this time plus the stop grace of the roles. With
-    /// [`leave_within`](crate::Cluster::leave_within), the jobs get all but 10 s of the deadline, and at least half of
-    /// it.
+    /// Jobs may use the period except for its last 1.5 s, and always at least half of it. Meanwhile the node starts no
+    /// new jobs. The node's roles and queue shards keep running, and move afterwards.
+    ///
+    /// Leaving can therefore take this period plus the roles' shutdown grace period. With
+    /// [`leave_within`](crate::Cluster::leave_within), jobs get the deadline minus 10 s, and always at least half of
+    /// the deadline.
     pub fn stop_grace(mut self, grace: Duration) -> Self {
         self.stop_grace = Some(grace);
         // A node of release 0.1.2 runs the jobs within the shards.
@@ -133,13 +141,15 @@ impl QueueSpec {
         self
     }
 
-    /// As [`EntitySpec::require_copy`].
+    /// Forbids unreplicated changes to jobs: on a node that sees no other member, the queue accepts no calls. See
+    /// [`EntitySpec::require_copy`].
     pub fn require_copy(mut self) -> Self {
         self.entities = self.entities.require_copy();
         self
     }
 
-    /// As [`EntitySpec::wait_for_disk`].
+    /// Acknowledges a change to a job, such as an enqueue, only after it is also on the shard owner's disk. See
+    /// [`EntitySpec::wait_for_disk`].
     pub fn wait_for_disk(mut self) -> Self {
         self.entities = self.entities.wait_for_disk();
         self

@@ -5,35 +5,35 @@ use serde::{Deserialize, Serialize};
 use crate::id::NodeId;
 use crate::time::WallTime;
 
-/// The state of one job; from [`Jobs::state`](super::Jobs::state).
+/// The state of one job. Returned by [`Jobs::state`](super::Jobs::state).
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum JobState {
-    /// It waits for its time, for its next attempt, or for a free worker.
+    /// The job is waiting for its start time, its next retry, or a free worker.
     #[non_exhaustive]
     Waiting {
-        /// From when it may run, by the [time of the cluster](crate::Cluster::now).
+        /// The earliest time at which the job may run, in [cluster time](crate::Cluster::now).
         due: WallTime,
-        /// The number of its attempts so far.
+        /// The number of attempts so far.
         attempts: u32,
     },
-    /// An attempt has begun.
+    /// A worker has started an attempt of the job.
     #[non_exhaustive]
     Running {
-        /// The worker.
+        /// The node that runs the attempt.
         node: NodeId,
-        /// The number of this attempt, from 1.
+        /// The number of this attempt, starting at 1.
         attempt: u32,
     },
-    /// It has failed for good.
+    /// The job is dead-lettered: it has failed permanently, and stays stored until it is retried or discarded.
     #[non_exhaustive]
     Failed {
-        /// The error of its last attempt.
+        /// The error of the job's last attempt.
         error: String,
-        /// The number of its attempts.
+        /// The number of attempts made.
         attempts: u32,
     },
-    /// The queue has no such job. It may have finished, or still be in the outbox of an entity.
+    /// The queue has no such job. The job may have finished, or may still be in a saved entity's outbox.
     Unknown,
 }

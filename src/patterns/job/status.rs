@@ -16,37 +16,38 @@ use crate::time::WallTime;
 use crate::values::entity_state::saved::Saved;
 use crate::values::{RowError, decode_key, encode_key};
 
-/// A queue in numbers; from [`Jobs::status`](super::Jobs::status).
+/// The job counts and state of a queue. Returned by [`Jobs::status`](super::Jobs::status).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[non_exhaustive]
 pub struct QueueStatus {
-    /// The jobs that wait for their time, for their next attempt, or for their turn.
+    /// The number of jobs that are waiting for their start time, their next retry, or a free worker.
     pub waiting: usize,
-    /// The jobs whose attempt has begun.
+    /// The number of running jobs.
     pub running: usize,
-    /// The jobs that have failed for good.
+    /// The number of dead-lettered (permanently failed) jobs.
     pub failed: usize,
-    /// For how long the oldest waiting job has been due; zero if none is.
+    /// How long the oldest waiting job has been due, or zero if no job is due.
     pub longest_wait: Duration,
     /// Whether the queue is [paused](super::Jobs::pause).
     pub is_paused: bool,
-    /// The waiting and running jobs that fail if [one more worker dies](super::QueueSpec::max_attempts).
+    /// The number of suspected poison jobs: waiting or running jobs that will be dead-lettered if
+    /// [one more worker crashes](super::QueueSpec::max_attempts) while running them.
     pub suspects: usize,
 }
 
-/// A job that has failed for good; from [`Jobs::failed`](super::Jobs::failed).
+/// A dead-lettered (permanently failed) job. Returned by [`Jobs::failed`](super::Jobs::failed).
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct FailedJob<J> {
-    /// Its id.
+    /// The job's id.
     pub id: String,
-    /// The job, if it is of this type.
+    /// The job's payload, or an error if the payload failed to deserialize as `J`.
     pub job: Result<J, RowError>,
-    /// The number of its attempts.
+    /// The number of attempts made.
     pub attempts: u32,
-    /// The error of the last one.
+    /// The error of the last attempt.
     pub error: String,
-    /// When that ended, or when its key was last enqueued again.
+    /// When the last attempt failed, or when a duplicate with the job's key was last enqueued.
     pub failed_at: WallTime,
 }
 

@@ -6,10 +6,10 @@ use super::row::{MAX_GROUP_BYTES, MAX_PRESENCE_NAME_BYTES};
 
 const DEFAULT_PRESENCE_QUOTA_BYTES: u64 = 64 << 20;
 
-/// The name and the settings of a [`Presence`](super::Presence).
+/// The name and settings of a [`Presence`](super::Presence) collection.
 ///
-/// If you need only the defaults, pass the name alone. The first call that opens a presence on a node decides its
-/// settings there. Later calls can omit them.
+/// For the default settings, pass just the name. The first call that opens a collection on a node fixes its settings on
+/// that node; later calls can omit them.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[must_use = "a configuration has no effect until it is used"]
 #[non_exhaustive]
@@ -20,35 +20,36 @@ pub struct PresenceConfig {
 }
 
 impl PresenceConfig {
-    /// Maximum length of a name, in bytes.
+    /// The maximum length of a presence name, in bytes.
     pub const MAX_NAME: usize = MAX_PRESENCE_NAME_BYTES;
 
-    /// Maximum length of an encoded group, in bytes.
+    /// The maximum length of a serialized group key, in bytes.
     pub const MAX_GROUP: usize = MAX_GROUP_BYTES;
 
-    /// A presence with the default settings.
+    /// Creates a configuration with the given name and default settings.
     ///
-    /// The name has 1 to [`MAX_NAME`](Self::MAX_NAME) bytes, does not begin with `_` or `@`, and does not contain `|`.
-    /// A table may have the same name.
+    /// The name must have 1 to [`MAX_NAME`](Self::MAX_NAME) bytes, must not start with `_` or `@`, and must not contain
+    /// `|`. A table may have the same name.
     pub fn new(name: impl Into<String>) -> Self {
         Self { name: name.into(), linger: None, quota: None }
     }
 
-    /// Sets how long this node still shows the entries of a member that is Down. Default: 0.
+    /// Sets how long this node keeps showing the entries of a member that is Down. Default: 0.
     ///
-    /// If the member returns within this time, watchers see nothing. The time also applies to a member that was killed,
-    /// because only some members learn why another one is Down. The entries of a member that has left, was restarted or
-    /// was evicted are removed at once.
+    /// If the member rejoins within this time, watchers see no change. The delay also applies to a killed member,
+    /// because only some members learn why another is Down. The entries of a member that has left, restarted or been
+    /// evicted are removed immediately.
     pub fn linger(mut self, linger: Duration) -> Self {
         self.linger = Some(linger);
         self
     }
 
-    /// Sets the maximum size of all entries, in bytes. Default: 64 MiB.
+    /// Sets the maximum total size of all entries, in bytes. Default: 64 MiB.
     ///
-    /// An entry takes its encoded group and value, and 16 bytes. The entries of all nodes count, also hidden ones. The
-    /// quota limits only the writes of this node: a write beyond it fails with
-    /// [`StoreWriteError::Quota`](crate::error::StoreWriteError::Quota). Concurrent writes can exceed it together.
+    /// An entry's size is its serialized group and value, plus 16 bytes. The entries of all nodes count, including
+    /// hidden ones. The quota limits only this node's writes: a write over the quota fails with
+    /// [`StoreWriteError::Quota`](crate::error::StoreWriteError::Quota). Concurrent writes can together exceed the
+    /// quota.
     pub fn quota(mut self, bytes: u64) -> Self {
         self.quota = Some(bytes);
         self

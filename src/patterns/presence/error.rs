@@ -6,7 +6,7 @@ use crate::util::text::Escaped;
 /// Maximum number of presences that the application opens on a node. Each has a task, and stays until the node ends.
 pub(super) const MAX_PRESENCES: usize = 64;
 
-/// Why a presence cannot be opened.
+/// An error from opening a presence collection with [`Cluster::presence`](crate::Cluster::presence).
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum PresenceError {
@@ -17,23 +17,23 @@ pub enum PresenceError {
     )]
     #[non_exhaustive]
     Name {
-        /// The name.
+        /// The invalid name.
         name: String,
     },
-    /// This node has opened 64 presences, the maximum.
+    /// This node has already opened the maximum of 64 presence collections.
     #[error("a node can open at most {MAX_PRESENCES} presences; use one presence with more groups")]
     TooMany,
-    /// The presence was opened by code that runs within a write to a table, such as a closure of `update`.
+    /// The presence collection was opened during a table write, for example in an `update` closure.
     #[error(
         "the presence {name:?} was opened during a write, for example in an `update` closure; open the presence before \
          the write"
     )]
     #[non_exhaustive]
     Nested {
-        /// The name.
+        /// The collection's name.
         name: String,
     },
-    /// The presence is open on this node with other types or settings.
+    /// The presence collection is already open on this node with different types or settings.
     #[error(
         "the presence {name:?} is already open on this node with a different {what}: {first}, not {second}; use the \
          same setting everywhere, or another presence name",
@@ -41,13 +41,13 @@ pub enum PresenceError {
     )]
     #[non_exhaustive]
     Differs {
-        /// The name.
+        /// The collection's name.
         name: String,
-        /// What differs: `schema`, `linger` or `quota`.
+        /// The setting that differs: `schema`, `linger` or `quota`.
         what: &'static str,
-        /// The value when the presence was first opened.
+        /// The setting's value when the collection was first opened.
         first: String,
-        /// The value in this call.
+        /// The setting's value in the failed call.
         second: String,
     },
 }

@@ -28,20 +28,24 @@ fn is_system_name(name: &str) -> bool {
     name.starts_with('_')
 }
 
+/// # Presence
 impl Cluster {
-    /// The [presence](crate::presence) with this name. A [`PresenceConfig`] sets more than the name.
+    /// Opens the [presence](crate::presence) collection with the given name or [`PresenceConfig`].
     ///
-    /// `G` is the type of the groups, and `V` that of the values. Every node must use the same types for a name,
-    /// but the fields of `V` may differ if the presence is [named](Presence::named).
+    /// `G` is the group type, and `V` is the value type. All nodes must use the same types for a name, but the fields
+    /// of `V` may differ if the collection uses the [self-describing encoding](Presence::named). [`Presence`] has an
+    /// example.
     ///
     /// Nodes whose types differ report [`Event::SchemaDiffers`](crate::Event::SchemaDiffers) for the table `@NAME`.
-    /// They compare the names of the types, so a renamed type is reported until the update is over.
+    /// Nodes compare type names, so a renamed type is reported until the rolling upgrade is complete.
     ///
-    /// The first call for a name indexes the entries that other nodes have tracked, and writes wait meanwhile. The
-    /// presence then stays open until the node ends, so later calls are cheap.
+    /// The first call for a name indexes the other nodes' existing entries, and blocks writes meanwhile. The collection
+    /// then stays open until the node stops, so later calls are cheap.
     ///
     /// # Errors
-    /// [`PresenceError`] if the name is not valid, or if the presence is open here with other types or settings.
+    ///
+    /// Returns a [`PresenceError`] if the name is invalid, the collection is already open on this node with different
+    /// types or settings, too many collections are open, or the call is made during a table write.
     pub fn presence<G, V>(&self, config: impl Into<PresenceConfig>) -> Result<Presence<G, V>, PresenceError>
     where
         V: Serialize + DeserializeOwned + 'static,

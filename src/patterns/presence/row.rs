@@ -23,14 +23,14 @@ const TABLES_PER_PRESENCE: usize = 8;
 /// With this many rows in the first table, new entries go to the other tables in turn.
 const MAX_ROWS_IN_FIRST_TABLE: usize = 4_096;
 
-/// Identifies one entry of a [`Presence`](super::Presence), on all nodes.
+/// The cluster-wide identifier of one entry in a [`Presence`](super::Presence) collection.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct PresenceId {
-    /// The process that tracks the entry. [`Cluster::members`](crate::Cluster::members) has the name of its node,
-    /// but may no longer list a process that has left.
+    /// The replica id of the process that tracks the entry. [`Cluster::members`](crate::Cluster::members) maps it to a
+    /// node name, but may no longer list a process that has left.
     pub replica: ReplicaId,
-    /// Rises with each entry that this process tracks in the presence.
+    /// A sequence number that increases with each entry that the process tracks in this collection.
     pub number: u64,
 }
 

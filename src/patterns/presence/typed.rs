@@ -16,23 +16,38 @@ use crate::crdt::Value;
 use crate::values::codec::message::{decode_entry, decode_message, mark_if_ambiguous};
 use crate::values::{BorrowKey, RowError, encode_compact_checked, encode_key};
 
-/// Entries in groups, each of which lives as long as its guard and its node; see the [module](crate::presence).
+/// A replicated collection that tracks who is online. Each entry belongs to a group, and lasts as long as its guard and
+/// its node. See the [`presence`](crate::presence) module.
 ///
-/// `G` is the type of the groups, such as a room. Equal groups must have equal encodings, as the keys of a table must.
-/// `()` gives a single group. `V` is the value of an entry, such as a user. It has the
-/// [`Compact`](crate::table::Compact) encoding, unless the presence is [named](Self::named).
+/// `G` is the group type, such as a room name. As with table keys, equal groups must have equal encodings. Use `()` for
+/// a single group. `V` is an entry's value, such as a user. Values use the [`Compact`](crate::table::Compact) encoding,
+/// unless you call [`named`](Self::named).
 ///
-/// Get it from [`Cluster::presence`](crate::Cluster::presence). Cloning is cheap. It does not keep its node alive.
-/// After the node has ended, reads return the last state, and writes fail with [`WriteError::Gone`].
+/// Created by [`Cluster::presence`](crate::Cluster::presence). Cloning is cheap, and the handle does not keep its node
+/// alive. After the node has stopped, reads return the last state, and writes fail with [`WriteError::Gone`].
+///
+/// # Examples
+///
+/// ```
+/// # unisono::internal::example::with_node(async |cluster| {
+/// let online = cluster.presence::<String, String>("online")?;
+/// let ada = online.track("lobby", &"ada".to_owned())?;
+/// assert_eq!(online.list("lobby"), [(ada.id(), "ada".to_owned())]);
+/// assert_eq!(online.count("kitchen"), 0);
+///
+/// drop(ada);
+/// assert_eq!(online.count("lobby"), 0);
+/// # Ok(()) }).unwrap();
+/// ```
 ///
 /// # Costs
 ///
-/// A change costs only the watchers of its group. A removed entry leaves a tombstone, which is kept while a member is
-/// Down. At 250,000 tombstones that member is evicted, which takes four minutes with 1,000 removals a second. It can
-/// still return.
+/// A change notifies only the watchers of its group. A removed entry leaves a tombstone, which is retained while any
+/// member is Down. At 250,000 tombstones the Down member is evicted, which takes four minutes at 1,000 removals per
+/// second. The evicted member can still rejoin.
 ///
-/// When a member leaves or is evicted, writes wait while its entries are removed. That takes about as long as inserting
-/// one row for each of them, and visiting all other entries.
+/// When a member leaves or is evicted, writes block while its entries are removed. The removal takes about as long as
+/// inserting one row per removed entry, plus a scan of all other entries.
 #[doc(alias("Tracker", "pg"))]
 pub struct Presence<G, V> {
     shared: Arc<OpenPresence>,
@@ -40,10 +55,11 @@ pub struct Presence<G, V> {
     types: PhantomData<fn() -> (G, V)>,
 }
 
-/// An entry that this node [tracks](Presence::track). Dropping it removes the entry on all nodes.
+/// The guard of a presence entry that this node [tracks](Presence::track). Dropping the guard removes the entry on all
+/// nodes.
 ///
-/// It can be dropped on any thread. Within a write to a table, such as a closure of `update`, the entry is removed
-/// shortly after that write. It does not keep its node alive.
+/// The guard can be dropped on any thread. If it is dropped during a table write, for example in an `update` closure,
+/// the entry is removed shortly after that write. The guard does not keep its node alive.
 #[must_use = "the entry is removed when this is dropped"]
 pub struct Tracked<V> {
     guard: PresenceEntryGuard,
@@ -72,23 +88,26 @@ impl<G, V: Serialize + DeserializeOwned + 'static> Presence<G, V> {
         Self { shared, is_named: false, types: PhantomData }
     }
 
-    /// Lets the entries of this handle have the names of their fields and variants, so that their type can [change in
-    /// a rolling update](crate::versions). Readers take entries with and without names. Groups never have names.
+    /// Makes this handle write values in a self-describing encoding, with field and variant names, so that the value
+    /// type can [change in a rolling upgrade](crate::versions).
+    ///
+    /// Readers accept both encodings. Groups always use the positional encoding.
     #[must_use]
     pub fn named(self) -> Self {
         Self { is_named: true, ..self }
     }
 
-    /// Adds an entry to a group, until the guard is dropped or this node ends.
+    /// Adds an entry to a group. The entry lasts until the returned guard is dropped or this node stops.
     ///
-    /// This node shows the entry at once, and the other nodes as soon as they would show a write to a table. Each call
-    /// adds an entry of its own, also for an equal value: a user with two connections is listed twice.
+    /// The entry is visible on this node immediately, and replicates like a table write. Each call adds a separate
+    /// entry, even for an equal value: a user with two connections is listed twice.
     ///
-    /// [`Cluster::wait_replicated`](crate::Cluster::wait_replicated) waits until the other nodes hold the entry.
+    /// [`Cluster::wait_replicated`](crate::Cluster::wait_replicated) waits until the other nodes have the entry.
     ///
     /// # Errors
-    /// [`WriteError`] if the node is not ready or has ended, if group or value do not fit into a row, or if the
-    /// [quota](super::PresenceConfig::quota) is used up.
+    ///
+    /// Returns a [`WriteError`] if the node is not ready or has stopped, the group or value is too large for a row, or
+    /// the [quota](super::PresenceConfig::quota) is exhausted.
     pub fn track<Q>(&self, group: &Q, value: &V) -> Result<Tracked<V>, WriteError>
     where
         G: BorrowKey<Q>,
@@ -103,10 +122,10 @@ impl<G, V: Serialize + DeserializeOwned + 'static> Presence<G, V> {
         Ok(Tracked { guard, value: PhantomData })
     }
 
-    /// The entries of a group, ordered by id. Entries that are not of the type `V` are left out, and are a
-    /// finding of the [doctor](crate::doctor).
+    /// Returns the entries of a group, ordered by id. Entries that fail to deserialize as `V` are skipped, and reported
+    /// by the [doctor](crate::doctor).
     ///
-    /// The read is local. Other groups add almost nothing to its cost.
+    /// The read is local, and its cost is almost independent of other groups.
     pub fn list<Q>(&self, group: &Q) -> Vec<(PresenceId, V)>
     where
         G: BorrowKey<Q>,
@@ -117,7 +136,9 @@ impl<G, V: Serialize + DeserializeOwned + 'static> Presence<G, V> {
         self.decode(entries)
     }
 
-    /// The number of entries of a group. Visits each entry and decodes none, so entries of another type count.
+    /// Returns the number of entries in a group.
+    ///
+    /// This method visits each entry but deserializes none, so entries of another type are counted too.
     pub fn count<Q>(&self, group: &Q) -> usize
     where
         G: BorrowKey<Q>,
@@ -126,14 +147,30 @@ impl<G, V: Serialize + DeserializeOwned + 'static> Presence<G, V> {
         encode_group(group).map_or(0, |group| self.shared.read().visible_entries(&group).count())
     }
 
-    /// The entries of a group, and a watch that continues from them without a gap.
+    /// Returns the current entries of a group, and a watch that reports every subsequent change.
     ///
     /// A [`Change`](crate::table::Change) without `old` is a join, one without `new` is a leave, and one with both is
-    /// an update. An entry that is hidden leaves, and joins when it is shown again.
+    /// an update. An entry that becomes hidden because its node is unreachable is reported as a leave, and as a join
+    /// when it reappears.
     ///
-    /// A reader that falls behind by more than the [capacity](Watch::with_capacity) of the watch gets
-    /// [`Lagged`](crate::table::Lagged); call `watch` again then. The watch ends with the node, or at once if the group
-    /// cannot be encoded.
+    /// A reader that falls behind by more than the watch's [capacity](Watch::with_capacity) gets
+    /// [`Lagged`](crate::table::Lagged), and should call `watch` again. The watch closes when the node stops, or
+    /// immediately if the group fails to serialize.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// let online = cluster.presence::<String, String>("online")?;
+    /// let ada = online.track("lobby", &"typing".to_owned())?;
+    /// let (entries, mut changes) = online.watch("lobby");
+    /// assert_eq!(entries.len(), 1);
+    ///
+    /// ada.update(&"away".to_owned())?;
+    /// let change = changes.next().await.ok_or("the node has stopped")??;
+    /// assert_eq!((change.key, change.new), (ada.id(), Some("away".to_owned())));
+    /// # Ok(()) }).unwrap();
+    /// ```
     pub fn watch<Q>(&self, group: &Q) -> (Vec<(PresenceId, V)>, Watch<PresenceId, V>)
     where
         G: BorrowKey<Q>,
@@ -159,10 +196,11 @@ impl<G, V: Serialize + DeserializeOwned + 'static> Presence<G, V> {
 }
 
 impl<V: Serialize + DeserializeOwned> Tracked<V> {
-    /// Replaces the value of the entry. An equal value writes nothing.
+    /// Replaces the entry's value. Setting an equal value writes nothing.
     ///
     /// # Errors
-    /// [`WriteError`], as for [`Presence::track`]. The entry keeps its value.
+    ///
+    /// Returns the same errors as [`Presence::track`]. After an error, the entry keeps its previous value.
     pub fn update(&self, value: &V) -> Result<(), WriteError> {
         if self.guard.is_named {
             return self.guard.update_named(NamedValue::encode(value)?);
@@ -172,7 +210,7 @@ impl<V: Serialize + DeserializeOwned> Tracked<V> {
 }
 
 impl<V> Tracked<V> {
-    /// The id under which the entry is listed. It changes with the [replica id](crate::Cluster::replica) of this node.
+    /// Returns the entry's id. The id changes if this node's [replica id](crate::Cluster::replica) changes.
     ///
     /// When the id changes, watchers see the entry leave and join again.
     pub fn id(&self) -> PresenceId {

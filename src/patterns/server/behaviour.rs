@@ -11,77 +11,97 @@ use crate::cluster::{Change, Lagged};
 use crate::engine::CastDropReason;
 use crate::values::TableValue;
 
-/// Why a server cannot continue. Any error and any text converts to it with `?` or `.into()`.
+/// The error type of a server's methods. Any error or string converts to it with `?` or `.into()`.
 pub type ServerError = Box<dyn Error + Send + Sync>;
 
-/// The result of the methods of a server. An error ends this start of the server, and the server is started again. For
-/// errors that only concern the caller, return a [`Refusal`](super::Refusal), or let [`DistrServer::Reply`] be a
+/// The result type of a server's methods. An error restarts the server.
+///
+/// For an error that concerns only the caller, return a [`Refusal`](super::Refusal), or make [`DistrServer::Reply`] a
 /// `Result`.
 pub type ServerResult<T = ()> = Result<T, ServerError>;
 
 #[doc = include_str!("tutorial.md")]
 #[doc(alias("GenServer", "actor"))]
 pub trait DistrServer: Sized + Send + 'static {
-    /// A call; an enum, if there are several kinds of calls.
+    /// The request type. Use an enum for several kinds of calls.
     type Call: Send + 'static;
-    /// The answer to a call.
+    /// The reply to a call.
     type Reply: Send + 'static;
-    /// A cast: a message without an answer. With [`Infallible`](std::convert::Infallible), the server takes no casts,
-    /// and none can be sent.
+    /// The type of casts (fire-and-forget messages). Use [`Infallible`](std::convert::Infallible) for a server that
+    /// accepts no casts, so that none can be sent.
     type Cast: Send + 'static;
-    /// The keys of the table.
+    /// The key type of the server's table.
     type Key: Serialize + DeserializeOwned + Send + 'static;
-    /// The value type of the table, such as [`Lww<u32>`](crate::Lww).
+    /// The value type of the server's table, such as [`Lww<u32>`](crate::Lww).
     type Value: TableValue<Value: Send>;
 
-    /// Its [`RoleProtocol::NAMED`](crate::role::RoleProtocol::NAMED).
+    /// Whether messages use the self-describing encoding, so that their types can change in a rolling upgrade. See
+    /// [`RoleProtocol::NAMED`](crate::role::RoleProtocol::NAMED).
     const NAMED: bool = false;
 
-    /// The table of this server, and how the server is run. Called once for each server, and for each start of a role,
-    /// before anything else.
+    /// Returns the server's configuration: its table, mailbox and restart policy.
+    ///
+    /// Called before any other method: once per server, or once per start of a role.
     fn config(&self) -> ServerConfig;
 
-    /// Writes the first rows of a new table.
+    /// Writes the initial rows of a new table.
     ///
-    /// It runs on the node that creates the table, and not at all if the cluster has the table already; see [When the
-    /// table is new](#when-the-table-is-new) for what is promised. An error or a panic ends this start. The table is
-    /// then not created, and this server or another one tries again.
+    /// This method runs on the node that creates the table, and not at all if the cluster already has the table; see
+    /// [When the table is new](#when-the-table-is-new) for the guarantees.
     ///
-    /// Another server also takes over if the node crashes, or hangs for the stall timeout. The rows that were already
-    /// written stay.
+    /// If the node crashes, or hangs for the stall timeout, another server takes over. Rows that were already written
+    /// remain.
     ///
-    /// The cluster records that a table was created. Only this record counts, not whether the table has rows:
+    /// The cluster records that a table was created. Only this record matters, not whether the table has rows:
     ///
-    /// - The record of a table in memory is gone when all nodes have stopped, so this method runs again.
+    /// - An in-memory table loses its record in a full-cluster shutdown, so this method runs again.
     /// - A [durable](ServerConfig::durable) table is stored with its record, so nodes may restart in any order. But a
-    ///   node without the record on its disk runs this method if it founds a cluster alone. Give such a node
-    ///   `founding.join_only`.
-    /// - A [local](crate::table::Scope::Local) table is created once in each process, or once for each data directory
-    ///   if it is durable. The node need not be ready for that.
+    ///   node that lacks the record on its disk runs this method if it bootstraps a cluster alone. Set
+    ///   `founding.join_only` on such a node.
+    /// - A [local](crate::table::Scope::Local) table is created once per process, or once per data directory if it is
+    ///   durable. The node need not be ready for that.
     ///
-    /// For a replicated table, this method begins after [`Cluster::wait_tables`](crate::Cluster::wait_tables). If that
-    /// times out, it begins all the same, and it is unlikely but possible that another server runs it too.
+    /// For a replicated table, this method starts after [`Cluster::wait_tables`](crate::Cluster::wait_tables) returns.
+    /// If that wait times out, the method starts anyway, and it is unlikely but possible that another server runs it
+    /// too.
+    ///
+    /// # Errors
+    ///
+    /// An error or a panic restarts the server. The table then does not count as created, and this server or another
+    /// one tries again.
     #[doc(alias = "on_table_created")]
     fn created(&mut self, context: &ServerContext<Self>) -> impl Future<Output = ServerResult> + Send {
         let _ = context;
         ready(Ok(()))
     }
 
-    /// Prepares the state that is not in the table. It runs at each start, before the first message.
+    /// Initializes the server's in-memory state. Runs at every start and restart, before the first message.
+    ///
+    /// # Errors
+    ///
+    /// An error or a panic restarts the server.
     fn init(&mut self, context: &ServerContext<Self>) -> impl Future<Output = ServerResult> + Send {
         let _ = context;
         ready(Ok(()))
     }
 
-    /// Answers a call. If this returns an error or panics, the caller gets [`CallError::Failed`](super::CallError),
-    /// and the server is started again. A [`Refusal`](super::Refusal) fails only this call.
+    /// Handles a call and returns the reply.
+    ///
+    /// # Errors
+    ///
+    /// If this method returns an error or panics, the caller gets [`CallError::Failed`](super::CallError), and the
+    /// server restarts. A [`Refusal`](super::Refusal) fails only this call.
     fn handle_call(
         &mut self,
         call: Self::Call,
         context: &ServerContext<Self>,
     ) -> impl Future<Output = ServerResult<Self::Reply>> + Send;
 
-    /// Processes a cast. By default, the cast is dropped and counted.
+    /// Handles a cast (a fire-and-forget message). The default implementation drops the cast and counts it as dropped.
+    ///
+    /// # Errors
+    ///
+    /// An error or a panic restarts the server.
     fn handle_cast(
         &mut self,
         cast: Self::Cast,
@@ -92,8 +112,14 @@ pub trait DistrServer: Sized + Send + 'static {
         ready(Ok(()))
     }
 
-    /// Processes a change of the table, made by any node. Called only if [`ServerConfig::changes`] is set. [`Lagged`]
-    /// says how many changes were dropped, because this server was more than 16,384 behind: read the whole table again.
+    /// Handles a change to the server's table, made by any node. Called only if [`ServerConfig::changes`] is set.
+    ///
+    /// If the server falls more than 16,384 changes behind, it receives [`Lagged`] with the number of dropped changes,
+    /// and should re-read the whole table.
+    ///
+    /// # Errors
+    ///
+    /// An error or a panic restarts the server.
     fn handle_change(
         &mut self,
         change: Result<Change<Self::Key, <Self::Value as TableValue>::Value>, Lagged>,
@@ -103,11 +129,11 @@ pub trait DistrServer: Sized + Send + 'static {
         ready(Ok(()))
     }
 
-    /// Cleans up. It can still write to the table.
+    /// Cleans up before the server stops. This method can still write to the table.
     ///
-    /// It runs when the server is asked to end and `init` has ended: by
+    /// It runs if `init` has finished and the server is asked to stop: by
     /// [`LocalServer::stop`](super::LocalServer::stop), by [`Cluster::leave`](crate::Cluster::leave), or because its
-    /// role moves. It does not run after an error or a panic, nor when the node crashes.
+    /// role moves. It does not run after an error or a panic, or when the node crashes.
     fn terminate(self, context: &ServerContext<Self>) -> impl Future<Output = ()> + Send {
         let _ = context;
         ready(())

@@ -5,7 +5,9 @@ use std::time::Duration;
 use super::ServeError;
 use crate::cluster::TableConfig;
 
-/// The table of a [`DistrServer`](super::DistrServer), and how the server is run.
+/// The configuration of a [`DistrServer`](super::DistrServer): its table, mailbox and restart policy.
+///
+/// # Examples
 ///
 /// ```
 /// use std::time::Duration;
@@ -37,7 +39,7 @@ pub(super) struct RestartLimits {
 }
 
 impl ServerConfig {
-    /// A configuration with this table and the defaults. The name of the table is enough.
+    /// Creates a configuration with default settings, from a table name or a [`TableConfig`].
     pub fn new(table: impl Into<TableConfig>) -> Self {
         let limits = RestartLimits {
             restarts: 5,
@@ -48,50 +50,55 @@ impl ServerConfig {
         Self { table: table.into(), changes: false, mailbox: 1_024, limits }
     }
 
-    /// Makes the table [durable](TableConfig::durable). The record of its creation is stored with its rows, so
-    /// [`created`](super::DistrServer::created) does not run again after a stop of all nodes.
+    /// Makes the server's table [durable](TableConfig::durable). The table's creation record is stored with its rows,
+    /// so [`created`](super::DistrServer::created) does not run again after a full-cluster restart.
     #[must_use]
     pub fn durable(mut self) -> Self {
         self.table = self.table.durable();
         self
     }
 
-    /// Subscribes to the changes of the table. [`handle_change`](super::DistrServer::handle_change) is then called for
-    /// each change since the beginning of `init`, made by any node, including this server's own writes.
+    /// Subscribes the server to its table's changes. [`handle_change`](super::DistrServer::handle_change) is then
+    /// called for every change since `init` started, made by any node, including this server's own writes.
     #[must_use]
     pub fn changes(mut self) -> Self {
         self.changes = true;
         self
     }
 
-    /// Sets how many calls and casts may wait. Default: 1,024. Further ones are refused. With too many, callers time
-    /// out before the server takes their calls; with too few, a short burst is refused.
+    /// Sets how many calls and casts can be queued; further messages are rejected. Default: 1,024.
+    ///
+    /// If the mailbox is too large, callers time out before the server reaches their calls. If it is too small, short
+    /// bursts are rejected.
     #[must_use]
     pub fn mailbox(mut self, messages: usize) -> Self {
         self.mailbox = messages;
         self
     }
 
-    /// Sets the maximum number of restarts within `window`. Default: 5 within a minute. With one more
-    /// failure, the server gives up. If the window is shorter than the total pause, it never gives up. Not used for
-    /// a server that is a role: the role has restart limits of its own.
+    /// Sets the maximum number of restarts within `window`. Default: 5 per minute.
+    ///
+    /// After one more failure, the server gives up and is not restarted. If the window is shorter than the total
+    /// backoff, the server never gives up. Ignored for a server that runs as a role, because the role has its own
+    /// restart limits.
     #[must_use]
     pub fn restarts(mut self, restarts: usize, window: Duration) -> Self {
         (self.limits.restarts, self.limits.window) = (restarts, window);
         self
     }
 
-    /// Sets the pause before the first restart, which doubles with each further failure within the window, and the
-    /// longest pause. Default: 100 ms and 10 s. The actual pause is random, between half of that and all of it, so that
-    /// servers that failed together do not restart together. Not used for a server that is a role: the role has restart
-    /// limits of its own.
+    /// Sets the restart backoff: `first` before the first restart, doubling with each further failure within the
+    /// restart window, up to `most`. Default: 100 ms and 10 s.
+    ///
+    /// Random jitter shortens each backoff by up to half, so that servers that failed together do not restart together.
+    /// Ignored for a server that runs as a role, because the role has its own restart limits.
     #[must_use]
     pub fn backoff(mut self, first: Duration, most: Duration) -> Self {
         (self.limits.initial_delay, self.limits.max_delay) = (first, most);
         self
     }
 
-    /// The table.
+    /// Returns the configuration of the server's table.
     pub fn table(&self) -> &TableConfig {
         &self.table
     }

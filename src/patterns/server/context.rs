@@ -8,7 +8,7 @@ use super::{DistrServer, LocalServer};
 use crate::cluster::{Cluster, RoleContext, Table};
 use crate::driver::WatchReceiver;
 
-/// What the methods of a [`DistrServer`] can use: its table, its node, and a handle to the server itself.
+/// The context passed to a [`DistrServer`]'s methods: its table, its node, and a handle to the server itself.
 pub struct ServerContext<S: DistrServer> {
     pub(super) cluster: Cluster,
     pub(super) shared: Arc<SharedDistrServerState<S>>,
@@ -35,23 +35,25 @@ impl<S: DistrServer> ServerContext<S> {
         Self { cluster: self.cluster.clone(), shared: Arc::clone(&self.shared), stop: self.stop.clone(), table }
     }
 
-    /// The table that [`config`](DistrServer::config) names.
+    /// Returns the server's table, as named in [`config`](DistrServer::config).
     pub fn table(&self) -> &Table<S::Key, S::Value> {
         &self.table
     }
 
-    /// The node that this server runs on. This handle and its clones do not keep the node alive.
+    /// Returns a handle to the node that runs this server. The handle and its clones do not keep the node alive.
     pub fn cluster(&self) -> &Cluster {
         &self.cluster
     }
 
-    /// A handle to this server, for tasks that it starts, such as a timer that sends casts. Do not await a call to the
-    /// server in its own methods: it waits until it times out.
+    /// Returns a handle to this server, for tasks that the server spawns, such as a timer that sends casts.
+    ///
+    /// Do not await a call to the server from its own methods: the call deadlocks until it times out.
     pub fn handle(&self) -> LocalServer<S> {
         LocalServer::new(Arc::clone(&self.shared))
     }
 
-    /// The role that this start belongs to, with its name, arguments and token; `None` if the server is not a role.
+    /// Returns the context of the role that runs this server, with the role's name, arguments and fencing token.
+    /// Returns `None` if the server does not run as a role.
     pub fn role(&self) -> Option<&RoleContext> {
         match &self.stop {
             DistrServerStopSignal::Role(context) => Some(context),
@@ -59,13 +61,19 @@ impl<S: DistrServer> ServerContext<S> {
         }
     }
 
-    /// Waits until this server is asked to end. It ends after the current method has returned. A method that takes long
-    /// can use this to return within the stop grace. Cancel safe.
+    /// Waits until this server is asked to stop.
+    ///
+    /// The server stops only after its current method returns. A long-running method can use this signal to return
+    /// within the shutdown grace period.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe: it only waits.
     pub async fn stopped(&self) {
         self.stop.wait_requested().await;
     }
 
-    /// Whether this server was asked to end.
+    /// Returns whether this server has been asked to stop.
     pub fn is_stopped(&self) -> bool {
         self.stop.is_requested()
     }

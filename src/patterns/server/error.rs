@@ -6,36 +6,37 @@ use crate::cluster::TableError;
 use crate::driver::Ended;
 use crate::util::text::Escaped;
 
-/// Why a call has no answer.
+/// An error from calling a server with [`LocalServer::call`](super::LocalServer::call).
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CallError {
-    /// The server did not answer in time. If it had not begun the call, it never will; otherwise it finishes it.
+    /// The server did not reply in time. If the server has started the call, it finishes it; otherwise the call never
+    /// executes.
     #[error(
         "the call timed out after {after:?} and may still execute; raise the timeout, or retry if the call is \
          idempotent"
     )]
     Timeout {
-        /// The timeout.
+        /// The timeout that expired.
         after: Duration,
     },
-    /// The server failed while it processed this call, or was dropped with its node or after its stop grace. The call
-    /// may have been carried out in part.
+    /// The server failed while handling this call, or was dropped when its node stopped or its shutdown grace period
+    /// expired. The call may have partly executed.
     #[error(
         "the server failed while handling this call: {why}; check what it wrote before you retry",
         why = Escaped(.why)
     )]
     Failed {
-        /// The failure.
+        /// A description of the failure.
         why: String,
     },
-    /// The server failed before it began this call, and is started again.
+    /// The server failed before it started this call, and is restarting.
     #[error("the server failed before it started this call ({why}); retry in a moment", why = Escaped(.why))]
     Restarting {
-        /// The failure.
+        /// A description of the failure.
         why: String,
     },
-    /// The mailbox is full, or has more calls than the server can answer in time. The call was not begun.
+    /// The mailbox is full, or holds more calls than the server can answer in time. The call did not start.
     #[error(
         "the server is overloaded: it would reply too late, or its mailbox of {capacity} messages is full; retry \
          later, or make fewer calls at once"
@@ -44,35 +45,37 @@ pub enum CallError {
         /// The capacity of the mailbox.
         capacity: usize,
     },
-    /// The server has ended, or is about to, and did not begin this call.
+    /// The server has stopped or is stopping. The call did not start.
     #[error("the server has stopped on this node; if it is a role, `Cluster::lookup` shows where it runs")]
     Stopped,
-    /// The server failed so often that it is not started any more.
+    /// The server exceeded its restart limit, and will not be restarted.
     #[error(
         "the server gave up after {failures} failures, most recently: {why}; fix the cause and call `serve` again",
         why = Escaped(.why)
     )]
     GaveUp {
-        /// How often it failed.
+        /// The number of failures.
         failures: usize,
-        /// The last failure.
+        /// A description of the last failure.
         why: String,
     },
-    /// The server answered this call with a [`Refusal`], and runs on. What it wrote before that stays.
+    /// The server rejected this call with a [`Refusal`], and keeps running. Its writes before the refusal are not
+    /// rolled back.
     #[error("refused: {why}", why = Escaped(.why))]
     Refused {
-        /// The reason that it gave.
+        /// The reason that the server gave.
         why: String,
     },
 }
 
-/// The error of [`handle_call`](super::DistrServer::handle_call) that fails one call. The server is not restarted.
+/// An error for [`handle_call`](super::DistrServer::handle_call) that fails one call without restarting the server.
 ///
 /// A caller with a [`LocalServer`](super::LocalServer) gets [`CallError::Refused`]. A caller of the role, on any node
 /// and of any version, gets [`MessageError::Refused`](crate::error::MessageError::Refused).
 ///
-/// Return it as it is, with `?` or `.into()`. As the source of another error, or from another method, it is a failure
-/// of the server like any other error.
+/// Return the refusal directly, with `?` or `.into()`. If it is the source of another error, or is returned from
+/// another method, it restarts the server like any other error. The [`server`](crate::server#fail-one-call) module has
+/// an example.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{}", Escaped(.why))]
 #[doc(alias("reject", "bad_request"))]
@@ -81,23 +84,24 @@ pub struct Refusal {
 }
 
 impl Refusal {
-    /// A refusal with this reason: a text, or an error as in `.map_err(Refusal::new)?`.
+    /// Creates a refusal with the given reason: a string, or an error as in `.map_err(Refusal::new)?`.
     pub fn new(why: impl std::fmt::Display) -> Self {
         Self { why: why.to_string() }
     }
 }
 
-/// Why a cast was not taken. The server will not see it.
+/// An error from sending a cast with [`LocalServer::cast`](super::LocalServer::cast). The server will not receive the
+/// message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CastError {
-    /// The server failed and is started again.
+    /// The server failed and is restarting.
     #[error("the server failed ({why}) and is being restarted; resend the message in a moment", why = Escaped(.why))]
     Restarting {
-        /// The failure.
+        /// A description of the failure.
         why: String,
     },
-    /// The mailbox is full.
+    /// The server's mailbox is full.
     #[error(
         "the server's mailbox is full ({capacity} messages); resend the message later, or configure a larger mailbox"
     )]
@@ -105,18 +109,18 @@ pub enum CastError {
         /// The capacity of the mailbox.
         capacity: usize,
     },
-    /// The server has ended, or is about to.
+    /// The server has stopped or is stopping.
     #[error("the server has stopped on this node; if it is a role, `Cluster::lookup` shows where it runs")]
     Stopped,
-    /// The server failed so often that it is not started any more.
+    /// The server exceeded its restart limit, and will not be restarted.
     #[error(
         "the server gave up after {failures} failures, most recently: {why}; fix the cause and call `serve` again",
         why = Escaped(.why)
     )]
     GaveUp {
-        /// How often it failed.
+        /// The number of failures.
         failures: usize,
-        /// The last failure.
+        /// A description of the last failure.
         why: String,
     },
 }
@@ -132,20 +136,20 @@ impl From<CastError> for CallError {
     }
 }
 
-/// Why [`Cluster::serve`](crate::Cluster::serve) started nothing.
+/// An error from [`Cluster::serve`](crate::Cluster::serve). No server was started.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ServeError {
-    /// The table cannot be used.
+    /// The server's table cannot be opened.
     #[error(transparent)]
     Table(#[from] TableError),
-    /// The capacity of the mailbox is 0, or more than memory can hold.
+    /// The mailbox capacity is 0, or too large to fit in memory.
     #[error("invalid mailbox capacity of {messages} messages; use a capacity that is at least 1 and fits in memory")]
     Mailbox {
         /// The requested capacity.
         messages: usize,
     },
-    /// There is no tokio runtime.
+    /// `serve` was called outside a tokio runtime.
     #[error("no tokio runtime is running on this thread; call `serve` from within the node's runtime")]
     NoRuntime,
     /// The node left the cluster, is leaving, or was dropped.
@@ -153,58 +157,59 @@ pub enum ServeError {
     Gone(Ended),
 }
 
-/// Why [`LocalServer::stop`](super::LocalServer::stop) did not end the server cleanly.
+/// An error from [`LocalServer::stop`](super::LocalServer::stop): the server did not stop gracefully.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StopError {
-    /// The server is a role, and would be started again.
+    /// The server runs as a role, which would restart it, so it was not stopped.
     #[error("the server runs as the role {role:?}; it stops only when that role moves or is removed")]
     Role {
-        /// The role.
+        /// The role's name.
         role: String,
     },
-    /// The server did not end in time and was dropped: its `terminate` was cut off, or never ran.
+    /// The server did not stop within its shutdown grace period, and was dropped. Its `terminate` method was cancelled,
+    /// or never ran.
     #[error(
         "the server did not stop within its shutdown grace period of {after:?} and was dropped; make its methods \
          return sooner"
     )]
     #[doc(alias = "GracePeriodExceeded")]
     Overran {
-        /// The stop grace.
+        /// The shutdown grace period.
         after: Duration,
     },
-    /// The server had already given up.
+    /// The server had already stopped permanently, because it exceeded its restart limit.
     #[error(
         "the server had already given up after {failures} failures, most recently: {why}",
         why = Escaped(.why)
     )]
     GaveUp {
-        /// How often it failed.
+        /// The number of failures.
         failures: usize,
-        /// The last failure.
+        /// A description of the last failure.
         why: String,
     },
 }
 
-/// Why [`Cluster::server`](crate::Cluster::server) found no server.
+/// An error from looking up a role's server with [`Cluster::server`](crate::Cluster::server).
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ServerLookupError {
-    /// The role does not run on this node now, or is no server.
+    /// The role is not currently running on this node, or is not a server.
     #[error("no server runs as the role {role:?} on this node; `Cluster::lookup` shows where the role runs")]
     NotHere {
-        /// The role.
+        /// The role's name.
         role: String,
     },
-    /// The role's server is of another type.
+    /// The role's server is not of the requested type.
     #[error(
         "the server that runs as the role {role:?} on this node is not of type {asked}; request the server type that \
          the role kind creates"
     )]
     OtherServer {
-        /// The role.
+        /// The role's name.
         role: String,
-        /// The type that was asked for.
+        /// The name of the requested type.
         asked: &'static str,
     },
 }

@@ -13,47 +13,79 @@ use crate::cluster::table::{Table, WaitError};
 use crate::driver::WatchReceiver;
 use crate::engine::Blocker;
 
-/// A handle to a [`DistrServer`] that runs on this node; from [`Cluster::serve`](crate::Cluster::serve), or from
-/// [`Cluster::server`](crate::Cluster::server) for a server that is a role.
+/// A handle to a [`DistrServer`] that runs on this node. Created by [`Cluster::serve`](crate::Cluster::serve), or by
+/// [`Cluster::server`](crate::Cluster::server) for a server that runs as a role.
 ///
-/// Only this node can call it. For a server that all nodes can call, use a role of a
-/// [`reachable_server_kind`](crate::Builder::reachable_server_kind) and [`Cluster::role`](crate::Cluster::role), or a
-/// [handler](crate::Cluster::add_handler) on each node.
+/// The handle works only on this node. For a server that all nodes can call, use a role of a
+/// [`reachable_server_kind`](crate::Builder::reachable_server_kind) with [`Cluster::role`](crate::Cluster::role), or
+/// add a [handler](crate::Cluster::add_handler) on each node.
 ///
-/// Cloning is cheap. The server does not end when its last handle is dropped, but by [`LocalServer::stop`] or with its
-/// node. The handle stays valid when the server is restarted: calls return errors meanwhile, and reach the new start
+/// Cloning is cheap. Dropping the last handle does not stop the server; it runs until [`LocalServer::stop`], or until
+/// its node stops. The handle stays valid across restarts: calls fail during a restart, and reach the restarted server
 /// afterwards.
 ///
-/// The messages of one task are processed one after the other, in the order in which they were sent, calls and casts
-/// alike.
+/// The calls and casts of one task are handled one at a time, in the order in which they were sent.
+///
+/// # Examples
+///
+/// ```
+/// # use unisono::{DistrServer, Lww, server::{ServerConfig, ServerContext, ServerResult}};
+/// # struct Visits;
+/// # impl DistrServer for Visits {
+/// #     type Call = String; type Reply = u64; type Cast = (); type Key = String; type Value = Lww<u64>;
+/// #     fn config(&self) -> ServerConfig { ServerConfig::new("visits") }
+/// #     async fn handle_call(&mut self, page: String, context: &ServerContext<Self>) -> ServerResult<u64> {
+/// #         Ok(context.table().update(&page, |visits| Some(visits.unwrap_or(0) + 1))?.unwrap_or(0))
+/// #     }
+/// # }
+/// # unisono::internal::example::with_node(async |cluster| {
+/// use unisono::error::CallError;
+///
+/// let visits = cluster.serve(|| Visits)?; // counts the visits of each page
+/// assert_eq!(visits.call("index".into()).await?, 1);
+/// assert_eq!(visits.table().get("index"), Some(1)); // reads need no call
+///
+/// visits.stop().await?;
+/// assert_eq!(visits.call("index".into()).await, Err(CallError::Stopped));
+/// # Ok(()) }).unwrap();
+/// ```
 pub struct LocalServer<S: DistrServer> {
     shared: Arc<SharedDistrServerState<S>>,
 }
 
 impl<S: DistrServer> LocalServer<S> {
-    /// How long [`LocalServer::call`] waits.
+    /// The timeout of [`LocalServer::call`].
     pub const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
     pub(super) fn new(shared: Arc<SharedDistrServerState<S>>) -> Self {
         Self { shared }
     }
 
-    /// Sends a call to the server and waits for the answer, for at most [`LocalServer::CALL_TIMEOUT`].
+    /// Calls the server and waits up to [`LocalServer::CALL_TIMEOUT`] for the reply.
     ///
-    /// While the server starts, the call waits for it. This time is part of the timeout.
+    /// If the server is still starting, the call waits for it; that wait counts towards the timeout.
     ///
     /// # Errors
     ///
-    /// [`CallError`] says whether the call may have been carried out. The call never waits longer than the timeout,
-    /// whatever happens to the server.
+    /// Returns a [`CallError`], which tells you whether the call may have executed. The call never waits longer than
+    /// the timeout, whatever happens to the server.
     ///
-    /// Cancel safe: dropping the future does no harm. The server does not begin a call whose caller no longer waits,
-    /// and finishes a call that it has begun.
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the server skips the call if it has not started it, and otherwise finishes it.
     pub async fn call(&self, call: S::Call) -> Result<S::Reply, CallError> {
         self.call_within(call, Self::CALL_TIMEOUT).await
     }
 
-    /// [`LocalServer::call`] with this timeout.
+    /// Calls the server like [`LocalServer::call`], but waits up to `timeout` for the reply.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`CallError`], which tells you whether the call may have executed.
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the server skips the call if it has not started it, and otherwise finishes it.
     pub async fn call_within(&self, call: S::Call, timeout: Duration) -> Result<S::Reply, CallError> {
         let (answer, reply) = oneshot::channel();
         let timed = TimedCall::local(timeout);
@@ -68,39 +100,52 @@ impl<S: DistrServer> LocalServer<S> {
         outcome.unwrap_or_else(|_| Err(self.shared.rejection_error().into()))
     }
 
-    /// Sends a message without an answer to the server. `Ok` means that it is in the mailbox. It is dropped if the
-    /// server fails or ends before it takes the message, and counted in
-    /// [`EngineStats::casts_dropped`](crate::member::EngineStats::casts_dropped). A server of a
-    /// [`reachable_server_kind`](crate::Builder::reachable_server_kind) that moves passes it on to its successor.
+    /// Sends a fire-and-forget message to the server. `Ok` means that the message is in the mailbox.
+    ///
+    /// If the server fails or stops before it handles the message, the message is dropped and counted in
+    /// [`EngineStats::casts_dropped`](crate::member::EngineStats::casts_dropped). When a server of a
+    /// [`reachable_server_kind`](crate::Builder::reachable_server_kind) moves, it forwards the message to the new
+    /// instance.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`CastError`] if the mailbox is full, or the server is restarting or has stopped.
     pub fn cast(&self, cast: S::Cast) -> Result<(), CastError> {
         self.shared.send(DistrServerMailboxMessage::Cast(cast))
     }
 
-    /// [`LocalServer::cast`] that waits for room in the mailbox, for at most `timeout`. Do not await it in the server
-    /// itself.
+    /// Sends a fire-and-forget message like [`LocalServer::cast`], but waits up to `timeout` for room in the mailbox.
+    ///
+    /// Do not await this method from the server's own methods.
     ///
     /// # Errors
     ///
-    /// [`CastError::Full`] if there was no room in time, and the other errors of a cast.
+    /// Returns [`CastError::Full`] if the mailbox had no room in time, or another error of [`LocalServer::cast`].
     ///
-    /// Cancel safe: if the future is dropped, the message is not sent.
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the message is not sent.
     pub async fn cast_within(&self, cast: S::Cast, timeout: Duration) -> Result<(), CastError> {
         yield_on_error(self.shared.send_with_timeout(DistrServerMailboxMessage::Cast(cast), timeout).await).await
     }
 
-    /// The present state of the server.
+    /// Returns the server's current lifecycle state.
     pub fn state(&self) -> ServerState {
         self.shared.lifecycle_state()
     }
 
-    /// Waits until `condition` is true for the state of the server, and returns that state.
-    ///
-    /// States that last only for a moment may be missed. Cancel safe.
+    /// Waits until the server's lifecycle state satisfies `condition`, and returns that state. Short-lived states may
+    /// be missed.
     ///
     /// # Errors
     ///
-    /// [`WaitError::Timeout`], [`WaitError::Stopped`], or [`WaitError::ServerEnded`]. A server that is a role may come
-    /// back to this node after it has ended, so the wait for it continues.
+    /// Returns [`WaitError::Timeout`] after `timeout`, [`WaitError::Stopped`] if the node stops, and
+    /// [`WaitError::ServerEnded`] if the server stops permanently. A server that runs as a role may return to this node
+    /// after it has stopped, so the wait continues in that case.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe: it only waits.
     pub async fn wait_until(
         &self,
         condition: impl FnMut(&ServerState) -> bool,
@@ -136,25 +181,34 @@ impl<S: DistrServer> LocalServer<S> {
         endpoint.map(|endpoint| endpoint.state).filter(|_| wanted)
     }
 
-    /// How often the server was started so far.
+    /// Returns how many times the server has started, including restarts.
     #[doc(alias = "start_count")]
     pub fn starts(&self) -> u64 {
         self.shared.start_count()
     }
 
-    /// The table of the server. Reads need no call.
+    /// Returns the server's table, which you can read without calling the server.
     pub fn table(&self) -> &Table<S::Key, S::Value> {
         self.shared.table()
     }
 
-    /// Ends the server. Returns `Ok` if it had already ended.
+    /// Stops the server gracefully, and waits until it has stopped. Returns `Ok` if it had already stopped.
     ///
-    /// The server finishes the current message, answers the calls that wait with [`CallError::Stopped`], and runs
-    /// `terminate`. It has the stop grace for that ([`Config::stop_grace`](crate::Config::stop_grace)), and is dropped
-    /// after it.
+    /// The server finishes its current message, fails the queued calls with [`CallError::Stopped`], and runs
+    /// `terminate`. If that takes longer than the shutdown grace period
+    /// ([`Config::stop_grace`](crate::Config::stop_grace)), the server is dropped.
     ///
-    /// Not cancel safe: the server ends, but a caller that drops the future does not learn when. Do not await it in the
-    /// server itself.
+    /// Do not await this method from the server's own methods.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`StopError`] if the server runs as a role, exceeded its shutdown grace period, or had already
+    /// exceeded its restart limit.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is not cancel safe: if the future is dropped after its first poll, the server still stops, but the
+    /// caller does not learn when.
     pub async fn stop(&self) -> Result<(), StopError> {
         if let Some(role) = self.shared.role_name() {
             return Err(StopError::Role { role: role.to_owned() });

@@ -123,16 +123,19 @@ where
     }
 }
 
+/// # Servers that run as roles
 impl Cluster {
-    /// A handle to the server of a role, while the role runs on this node; see
-    /// [`Builder::server_kind`](crate::Builder::server_kind). The handle stays valid when the role restarts on this
-    /// node. When the role has moved to another node, calls return an error that says so.
+    /// Returns a handle to the server of a role that is running on this node. See
+    /// [`Builder::server_kind`](crate::Builder::server_kind).
     ///
-    /// The lookup searches a sorted map, so it costs log n among n servers. Keep the handle for repeated calls.
+    /// The handle stays valid when the role restarts on this node. After the role has moved to another node, calls
+    /// return an error that says so.
+    ///
+    /// The lookup takes O(log n) time for n servers. Keep the handle for repeated calls.
     ///
     /// # Errors
     ///
-    /// [`ServerLookupError`] if the role does not run here now, or if its server is not an `S`.
+    /// Returns a [`ServerLookupError`] if the role is not currently running on this node, or its server is not an `S`.
     pub fn server<S: DistrServer>(&self, role: &str) -> Result<LocalServer<S>, ServerLookupError> {
         DistrServerRegistry::of(&self.node).find_role_server(role).map(LocalServer::new)
     }

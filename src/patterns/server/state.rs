@@ -1,27 +1,29 @@
 //! [`ServerState`]: the states of a server, from its start to its end.
 
-/// The present state of a server.
+/// The lifecycle state of a server. Returned by [`LocalServer::state`](super::LocalServer::state).
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum ServerState {
-    /// It waits until its node is ready or its table is created, or it runs `created` or `init`. Messages wait.
+    /// The server is waiting for its node to be ready or its table to be created, or is running `created` or `init`.
+    /// Messages are queued.
     Starting,
-    /// It processes messages, one after the other.
+    /// The server is handling messages, one at a time.
     Running,
-    /// It failed, and will be started again: after a pause, or, if it is a role, when and where the role is restarted.
+    /// The server failed, and will restart after a backoff. A server that runs as a role restarts when and where its
+    /// role does.
     Restarting {
-        /// The failure.
+        /// A description of the failure.
         why: String,
     },
-    /// It was asked to end and runs `terminate`.
+    /// The server was asked to stop, and is running `terminate`.
     Stopping,
-    /// It has ended.
+    /// The server has stopped.
     Stopped,
-    /// It failed too often and is not started any more.
+    /// The server exceeded its restart limit, and will not be restarted.
     GaveUp {
-        /// How often it failed.
+        /// The number of failures.
         failures: usize,
-        /// The last failure.
+        /// A description of the last failure.
         why: String,
     },
 }

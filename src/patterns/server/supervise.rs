@@ -20,26 +20,32 @@ use crate::cluster::node::Node;
 use crate::engine::Phase;
 use crate::util::log::log;
 
+/// # Servers
 impl Cluster {
-    /// Runs a [`DistrServer`] on this node, until [`LocalServer::stop`] or the end of the node.
+    /// Starts a [`DistrServer`] on this node. The server runs until [`LocalServer::stop`], or until the node stops.
     ///
-    /// `factory` builds the server, now and at each restart. After an error or a panic, the server is started again
-    /// after a pause, which grows. If it fails too often, it gives up; see [`ServerConfig`](super::ServerConfig).
+    /// `factory` creates the server, now and at each restart. After an error or a panic, the server restarts with
+    /// exponential backoff, until it exceeds its restart limit; see [`ServerConfig`](super::ServerConfig).
     ///
-    /// This returns at once. The server begins when this node is ready and its table is created; calls wait for that.
+    /// This method returns immediately. The server starts once this node is ready and the server's table is created;
+    /// calls wait until then.
     ///
-    /// All servers that wait for their tables watch the same two system tables, and each compares every change there
-    /// with its own name. So a small part of the cost of a start grows with the number of servers that start with it.
+    /// All servers that are waiting for their tables watch the same two system tables, and each inspects every change
+    /// to them. A small part of the startup cost therefore grows with the number of servers that start concurrently.
     ///
     /// # Errors
     ///
-    /// [`ServeError`] if the server's configuration is wrong, or if this node has left. A panic of `factory` in this
-    /// call is passed on to the caller.
+    /// Returns a [`ServeError`] if the server's configuration is invalid, this node has left the cluster, or there is
+    /// no tokio runtime.
+    ///
+    /// # Panics
+    ///
+    /// If `factory` panics during this call, the panic propagates to the caller.
+    ///
+    /// # Examples
     ///
     /// ```
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let cluster = unisono::Cluster::builder().name("doc-serve").port(0).start().await?;
+    /// # unisono::internal::example::with_node(async |cluster| {
     /// use unisono::{DistrServer, Lww, server::{ServerConfig, ServerContext, ServerResult}};
     ///
     /// struct Visits;
@@ -65,8 +71,7 @@ impl Cluster {
     /// assert_eq!(visits.call("index".into()).await?, 1);
     /// assert_eq!(visits.call("index".into()).await?, 2);
     /// visits.stop().await?;
-    /// # Ok(())
-    /// # }
+    /// # Ok(()) }).unwrap();
     /// ```
     pub fn serve<S, F>(&self, mut factory: F) -> Result<LocalServer<S>, ServeError>
     where

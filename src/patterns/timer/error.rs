@@ -7,48 +7,48 @@ use crate::time::WallTime;
 /// Maximum number of timers that a cluster remembers. Those of removed roles and former members make room.
 pub(super) const MAX_TIMERS: usize = 20_000;
 
-/// Why a timer cannot be opened, or a tick cannot be recorded.
+/// An error from opening a [timer](crate::timer), or from recording a tick as done.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TimerError {
-    /// The name is empty or too long.
+    /// The timer's name is empty or too long.
     #[error("the timer name has {bytes} bytes; use 1 to {} bytes", RoleSpec::MAX_NAME)]
     #[non_exhaustive]
     Name {
-        /// Its length.
+        /// The name's length in bytes.
         bytes: usize,
     },
-    /// The role has opened this timer on this node already.
+    /// The role already has this timer open on this node.
     #[error("the timer {name:?} of the role {role:?} is already open; drop its `Ticks` first, or use another name")]
     #[non_exhaustive]
     InUse {
-        /// The role.
+        /// The role's name.
         role: String,
-        /// The timer.
+        /// The timer's name.
         name: String,
     },
-    /// The cluster has 20,000 timers of existing roles and nodes.
+    /// The cluster already has the maximum of 20,000 timers, all of which belong to existing roles and nodes.
     #[error("a cluster can have at most {MAX_TIMERS} timers; remove unused timers with `Ticks::remove`")]
     TooMany,
-    /// The schedule returned a slot that is not later than the time that it was given.
+    /// The schedule returned a next time that is not later than its input.
     #[error(
         "the schedule of the timer {name:?} does not advance after {after}; return a later time, or use a period of \
          at least 1 ms"
     )]
     #[non_exhaustive]
     NotAdvancing {
-        /// The timer.
+        /// The timer's name.
         name: String,
-        /// The time that the schedule was given.
+        /// The time that was passed to the schedule.
         after: WallTime,
     },
-    /// The table of the timers cannot be opened.
+    /// The table that stores the timers' progress cannot be opened.
     #[error(transparent)]
     Table(#[from] TableError),
-    /// The row of the timer cannot be written.
+    /// The timer's progress cannot be written to its table.
     #[error(transparent)]
     Write(#[from] WriteError),
-    /// The tick is recorded in memory, but not yet on the disk.
+    /// The tick is recorded as done in memory, but is not yet on disk.
     #[error(transparent)]
     Disk(#[from] WaitError),
 }

@@ -8,14 +8,15 @@ use crate::time::span::saturating_millis;
 /// How many missed slots of a calendar are counted one by one. Beyond it, the newest slot is found by bisection.
 const MAX_COUNTED_SLOTS: u64 = 10_000;
 
-/// The times at which a timer ticks: [`Every`], or any `Fn(WallTime) -> Option<WallTime>`.
+/// Defines the *slots* (scheduled times) at which a timer ticks. Implemented by [`Every`], and by any
+/// `Fn(WallTime) -> Option<WallTime>`.
 ///
-/// It must be quick, and give the same answers on all nodes.
+/// A schedule must be fast, and return the same results on all nodes.
 ///
 /// # Calendars
 ///
-/// A closure gets a time, and returns the first slot after it. `None` ends the schedule. A slot that is not later than
-/// the given time is an error: [`TimerError::NotAdvancing`](crate::error::TimerError::NotAdvancing).
+/// A closure receives a time, and returns the first slot after it, or `None` if there are no more slots. Returning a
+/// slot that is not later than the input causes [`TimerError::NotAdvancing`](crate::error::TimerError::NotAdvancing).
 ///
 /// ```
 /// use unisono::{member::WallTime, timer::Schedule};
@@ -33,12 +34,13 @@ const MAX_COUNTED_SLOTS: u64 = 10_000;
 /// [leader election recipe](crate::recipes#leader-election) does.
 #[doc(alias("cron", "calendar"))]
 pub trait Schedule: Send + Sync + 'static {
-    /// The first slot that is later than `time`; `None` if there is none.
+    /// Returns the first slot (scheduled time) after `time`, or `None` if there is none.
     fn next_after(&self, time: WallTime) -> Option<WallTime>;
 
-    /// The newest slot up to `now`, and how many slots before it are not earlier than the slot `oldest`.
+    /// Returns the latest slot (scheduled time) at or before `now`, and the number of missed slots: those from the slot
+    /// `oldest` up to, but excluding, the returned one.
     ///
-    /// The default counts up to 10,000 slots, and then finds the newest one by bisection. So it calls
+    /// The default implementation counts up to 10,000 slots, and then finds the latest by binary search. It calls
     /// [`next_after`](Self::next_after) at most 10,064 times.
     fn catch_up(&self, oldest: WallTime, now: WallTime) -> (WallTime, u64) {
         let due_after = |time| self.next_after(time).filter(|slot| time < *slot && *slot <= now);
@@ -68,7 +70,12 @@ impl<F: Fn(WallTime) -> Option<WallTime> + Send + Sync + 'static> Schedule for F
     }
 }
 
-/// A fixed period. The slots are its multiples since the Unix epoch, so an hourly timer ticks at each full hour of UTC.
+/// A timer schedule with a fixed period.
+///
+/// The scheduled times are the multiples of the period since the Unix epoch, so an hourly timer ticks on the hour in
+/// UTC.
+///
+/// # Examples
 ///
 /// ```
 /// use std::time::Duration;
@@ -87,12 +94,13 @@ pub struct Every {
 }
 
 impl Every {
-    /// One slot in each `period`, rounded down to whole milliseconds. A timer refuses a period below 1 ms.
+    /// Creates a schedule that ticks once per `period`, rounded down to whole milliseconds. Opening a timer with a
+    /// period below 1 ms fails.
     pub fn new(period: Duration) -> Self {
         Self { period_ms: saturating_millis(period), offset_ms: 0 }
     }
 
-    /// Moves all slots later by this time.
+    /// Shifts all scheduled times later by `offset`.
     #[must_use]
     pub fn offset(self, offset: Duration) -> Self {
         Self { offset_ms: saturating_millis(offset).checked_rem(self.period_ms).unwrap_or_default(), ..self }

@@ -7,23 +7,25 @@ use crate::cluster::Cluster;
 use crate::id::NodeId;
 use crate::time::WallTime;
 
-/// How far a timer has come: see [`Cluster::timers`].
+/// The progress of one timer. Returned by [`Cluster::timers`].
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]
 #[non_exhaustive]
 pub struct TimerStatus {
-    /// The role.
+    /// The name of the role that owns the timer.
     pub role: String,
     /// The name of the timer.
     pub name: String,
     /// The node that the timer belongs to, if the role has several instances.
     pub node: Option<NodeId>,
-    /// The newest slot that is done; `None` before the first one.
+    /// The scheduled time of the latest completed tick, or `None` if no tick has completed yet.
     pub last_slot: Option<WallTime>,
 }
 
+/// # Timers
 impl Cluster {
-    /// The [timers](crate::timer) that the cluster remembers, ordered by role, name and node. These include timers that
-    /// no instance has open. Costs n log n for n timers.
+    /// Returns the progress of all [timers](crate::timer) stored in the cluster, ordered by role, name and node.
+    ///
+    /// The result includes timers that no role instance has open. Takes O(n log n) time for n timers.
     pub fn timers(&self) -> Vec<TimerStatus> {
         self.timer_summary(usize::MAX)
     }

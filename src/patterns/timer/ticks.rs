@@ -28,7 +28,37 @@ const MAX_PROGRESS_AHEAD: Duration = Duration::from_secs(3);
 /// The pause after a tick that was dropped without being done.
 const TICK_RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// The ticks of one timer, from [`RoleContext::ticks`]. Dropping it keeps the timer's last slot.
+/// An open [timer](crate::timer), which yields a [`Tick`] whenever a scheduled time is due. Created by
+/// [`RoleContext::ticks`].
+///
+/// Dropping a `Ticks` does not erase the timer's stored progress.
+///
+/// # Examples
+///
+/// ```
+/// # unisono::internal::example::with_builder(async |builder| {
+/// use std::time::Duration;
+/// use unisono::{RoleContext, RoleSpec, timer::Every};
+///
+/// let (report, mut reports) = tokio::sync::mpsc::unbounded_channel();
+/// let reporter = move |context: RoleContext| {
+///     let report = report.clone();
+///     async move {
+///         let mut ticks = context.ticks("report", Every::new(Duration::from_millis(50)))?;
+///         while let Some(tick) = ticks.next().await {
+///             report.send(tick.slot())?;
+///             tick.done()?;
+///         }
+///         Ok(())
+///     }
+/// };
+/// let cluster = builder.role_kind("reporter", reporter).role(RoleSpec::new("reporter")).start().await?;
+///
+/// let slot = reports.recv().await.ok_or("the role has stopped")?;
+/// assert_eq!(slot.as_millis() % 50, 0);
+/// assert_eq!(cluster.timers()[0].name, "report");
+/// # Ok(()) }).unwrap();
+/// ```
 #[must_use = "a timer ticks only while `next` is awaited"]
 pub struct Ticks {
     context: RoleContext,
@@ -41,10 +71,10 @@ pub struct Ticks {
     retry_at: Instant,
 }
 
-/// One slot to work on. Call [`done`](Self::done) after the work.
+/// A timer's request to do the work for one *slot* (scheduled time). Call [`done`](Self::done) after the work.
 ///
-/// If it is dropped instead, the slot is still owed: the timer ticks again after one second, with the slot that is the
-/// newest by then.
+/// If the tick is dropped instead, the slot stays pending: the timer ticks again after one second, with the latest slot
+/// that is due by then.
 #[derive(Debug)]
 #[must_use = "the tick is delivered again until `done` is called"]
 pub struct Tick<'a> {
@@ -60,17 +90,21 @@ enum TimerStep {
 }
 
 impl RoleContext {
-    /// Opens a [timer](crate::timer) of this role. The name has 1 to 128 bytes, and is unique within the role.
+    /// Opens a [timer](crate::timer) of this role. The name must have 1 to 128 bytes, and be unique within the role.
+    /// [`Ticks`] has an example.
     ///
-    /// A new timer begins with the first slot after this call. A timer that the cluster remembers continues after its
-    /// last finished slot, also if the schedule is another one now.
+    /// A new timer starts with the first slot (scheduled time) after this call. An existing timer resumes after its
+    /// last completed slot, even if the schedule has changed.
     ///
-    /// A cluster remembers up to 20,000 timers in the table `unisono.timers`, so do not use that name. A removed role
-    /// keeps its timers, and continues them if it is added again. When the table is full, a new timer removes those of
-    /// roles and nodes that no longer exist. If there are none, it fails with [`TimerError::TooMany`].
+    /// A cluster stores up to 20,000 timers in the table `unisono.timers`, so do not use that table name. A removed
+    /// role keeps its timers, and resumes them if it is added again. When the table is full, opening a new timer
+    /// deletes the timers of roles and nodes that no longer exist.
     ///
     /// # Errors
-    /// [`TimerError`].
+    ///
+    /// Returns [`TimerError::TooMany`] if the table is full and no timer can be deleted. Returns another [`TimerError`]
+    /// if the name is invalid, the timer is already open, the schedule does not advance, or the table cannot be opened
+    /// or written.
     #[doc(alias("timer", "reminder", "cron"))]
     pub fn ticks(&self, name: &str, schedule: impl Schedule) -> Result<Ticks, TimerError> {
         if !RoleSpec::is_valid_name(name) {
@@ -97,15 +131,21 @@ impl RoleContext {
 }
 
 impl Ticks {
-    /// Waits until a slot is due, and returns the newest one that is. Cancel safe.
+    /// Waits until a slot (scheduled time) is due, and returns a tick for the latest due slot.
     ///
-    /// It never returns a slot at or before one that this instance knows as done. While it waits, it wakes once a
-    /// second.
+    /// This method never returns a slot at or before one that this role instance knows to be done. While waiting, it
+    /// wakes once per second.
     ///
-    /// Returns `None` once the role is asked to end. After the last slot of a schedule, it waits for that.
+    /// Returns `None` once the role is asked to stop. After the schedule's last slot, the method waits for that
+    /// request.
     ///
-    /// It also returns `None`, and logs the reason, if the timer cannot go on: the schedule does not advance, or the
-    /// node has ended. A task that then returns has failed, and its next [`RoleContext::ticks`] returns the error.
+    /// Also returns `None`, and logs the reason, if the timer cannot continue because the schedule does not advance or
+    /// the node has stopped. A role task that then returns counts as failed, and its next [`RoleContext::ticks`] call
+    /// returns the error.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe: dropping the future loses no tick.
     pub async fn next(&mut self) -> Option<Tick<'_>> {
         // Work that is slower than the period always finds a slot, and must not keep other tasks from running.
         tokio::task::coop::consume_budget().await;
@@ -125,10 +165,11 @@ impl Ticks {
         None
     }
 
-    /// Makes the cluster forget this timer. If it is opened again, it is a new one.
+    /// Deletes this timer's stored progress from the cluster. If the timer is opened again, it starts as a new timer.
     ///
     /// # Errors
-    /// [`TimerError::Write`].
+    ///
+    /// Returns [`TimerError::Write`] if the table write fails.
     pub fn remove(self) -> Result<(), TimerError> {
         self.table.remove(&self.key)?;
         Ok(())
@@ -203,31 +244,42 @@ impl fmt::Debug for Ticks {
 }
 
 impl Tick<'_> {
-    /// The scheduled time. It is the same on all nodes, however late the tick is, so it serves as an idempotency key.
+    /// Returns this tick's scheduled time. The time is the same on all nodes, however late the tick is, so you can use
+    /// it as an idempotency key.
     pub fn slot(&self) -> WallTime {
         self.slot
     }
 
-    /// How many slots between the last finished one and this one are skipped. With a closure as the schedule, the count
-    /// ends at 10,000.
+    /// Returns how many scheduled times were skipped between the last completed tick and this one. If the schedule is a
+    /// closure, the count is capped at 10,000.
     pub fn missed(&self) -> u64 {
         self.missed
     }
 
-    /// Records that this slot, and all before it, are done. This is a write to a table: it returns at once, and reaches
-    /// the other nodes and the disks in the background.
+    /// Records this tick, and all earlier ones, as done.
+    ///
+    /// The record is a table write: this method returns immediately, and the write reaches the other nodes and the
+    /// disks in the background.
     ///
     /// # Errors
-    /// [`TimerError::Write`] if the node has ended. Another instance then repeats the slot.
+    ///
+    /// Returns [`TimerError::Write`] if the node has stopped. Another role instance then repeats the tick.
     pub fn done(mut self) -> Result<(), TimerError> {
         self.record()
     }
 
-    /// As [`done`](Self::done), and then waits until the record is on the disk of this node. On a node without a
-    /// [data directory](crate::Builder::data_dir), it does not wait.
+    /// Records this tick as [`done`](Self::done), and waits up to `timeout` until the record is on this node's disk.
+    /// Does not wait on a node without a [data directory](crate::Builder::data_dir).
     ///
     /// # Errors
-    /// As `done`, or [`TimerError::Disk`]: the slot is done, and reaches the disk when that works again.
+    ///
+    /// Returns the errors of [`done`](Self::done), or [`TimerError::Disk`] if the wait fails. In the latter case the
+    /// tick is still done, and the record is written once the disk works again.
+    ///
+    /// # Cancel safety
+    ///
+    /// The tick is recorded as done when the future is first polled. Dropping the future after that cancels only the
+    /// wait for the disk.
     pub async fn done_durable(mut self, timeout: Duration) -> Result<(), TimerError> {
         self.record()?;
         match self.ticks.context.cluster().wait_durable(timeout).await {

@@ -20,16 +20,16 @@ const MIN_LINK_WINDOW_BYTES: usize = 16 << 10;
 /// The size of `TopicHubState::published_topics`. A collision can only cause a report of a loss that is none.
 const PUBLISHED_TOPICS_WORDS: usize = 1 << 10;
 
-/// Where a message went. It counts nodes, this one included, and not subscribers.
+/// The result of publishing a message to a topic. The fields count nodes, including this one, rather than subscribers.
 ///
-/// A node stays interested for five seconds after its last subscriber has ended.
+/// A node still counts as subscribed for five seconds after its last subscription is dropped.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[non_exhaustive]
 pub struct PublishOutcome {
-    /// The interested nodes for which a copy was queued.
+    /// The number of subscribed nodes for which the message was queued.
     pub taken: usize,
-    /// The interested nodes that get no copy: they are Down, or too much waits for them. Their subscribers get
-    /// [`Missed`](crate::topic::Missed).
+    /// The number of subscribed nodes that will not get the message, because they are Down or their backlog is full.
+    /// Their subscribers get [`Missed`](crate::topic::Missed).
     pub refused: usize,
 }
 

@@ -22,18 +22,33 @@ use crate::patterns::presence::OpenPresence;
 use crate::values::ValueUsage;
 use crate::values::codec::message::{MessageEncoding, encode_for_all};
 
-/// Messages of type `T` under one name; see the [module](crate::topic).
+/// A handle for publishing and subscribing to messages of type `T` under one name. See the [`topic`](crate::topic)
+/// module.
 ///
-/// Get it from [`Cluster::topic`]. Cloning is cheap. It does not keep its node alive.
+/// Created by [`Cluster::topic`]. Cloning is cheap, and the handle does not keep its node alive.
+///
+/// # Examples
+///
+/// ```
+/// # unisono::internal::example::with_node(async |cluster| {
+/// let prices = cluster.topic::<u32>("prices")?;
+/// let mut subscription = prices.subscribe()?;
+/// subscription.ready(std::time::Duration::from_secs(10)).await?;
+///
+/// prices.publish(&250)?; // on any node
+/// assert_eq!(subscription.next().await, Some(Ok(250)));
+/// # Ok(()) }).unwrap();
+/// ```
 ///
 /// # Traffic
 ///
-/// One copy of a message goes to each node that has subscribers, and none to other nodes. If 4 MiB of the topic already
-/// wait for a node, [`publish`](Self::publish) drops that copy, and says so in its result.
+/// One copy of a message goes to each node that has subscribers, and none to other nodes. If 4 MiB of the topic's
+/// messages are already queued for a node, [`publish`](Self::publish) drops that node's copy, and reports the drop in
+/// its result.
 ///
-/// Topics take turns. A call, or a message of a quiet topic, waits behind about 256 KiB of messages to the same node.
-/// If the link to that node is broken, another member relays up to 8 MiB a second. If topics need more, calls over that
-/// relay wait too.
+/// Topics share a connection in round-robin order. A call, or a message on a quiet topic, waits behind about 256 KiB of
+/// messages to the same node. If the direct link to that node is broken, another member relays up to 8 MiB per second.
+/// If topics need more bandwidth, calls over that relay are delayed too.
 #[doc(alias("PubSub", "channel"))]
 pub struct Topic<T> {
     name: Arc<str>,
@@ -48,14 +63,18 @@ pub struct Topic<T> {
 
 type EncodeForAll<T> = fn(&T, bool) -> Result<Vec<u8>, String>;
 
+/// # Topics
 impl Cluster {
-    /// The [topic](crate::topic) with this name. Every node must use the same type `T` for a name,
-    /// unless the topic is [named](Topic::named).
+    /// Returns a handle to the publish/subscribe [topic](crate::topic) with the given name.
     ///
-    /// A topic is not created or declared: this call is cheap, and sends nothing.
+    /// All nodes must use the same message type `T` for a name, unless the topic uses the
+    /// [self-describing encoding](Topic::named). Topics need not be created or declared: this call is cheap, and sends
+    /// nothing. [`Topic`] has an example.
     ///
     /// # Errors
-    /// [`TopicError::Name`] unless the name has 1 to 255 bytes. [`TopicError::Nested`] within a write to a table.
+    ///
+    /// Returns [`TopicError::Name`] unless the name has 1 to 255 bytes, and [`TopicError::Nested`] if the node's first
+    /// topic is opened during a table write.
     pub fn topic<T>(&self, name: impl AsRef<str>) -> Result<Topic<T>, TopicError> {
         let name = name.as_ref();
         if !(1..=MAX_TOPIC_NAME_BYTES).contains(&name.len()) {
@@ -76,13 +95,13 @@ impl Cluster {
 }
 
 impl<T> Topic<T> {
-    /// The name.
+    /// Returns the topic's name.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// Lets the messages of this handle have the names of their fields and variants, so that their type can [change in
-    /// a rolling update](crate::versions). Subscribers read messages with and without names.
+    /// Makes this handle publish messages in a self-describing encoding, with field and variant names, so that the
+    /// message type can [change in a rolling upgrade](crate::versions). Subscribers accept both encodings.
     #[must_use]
     pub fn named(self) -> Self
     where
@@ -94,18 +113,24 @@ impl<T> Topic<T> {
         }
     }
 
-    /// Names the [spans](crate::traces) of this handle and of its subscriptions by a template, such as `room:{id}`, and
-    /// not by the topic. Use it if there are many topics of one kind: tools group spans by their names.
+    /// Names the [tracing spans](crate::traces) of this handle and its subscriptions after a template, such as
+    /// `room:{id}`, instead of the topic name.
+    ///
+    /// Use a template if you have many similar topics, because tracing tools group spans by name.
     #[must_use]
     pub fn span_template(self, template: &'static str) -> Self {
         Self { template: Some(template), ..self }
     }
 
-    /// Subscribes to the messages from now on. Those of this node arrive at once, and those of all nodes after
-    /// [`Subscription::ready`].
+    /// Subscribes to the messages that are published from now on.
+    ///
+    /// The subscription receives this node's messages immediately, and all nodes' messages once [`Subscription::ready`]
+    /// has returned.
     ///
     /// # Errors
-    /// [`TopicError::Interest`] if the node has not joined yet, or has too many topics. [`TopicError::Gone`].
+    ///
+    /// Returns [`TopicError::Interest`] if the node has not joined yet or subscribes to too many topics, and
+    /// [`TopicError::Gone`] if the node has stopped.
     pub fn subscribe(&self) -> Result<Subscription<T>, TopicError>
     where
         T: DeserializeOwned,
@@ -160,31 +185,40 @@ impl<T: Serialize> Topic<T> {
         Ok(if span.context().is_some() && may_mark() { span.inject(bytes, MAX_TOPIC_MESSAGE_BYTES) } else { bytes })
     }
 
-    /// Publishes a message, and never waits. Where there is no room, messages are dropped, and the subscribers there
-    /// get [`Missed`](crate::topic::Missed). The result is exported as [`topic::Sent`](crate::topic::Sent).
+    /// Publishes a message without waiting.
+    ///
+    /// If a buffer is full, messages are dropped, and the affected subscribers get [`Missed`](crate::topic::Missed).
+    /// The result type is exported as [`topic::Sent`](crate::topic::Sent).
     ///
     /// # Errors
-    /// [`TopicError::TooLarge`] above 64 KiB, [`TopicError::Encode`] and [`TopicError::Gone`].
+    ///
+    /// Returns [`TopicError::TooLarge`] if the serialized message exceeds 64 KiB, [`TopicError::Encode`] if it fails to
+    /// serialize, and [`TopicError::Gone`] if the node has stopped.
     pub fn publish(&self, message: &T) -> Result<PublishOutcome, TopicError> {
         let span = MessageSpan::send(|| EndpointKind::Topic.named(&self.name).with_template(self.template));
         let message = span.finish(self.encode(message, &span))?;
         span.finish(self.with_flows(|state| state.publish(&self.name, message, false)))
     }
 
-    /// Waits until all subscribers on all nodes have room for a message, and then publishes it. So a publisher goes at
-    /// the pace of the slowest subscriber, and loses nothing.
+    /// Publishes a message with backpressure: first waits up to `timeout` until all subscribers on all nodes have room.
+    /// The publisher therefore runs at the pace of the slowest subscriber, and loses no messages.
     ///
-    /// Each subscriber has room for 1,024 such messages or 1 MiB from each node, in addition to its
-    /// [capacity](Subscription::with_capacity). Room returns in steps of a quarter of that. The call does not wait for
-    /// the message to arrive, nor for a node that is Down: [`Sent::refused`](PublishOutcome::refused) counts those.
+    /// Each subscriber buffers 1,024 such messages or 1 MiB per publishing node, in addition to its
+    /// [capacity](Subscription::with_capacity). Room is released in steps of a quarter of that buffer. This method does
+    /// not wait for delivery, or for nodes that are Down: [`Sent::refused`](PublishOutcome::refused) counts those
+    /// nodes.
     ///
-    /// **A subscriber that never reads** makes each further call on this topic fail after its timeout, until it reads
-    /// or is dropped, or its node is Down. It affects neither [`Topic::publish`] nor other topics.
-    ///
-    /// Cancel safe: the message is published to all, or not at all.
+    /// **A subscriber that never reads** makes every further `publish_within` on this topic time out, until the
+    /// subscriber reads or is dropped, or its node is Down. Such a subscriber affects neither [`Topic::publish`] nor
+    /// other topics.
     ///
     /// # Errors
-    /// [`TopicError::Full`] names the nodes that had no room. Otherwise as [`Topic::publish`].
+    ///
+    /// Returns [`TopicError::Full`], which names the nodes that had no room, or an error of [`Topic::publish`].
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped before it completes, the message is published to no subscriber.
     pub async fn publish_within(&self, message: &T, timeout: Duration) -> Result<PublishOutcome, TopicError> {
         let span = MessageSpan::send(|| EndpointKind::Topic.named(&self.name).with_template(self.template));
         let message = span.finish(self.encode(message, &span))?;

@@ -26,9 +26,27 @@ use crate::values::codec::message::MessageParts;
 
 const DEFAULT_SUBSCRIPTION_CAPACITY: usize = 1_024;
 
-/// The messages of a topic, from [`Topic::subscribe`](crate::topic::Topic::subscribe). Dropping it unsubscribes.
+/// A subscription to a topic's messages. Created by [`Topic::subscribe`](crate::topic::Topic::subscribe). Dropping it
+/// unsubscribes.
 ///
-/// It is a [`Stream`] of `Result<T, Missed>`, and ends after the node has ended. It does not keep its node alive.
+/// A subscription is a [`Stream`] of `Result<T, Missed>`, which finishes after the node has stopped. It does not keep
+/// its node alive.
+///
+/// # Examples
+///
+/// ```
+/// # unisono::internal::example::with_node(async |cluster| {
+/// use unisono::topic::Missed;
+///
+/// let prices = cluster.topic::<u32>("prices")?;
+/// let mut slow = prices.subscribe()?.with_capacity(2);
+/// for cents in [100, 200, 300] {
+///     prices.publish(&cents)?;
+/// }
+/// assert_eq!(slow.next().await, Some(Err(Missed::Count(1)))); // the oldest message was dropped
+/// assert_eq!(slow.next().await, Some(Ok(200)));
+/// # Ok(()) }).unwrap();
+/// ```
 #[must_use = "the subscription is cancelled when it is dropped"]
 pub struct Subscription<T> {
     topic: Arc<str>,
@@ -77,28 +95,38 @@ impl<T> Subscription<T> {
         Ok(this)
     }
 
-    /// The span of the last message, if that was published within a [trace](crate::traces), and otherwise a disabled
-    /// one. It has a link to the publisher's span, and ends when you ask for the next message.
+    /// Returns the tracing span of the last received message, or a disabled span if the message was not published
+    /// within a [trace](crate::traces).
+    ///
+    /// The span links to the publisher's span, and closes when you request the next message.
     pub fn span(&self) -> tracing::Span {
         self.span.to_span()
     }
 
-    /// Sets how many messages of [`Topic::publish`](crate::topic::Topic::publish) may be unread: 1,024 by default, and
-    /// at least 1. Beyond that, the oldest unread messages are dropped, and the subscriber gets [`Missed::Count`].
+    /// Sets how many unread messages from [`Topic::publish`](crate::topic::Topic::publish) the subscription buffers.
+    /// Default: 1,024; minimum: 1.
+    ///
+    /// When the buffer overflows, the oldest unread messages are dropped, and the subscriber gets [`Missed::Count`].
     pub fn with_capacity(mut self, capacity: usize) -> Self {
         self.log.lock().set_capacity(&mut self.cursor, capacity);
         self
     }
 
-    /// Waits until the subscription is in force: each message that is published after this returns arrives, or is
-    /// reported as [`Missed`].
+    /// Waits until all members know of the subscription. Every message that is published after this method returns is
+    /// either delivered or reported as [`Missed`].
     ///
-    /// This takes about one round trip to all members of the view, and no time if the topic was ready on this node
-    /// before. Concurrent calls share their waits. A member that goes Down meanwhile is not waited for. Cancel safe.
+    /// The wait takes about one round trip to all members of the view, and no time if the topic was already ready on
+    /// this node. Concurrent calls share one wait. The method does not wait for a member that goes Down in the
+    /// meantime.
     ///
     /// # Errors
-    /// [`WaitError::Timeout`] names the members that have not confirmed; the subscription stays, so call again.
-    /// [`WaitError::Stopped`] if the node has ended.
+    ///
+    /// Returns [`WaitError::Timeout`], which names the members that have not confirmed; the subscription stays active,
+    /// so you can call again. Returns [`WaitError::Stopped`] if the node has stopped.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe: the subscription stays active if the future is dropped.
     pub async fn ready(&self, timeout: Duration) -> Result<(), WaitError> {
         if let Some(why) = self.cluster.ended() {
             return Err(WaitError::Stopped { why });
@@ -126,7 +154,11 @@ impl<T> Subscription<T> {
 }
 
 impl<T: DeserializeOwned> Subscription<T> {
-    /// The next message, or a report of missed ones. `None` after the node has ended. Cancel safe.
+    /// Waits for the next message, or for a notification of missed messages. Returns `None` after the node has stopped.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe: dropping the future loses no message.
     pub async fn next(&mut self) -> Option<Result<T, Missed>> {
         poll_fn(|context| Pin::new(&mut *self).poll_next(context)).await
     }

@@ -25,16 +25,26 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(180);
 /// It is no divisor of the usual periods, so the checks do not always meet a periodic write on its way.
 const POLL_INTERVAL: Duration = Duration::from_millis(13);
 
-/// A wait for the [`ConvergedState`]; from [`TestCluster::converged_state`] or [`converged_state`].
+/// An awaitable check that a cluster has converged and that its application is healthy. Created by
+/// [`TestCluster::converged_state`] or [`converged_state`].
 ///
-/// Awaiting it returns when the nodes see exactly each other and hold equal tables, no role is left to move, and no
-/// role has failed lately: for 10 s, or twice the time between its failures. Roles move only after
-/// [`Balance::CALM`](crate::role::Balance::CALM), also on real nodes. It lets no more time pass than that needs. So
-/// first let the time pass after which your task would fail, or a [dropped role](crate::role#deployments) ends.
+/// Awaiting it returns the [`ConvergedState`] once the nodes see exactly each other and hold equal tables, no role
+/// still has to move, and no role has failed recently: for 10 s, or twice the interval between its failures.
+/// Rebalancing starts only after [`Balance::CALM`](crate::role::Balance::CALM), even on real nodes. The wait takes no
+/// longer than necessary, so first advance time to the point where your task would fail, or a
+/// [dropped role](crate::role#deployments) would stop.
 ///
-/// It fails with [`StateError::Broken`] if instances are missing, except those that their partition policy holds back.
-/// It also does if a role, server, handler, entity or job has ever panicked. It does not see tasks of `tokio::spawn`.
-/// Add [`pedantic`](Self::pedantic) to fail for every other broken part too.
+/// # Errors
+///
+/// Fails with [`StateError::Broken`] if role instances are missing, except those that their partition policy prevents,
+/// or if a role, server, handler, entity or job has ever panicked. Panics in `tokio::spawn` tasks are not detected. Add
+/// [`pedantic`](Self::pedantic) to fail on all other problems too.
+///
+/// Fails with [`StateError::Unsettled`] if the nodes do not converge within the [timeout](Self::within).
+///
+/// # Cancel safety
+///
+/// The wait only observes the nodes, so it is safe to cancel.
 #[derive(Debug)]
 #[must_use = "it does nothing until it is awaited"]
 pub struct Convergence {
@@ -52,8 +62,10 @@ enum Strictness {
     Pedantic,
 }
 
-/// Waits for the converged state of these nodes: [real ones](super::LoopbackCluster), or one side of a simulated split.
-/// They must be all the nodes that see each other. See [`Convergence`].
+/// Waits until the given nodes have converged: [real nodes](super::LoopbackCluster), or one side of a simulated network
+/// partition.
+///
+/// Pass all nodes that can see each other. See [`Convergence`] for the conditions, options and errors.
 pub fn converged_state<'a>(nodes: impl IntoIterator<Item = &'a Cluster>) -> Convergence {
     let nodes: Vec<_> = nodes.into_iter().map(Cluster::clone_non_owning).collect();
     let mut health = Health::default();
@@ -64,8 +76,25 @@ pub fn converged_state<'a>(nodes: impl IntoIterator<Item = &'a Cluster>) -> Conv
 }
 
 impl TestCluster {
-    /// Waits for the converged state of all nodes that run and are not paused, and fails if the application is broken.
-    /// Panics in processes that have ended count too. See [`Convergence`].
+    /// Waits until all running, unpaused nodes have converged, and fails if the application is unhealthy. Panics in
+    /// processes that have since exited count too.
+    ///
+    /// See [`Convergence`] for the conditions, options and errors.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use unisono::{RoleContext, RoleSpec, role::RoleResult, testkit::TestCluster};
+    /// # async fn gate(context: RoleContext) -> RoleResult { Ok(context.stopped().await) }
+    /// TestCluster::run(1, |cluster| async move {
+    ///     let setup = |builder: unisono::Builder| builder.role_kind("gate", gate).role(RoleSpec::new("gate"));
+    ///     cluster.start_all(["larry", "gary"], setup).await.unwrap();
+    ///
+    ///     let state = cluster.converged_state().pedantic().await.unwrap();
+    ///     assert_eq!(state.members(), ["gary", "larry"]);
+    ///     assert_eq!(state.instances()["gate"], 1);
+    /// });
+    /// ```
     pub fn converged_state(&self) -> Convergence {
         self.shared.with_state(|stage| {
             let nodes = stage.snapshot_nodes().into_iter().map(|snapshot| snapshot.node).collect();
@@ -85,58 +114,58 @@ impl Convergence {
         }
     }
 
-    /// Also fails for these, which are otherwise only printed to stderr:
+    /// Makes the check also fail on these problems, which are otherwise only printed to stderr:
     ///
-    /// - a server from [`serve`](Cluster::serve) that has given up;
-    /// - a job that has failed permanently, or that no worker can decode;
-    /// - an alarm or an outbox whose last attempt has failed;
+    /// - a server from [`serve`](Cluster::serve) that exceeded its restart limit;
+    /// - a job that is dead-lettered, or that no worker can deserialize;
+    /// - an entity alarm or outbox delivery whose last attempt failed;
     /// - a role, server or entity that was aborted, and a role that failed while it was stopping.
     ///
-    /// With [`declarative_roles`](crate::role#deployments), it also waits until the specs that no member declares are
-    /// rolled back or removed.
+    /// With [`declarative_roles`](crate::role#deployments), the check also waits until the role specs that no member
+    /// declares are rolled back or removed.
     pub fn strict(mut self) -> Self {
         self.strictness = self.strictness.max(Strictness::Strict);
         self
     }
 
-    /// As [`strict`](Self::strict), and also fails for these, which `strict` only prints:
+    /// Enables [`strict`](Self::strict), and makes the check also fail on these problems, which `strict` only prints:
     ///
-    /// - a job whose last attempt has failed, even if it will be retried;
-    /// - a timer whose last tick was dropped without `done`, or that is more than a period and 10 s behind;
+    /// - a job whose last attempt failed, even if it will be retried;
+    /// - a timer whose last tick was dropped without `done`, or that is more than one period plus 10 s behind;
     /// - a table that two nodes have opened with different types;
     /// - an entity that failed while it was stopping.
     ///
-    /// It also fails for each error of the [doctor](Cluster::doctor), which takes about half a second for each node.
+    /// The check also fails on any error from the [doctor](Cluster::doctor), which takes about half a second per node.
     /// Later releases may add checks.
     pub fn pedantic(mut self) -> Self {
         self.strictness = Strictness::Pedantic;
         self
     }
 
-    /// Also waits, within the timeout, until no job is due, running or in an outbox. It does not wait for delayed jobs,
-    /// later attempts or paused queues.
+    /// Also waits, within the timeout, until no job is due, running or in an entity's outbox. Does not wait for delayed
+    /// jobs, future retries or paused queues.
     #[doc(alias = "drain")]
     pub fn wait_for_jobs(mut self) -> Self {
         self.waits_for_jobs = true;
         self
     }
 
-    /// Accepts that too few nodes can host the role, entity type or queue with this name. Its panics and errors still
-    /// count.
+    /// Tolerates too few eligible nodes for the named role, entity type or queue. Its panics and errors still fail the
+    /// check.
     pub fn allow_shortfall(mut self, name: impl Into<String>) -> Self {
         self.health.allowed_shortfalls.insert(name.into());
         self
     }
 
-    /// Accepts the panics, errors and missing instances of the role, server, handler, entity type or queue with this
-    /// name, and the differing types of such a table.
+    /// Tolerates panics, errors and missing instances of the named role, server, handler, entity type or queue, and
+    /// mismatched types of the named table.
     #[doc(alias = "expect_failure")]
     pub fn allow_failure(mut self, name: impl Into<String>) -> Self {
         self.health.allowed.insert(name.into());
         self
     }
 
-    /// Sets the timeout. Default: three minutes, and up to an hour while roles keep moving.
+    /// Sets the timeout of the wait. Default: three minutes, extended to at most an hour while roles keep moving.
     pub fn within(mut self, timeout: Duration) -> Self {
         self.limit = WaitLimit::fixed(timeout);
         self

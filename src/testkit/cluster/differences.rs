@@ -18,10 +18,11 @@ use crate::values::decode_key;
 /// Maximum number of rows shown for each table. The others are counted.
 const MAX_DIFFERING_ROWS_SHOWN: usize = 5;
 
-/// The differences between the running nodes: views, fingerprints, roles, and tables row by row. Print it to read them.
+/// A report of how the running nodes differ in their views, fingerprints, roles and table rows. Returned by
+/// [`TestCluster::differences`]; print it with `Display`.
 ///
-/// The rows of a table are shown as JSON if it is [readable](crate::Table::readable) on any node. Other rows are shown
-/// as text if their bytes encode a text, and in hexadecimal otherwise.
+/// A table's rows are shown as JSON if the table is [readable](crate::Table::readable) on any node. Other rows are
+/// shown as text if their bytes encode a string, and in hexadecimal otherwise.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Differences {
     lines: Vec<String>,
@@ -34,19 +35,24 @@ impl fmt::Display for Differences {
 }
 
 impl TestCluster {
-    /// Returns the differences that keep the running nodes from being one converged cluster, or
-    /// `None` if they are one. Ignores paused nodes.
+    /// Returns a report of how the running nodes differ, or `None` if they form one converged cluster. Ignores paused
+    /// nodes.
     pub fn differences(&self) -> Option<Differences> {
         find_node_state_differences(&self.shared.with_state(|stage| stage.snapshot_nodes()))
     }
 
-    /// Waits until all running nodes are one converged cluster, for at most [`TestCluster::TIMEOUT`]. Unlike
-    /// [`TestCluster::settle`], it does not accept the sides of a partition as separate clusters. Like that, it only
-    /// prints panics and missing instances; [`TestCluster::converged_state`] fails for them.
+    /// Waits up to [`TestCluster::TIMEOUT`] until all running nodes form one converged cluster.
+    ///
+    /// Unlike [`TestCluster::settle`], this method does not accept the sides of a partition as separate clusters. Like
+    /// `settle`, it only prints task panics and missing role instances; [`TestCluster::converged_state`] fails on them.
     ///
     /// # Panics
     ///
-    /// If they have not converged by then. The message contains the [`Differences`].
+    /// Panics if the nodes do not converge in time. The message contains the [`Differences`].
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe: it only observes the nodes.
     #[track_caller]
     pub fn assert_converged(&self) -> impl Future<Output = ()> + '_ {
         let asked = std::panic::Location::caller();

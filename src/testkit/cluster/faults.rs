@@ -8,23 +8,43 @@ use crate::testkit::skew::Skew;
 use crate::testkit::{NodeIndex, Simulation};
 
 impl TestCluster {
-    /// Ends the process of a node at once, as `kill -9` does. Its role tasks are dropped at their next await. Its host
-    /// closes the streams, which the other nodes notice within milliseconds. All handles to the node are closed.
-    /// Its disk keeps what was written to it, and gets no further commit.
+    /// Kills a node's process immediately, like `kill -9`.
+    ///
+    /// The node's role tasks are dropped at their next await, and all handles to the node are closed. The host closes
+    /// the node's TCP connections, which the other nodes notice within milliseconds. The disk keeps what was already
+    /// written, and receives no further commits.
     ///
     /// # Panics
     ///
-    /// If it does not run.
+    /// Panics if the node is not running.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use unisono::{RoleContext, RoleSpec, role::RoleResult, testkit::TestCluster};
+    /// # async fn gate(context: RoleContext) -> RoleResult { Ok(context.stopped().await) }
+    /// TestCluster::run(1, |cluster| async move {
+    ///     let setup = |builder: unisono::Builder| builder.role_kind("gate", gate).role(RoleSpec::new("gate"));
+    ///     cluster.start_all(["larry", "gary"], setup).await.unwrap();
+    ///     cluster.settle().await.unwrap();
+    ///
+    ///     let host = cluster.running("gate").remove(0);
+    ///     cluster.crash(host.as_str());
+    ///     cluster.converged_state().await.unwrap();
+    ///     assert_ne!(cluster.running("gate")[0], host); // the role has failed over
+    /// });
+    /// ```
     pub fn crash(&self, name: &str) {
         self.end_process(name, Simulation::kill);
     }
 
-    /// Cuts the power of a host. Its process is gone, and other nodes notice that only by a timeout.
-    /// Starting a node there again restores the power. Its disk may lose what was not synced.
+    /// Cuts a host's power. The node's process dies, and the other nodes notice only through a timeout.
+    ///
+    /// The host's disk may lose writes that were not synced. Starting a node on the host restores the power.
     ///
     /// # Panics
     ///
-    /// If no node runs there.
+    /// Panics if no node is running on that host.
     #[doc(alias = "power_off")]
     pub fn unplug(&self, name: &str) {
         self.end_process(name, Simulation::unplug);
@@ -48,17 +68,38 @@ impl TestCluster {
         }
     }
 
-    /// Starts a new process on the host of a node, with the set-up that [`TestCluster::start`] was
-    /// given. The process has a new replica id and no state but its disk; it gets its tables from the other nodes.
-    /// If a process runs there, it crashes first.
+    /// Starts a new process on a node's host, with the `setup` that was passed to [`TestCluster::start`]. If the node
+    /// is still running, it is crashed first.
+    ///
+    /// The new process has a new replica id and no state except its disk; it syncs its tables from the other nodes.
     ///
     /// # Errors
     ///
-    /// As [`TestCluster::start`].
+    /// Returns a [`StartError`] if a setting is invalid.
     ///
     /// # Panics
     ///
-    /// If it was never started by [`TestCluster::start`] or [`TestCluster::start_all`].
+    /// Panics if the node was never started by [`TestCluster::start`] or [`TestCluster::start_all`].
+    ///
+    /// # Cancel safety
+    ///
+    /// The future completes on its first poll, so it cannot be cancelled midway.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use unisono::{Lww, testkit::TestCluster};
+    /// TestCluster::run(1, |cluster| async move {
+    ///     let [larry, _gary] = cluster.start_all(["larry", "gary"], |builder| builder).await.unwrap();
+    ///     cluster.assert_converged().await;
+    ///     larry.table::<String, Lww<u32>>("cars").unwrap().insert("ABC 123", &1).unwrap();
+    ///     cluster.assert_converged().await;
+    ///
+    ///     let larry = cluster.restart("larry").await.unwrap();
+    ///     cluster.assert_converged().await; // larry gets the row back from gary
+    ///     assert_eq!(larry.table::<String, Lww<u32>>("cars").unwrap().get("ABC 123"), Some(1));
+    /// });
+    /// ```
     pub async fn restart(&self, name: &str) -> Result<Cluster, StartError> {
         let setup: Option<NodeSetup> = self.setups.borrow().get(name).cloned();
         let setup = setup.unwrap_or_else(|| panic!("no set-up of {name:?} is known; `start` it"));
@@ -68,12 +109,14 @@ impl TestCluster {
         setup(self.builder(name)).start().await
     }
 
-    /// Returns the handle to a node that the test cluster keeps. From then on the node lives as long as the handles of
-    /// the application, as in production: dropping the last one is a crash.
+    /// Takes and returns the test cluster's own handle to a node.
+    ///
+    /// From then on, only the application's handles keep the node alive, as in production: dropping the last handle
+    /// crashes the node.
     ///
     /// # Panics
     ///
-    /// If it does not run, or was released before.
+    /// Panics if the node is not running, or was already released.
     pub fn release(&self, name: &str) -> Cluster {
         let keep = self.with_running_node(name, |stage, _| {
             stage.processes.get_mut(name).and_then(|place| place.keep_alive.take())
@@ -81,22 +124,43 @@ impl TestCluster {
         keep.unwrap_or_else(|| panic!("{name:?} was released before: its handles are yours"))
     }
 
-    /// Pauses the engine of a node, as if its thread were starved: it processes no input. The application's own tasks
-    /// on the node continue, but see no changes. [`TestCluster::freeze`] stops them too.
+    /// Pauses a node's protocol engine, as if its thread were starved of CPU: the engine processes no input.
+    ///
+    /// The application's tasks on the node keep running, but see no changes. [`TestCluster::freeze`] suspends them too.
     ///
     /// # Panics
     ///
-    /// If it does not run.
+    /// Panics if the node is not running.
     pub fn pause(&self, name: &str) {
         self.with_running_node(name, |stage, index| stage.simulation.pause(index));
     }
 
-    /// Stops the whole process of a node, as SIGSTOP or a suspended machine does: its engine, its disk, and its roles,
-    /// entities, servers and handlers. Time goes on. Tasks that you started with `tokio::spawn` are not stopped.
+    /// Freezes a node's whole process, like SIGSTOP or a suspended machine: its protocol engine, disk, roles, entities,
+    /// servers and handlers.
+    ///
+    /// Virtual time keeps advancing. Tasks that you started with `tokio::spawn` are not frozen.
     ///
     /// # Panics
     ///
-    /// If it does not run.
+    /// Panics if the node is not running.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use unisono::testkit::TestCluster;
+    /// TestCluster::run(1, |cluster| async move {
+    ///     let [larry, _gary] = cluster.start_all(["larry", "gary"], |builder| builder).await.unwrap();
+    ///     cluster.assert_converged().await;
+    ///
+    ///     cluster.freeze("gary");
+    ///     cluster.settle().await.unwrap();
+    ///     assert_eq!(larry.snapshot().view(), ["larry"]);
+    ///
+    ///     cluster.resume("gary");
+    ///     cluster.assert_converged().await;
+    ///     assert_eq!(larry.snapshot().view(), ["gary", "larry"]);
+    /// });
+    /// ```
     #[doc(alias("sigstop", "suspend"))]
     pub fn freeze(&self, name: &str) {
         self.with_running_node(name, |stage, index| {
@@ -105,13 +169,14 @@ impl TestCluster {
         });
     }
 
-    /// Stops the roles, entities, servers and handlers of a node, as a deadlock of its runtime does. The node itself
-    /// goes on. It reports [`Stalled`](crate::Event::Stalled) after 5 s, and gives up its roles after
-    /// [`stall_timeout`](crate::Config::stall_timeout).
+    /// Suspends a node's roles, entities, servers and handlers, as if the application's runtime had deadlocked.
+    ///
+    /// The node itself keeps running. It reports [`Stalled`](crate::Event::Stalled) after 5 s, and gives up its roles
+    /// after [`stall_timeout`](crate::Config::stall_timeout).
     ///
     /// # Panics
     ///
-    /// If it does not run.
+    /// Panics if the node is not running.
     pub fn hang(&self, name: &str) {
         self.with_running_node(name, |stage, index| {
             stage.processes[name].node.node.spawner.freezer().freeze_application();
@@ -119,11 +184,11 @@ impl TestCluster {
         });
     }
 
-    /// Resumes a node that is paused or frozen, or that hangs.
+    /// Resumes a node after [`pause`](Self::pause), [`freeze`](Self::freeze) or [`hang`](Self::hang).
     ///
     /// # Panics
     ///
-    /// If it does not run.
+    /// Panics if the node is not running.
     pub fn resume(&self, name: &str) {
         self.with_running_node(name, |stage, index| {
             stage.processes[name].node.node.spawner.freezer().thaw();
@@ -132,7 +197,7 @@ impl TestCluster {
         });
     }
 
-    /// Sets the error of the wall clock of a host. If no node runs there, the next one boots with that clock.
+    /// Sets the skew of a host's wall clock. If no node is running on the host, the next node starts with that skew.
     pub fn set_skew(&self, name: &str, skew: Skew) {
         self.shared.with_state(|stage| {
             stage.skews.insert(name.to_owned(), skew);

@@ -9,8 +9,13 @@ use crate::start::{Builder, StartError};
 
 static CLUSTERS: AtomicU64 = AtomicU64::new(0);
 
-/// Starts real nodes on loopback that meet no other test. Use it if your application needs sockets, threads or a
-/// database. A node ends when you drop its handles.
+/// Starts real nodes on the loopback interface, isolated from other tests. Use it if your application needs sockets,
+/// threads or a database. A node stops when you drop its handles.
+///
+/// `LoopbackCluster` overrides the names, addresses, ports and discovery settings in your `setup`. By default, the
+/// nodes use the `lan` preset and do not measure the machine's load, so that other tests cannot cause roles to move.
+///
+/// # Examples
 ///
 /// ```
 /// use unisono::testkit::{LoopbackCluster, converged_state};
@@ -22,9 +27,6 @@ static CLUSTERS: AtomicU64 = AtomicU64::new(0);
 /// # Ok(())
 /// # }
 /// ```
-///
-/// It replaces the names, addresses, ports and discovery of your set-up. By default the nodes have the preset `lan`,
-/// and do not measure the machine, so that the load of other tests moves no role.
 #[derive(Debug)]
 pub struct LoopbackCluster {
     /// A node keeps asking at the ports of former members, which another test may have got.
@@ -33,17 +35,21 @@ pub struct LoopbackCluster {
 }
 
 impl LoopbackCluster {
-    /// A cluster without nodes.
+    /// Creates a cluster with no nodes.
     pub fn new() -> Self {
         let name = format!("test-{}-{}", std::process::id(), CLUSTERS.fetch_add(1, Ordering::Relaxed));
         Self { name, addresses: Vec::new() }
     }
 
-    /// Starts a node, which joins the earlier ones. Returns before it has joined.
+    /// Starts a node that joins the previously started nodes. Returns before the node has joined.
     ///
     /// # Errors
     ///
-    /// As [`Builder::start`].
+    /// Returns the errors of [`Builder::start`].
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the node is not left running.
     pub async fn start(&mut self, name: &str, setup: impl FnOnce(Builder) -> Builder) -> Result<Cluster, StartError> {
         let builder = setup(Cluster::builder().preset(Preset::Lan).monitor(MonitorConfig::OFF));
         let node = builder.name(&self.name).node(name).only_on_loopback(&self.addresses).start().await?;
@@ -51,11 +57,15 @@ impl LoopbackCluster {
         Ok(node)
     }
 
-    /// Starts a node for each of these names with the same set-up.
+    /// Starts one node per name, all with the same `setup`.
     ///
     /// # Errors
     ///
-    /// As [`Builder::start`].
+    /// Returns the errors of [`Builder::start`].
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the nodes that it has already started are dropped, and stop.
     pub async fn start_all<const N: usize>(
         &mut self,
         names: [&str; N],

@@ -73,14 +73,14 @@ pub struct TestCluster {
 }
 
 impl TestCluster {
-    /// Creates an empty cluster in your own runtime.
+    /// Creates an empty test cluster in the current tokio runtime.
     ///
-    /// The runtime must have one thread, and its time must be paused from the start, as with
-    /// `#[tokio::test(start_paused = true)]`. [`TestCluster::run`] needs no runtime.
+    /// The runtime must be single-threaded, and its clock must be paused from the start, as with
+    /// `#[tokio::test(start_paused = true)]`. [`TestCluster::run`] creates such a runtime for you.
     ///
     /// # Panics
     ///
-    /// Outside such a runtime.
+    /// Panics if called outside such a runtime.
     pub fn new(seed: u64) -> Self {
         let runtime = tokio::runtime::Handle::try_current();
         let runtime = runtime.expect("no tokio runtime is running here; use `TestCluster::run`");
@@ -98,41 +98,66 @@ impl TestCluster {
         }
     }
 
-    /// The seed that determines the whole run.
+    /// Returns the random seed that determines the whole run.
     pub fn seed(&self) -> u64 {
         self.shared.with_state(|stage| stage.simulation.seed())
     }
 
-    /// Starts a node on a simulated host of the same name. Returns before the node has joined, as [`Builder::start`]
-    /// does in production. The set-up is kept for [`TestCluster::restart`].
+    /// Starts a node on a simulated host of the same name. Like [`Builder::start`], returns before the node has joined.
     ///
-    /// All settings of `setup` apply, such as roles, kinds of roles, the preset or the stop grace. Only the
-    /// listen address and discovery are ignored, because the simulated network provides them. The default
-    /// preset is that of a LAN. The test cluster keeps a handle to each node, so that it lives until it crashes
-    /// or leaves; see [`TestCluster::release`].
+    /// `setup` configures the node, and is stored for [`TestCluster::restart`]. All of its settings apply, such as
+    /// roles, role kinds, the preset and the shutdown grace period. Only the listen address and discovery are ignored,
+    /// because the simulated network provides them. The default preset is `lan`.
+    ///
+    /// The test cluster keeps a handle to each node, so the node runs until it crashes or leaves; see
+    /// [`TestCluster::release`].
     ///
     /// # Errors
     ///
-    /// As in production, if a setting is invalid.
+    /// Returns a [`StartError`] if a setting is invalid, as in production.
     ///
     /// # Panics
     ///
-    /// If a node of that name runs already.
+    /// Panics if a node with that name is already running.
+    ///
+    /// # Cancel safety
+    ///
+    /// The future completes on its first poll, so the node is either fully started or not at all.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use unisono::{Lww, testkit::TestCluster};
+    /// TestCluster::run(1, |cluster| async move {
+    ///     let larry = cluster.start("larry", |builder| builder).await.unwrap();
+    ///     cluster.settle().await.unwrap();
+    ///     larry.table::<String, Lww<u32>>("cars").unwrap().insert("ABC 123", &1).unwrap();
+    ///
+    ///     let gary = cluster.start("gary", |builder| builder).await.unwrap();
+    ///     cluster.assert_converged().await;
+    ///     assert_eq!(gary.table::<String, Lww<u32>>("cars").unwrap().get("ABC 123"), Some(1));
+    /// });
+    /// ```
     pub async fn start(&self, name: &str, setup: impl Fn(Builder) -> Builder + 'static) -> Result<Cluster, StartError> {
         self.start_with(name, Rc::new(setup)).await
     }
 
-    /// Starts a node whose name differs from that of its host, otherwise as [`TestCluster::start`]. Use it for a
-    /// node that replaces another one on a different host, or for a name that is in use. The test cluster
-    /// identifies the node by the name of the host.
+    /// Starts a node like [`TestCluster::start`], on a host whose name differs from the node's name.
+    ///
+    /// Use this method to replace a node on a different host, or to test a duplicate node name. The other `TestCluster`
+    /// methods identify the node by its host name.
     ///
     /// # Errors
     ///
-    /// As [`TestCluster::start`].
+    /// Returns a [`StartError`] if a setting is invalid.
     ///
     /// # Panics
     ///
-    /// If a node runs on that host already.
+    /// Panics if a node is already running on that host.
+    ///
+    /// # Cancel safety
+    ///
+    /// The future completes on its first poll, so the node is either fully started or not at all.
     pub async fn start_on(
         &self,
         host: &str,
@@ -143,11 +168,15 @@ impl TestCluster {
         self.start_with(host, Rc::new(setup)).await
     }
 
-    /// Starts a node for each of these names with the same set-up, as [`TestCluster::start`] does.
+    /// Starts one node per name, all with the same `setup`. See [`TestCluster::start`].
     ///
     /// # Errors
     ///
-    /// As [`TestCluster::start`].
+    /// Returns a [`StartError`] if a setting is invalid.
+    ///
+    /// # Cancel safety
+    ///
+    /// The future completes on its first poll, so it cannot be cancelled midway.
     pub async fn start_all<const N: usize>(
         &self,
         names: [&str; N],
@@ -166,9 +195,10 @@ impl TestCluster {
         setup(self.builder(name)).start().await
     }
 
-    /// Returns a builder whose [`start`](Builder::start) runs the node on a simulated host of that name.
-    /// Use it for an application whose own code starts its node. No set-up is kept for such a node:
-    /// start it again instead of restarting it.
+    /// Returns a builder whose [`start`](Builder::start) runs the node on the simulated host `name`.
+    ///
+    /// Use this method if your application's own code starts its node. The test cluster does not store such a node's
+    /// configuration, so start the node again instead of calling [`restart`](Self::restart).
     pub fn builder(&self, name: &str) -> Builder {
         let node = self.node_names_by_host.borrow().get(name).cloned().unwrap_or_else(|| name.to_owned());
         Builder::on_simulated_host(Box::new(SimulatedHostHandle {
@@ -178,19 +208,19 @@ impl TestCluster {
         }))
     }
 
-    /// Returns the handle to the process that runs on a host now.
+    /// Returns a handle to the node that is currently running on the host `name`.
     ///
     /// # Panics
     ///
-    /// If none runs there, or it was [released](TestCluster::release).
+    /// Panics if no node is running there, or if the node was [released](TestCluster::release).
     pub fn node(&self, name: &str) -> Cluster {
         let found = self.shared.with_state(|stage| stage.running_process(name).map(|place| place.keep_alive.clone()));
         let handle = found.unwrap_or_else(|| self.panic_not_running(name));
         handle.unwrap_or_else(|| panic!("{name:?} was released: its handles are yours"))
     }
 
-    /// Returns the nodes on which tasks of this role really run now, sorted by name. The views of the nodes do not
-    /// matter. Tasks that were asked to end count until they have ended.
+    /// Returns the nodes that are actually running a task of the given role, sorted by name, regardless of what the
+    /// nodes believe. A task that was asked to stop counts until it has exited.
     pub fn running(&self, role: &str) -> Vec<NodeId> {
         self.shared.with_state(|stage| {
             let nodes = stage.simulation.running(role).into_iter();
@@ -200,8 +230,10 @@ impl TestCluster {
         })
     }
 
-    /// Returns the simulated network, for rules that are not partitions: loss, delays, slow links and so on. A rule
-    /// applies to packets sent after it was added.
+    /// Returns the simulated network, for injecting faults such as packet loss, delays and slow links. A rule applies
+    /// to packets that are sent after it was added.
+    ///
+    /// # Examples
     ///
     /// ```
     /// # use unisono::testkit::{NetworkRule, TestCluster};
@@ -216,28 +248,33 @@ impl TestCluster {
         self.shared.with_state(|stage| stage.simulation.network())
     }
 
-    /// Returns the index of a host, for the rules of the [`network`](TestCluster::network).
+    /// Returns the index of the host `name`, for use in [`network`](TestCluster::network) rules.
     ///
     /// # Panics
     ///
-    /// If no node was ever started there.
+    /// Panics if no node was ever started on that host.
     pub fn index(&self, name: &str) -> NodeIndex {
         let index = self.shared.with_state(|stage| stage.processes.get(name).map(|place| place.index));
         index.unwrap_or_else(|| self.panic_not_running(name))
     }
 
-    /// Lets virtual time pass.
+    /// Runs the cluster for `span` of virtual time, without really sleeping.
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, only part of `span` may have elapsed.
     pub async fn advance(&self, span: Duration) {
         self.shared.advanced.set(self.shared.advanced.get() + span);
         tokio::time::sleep(span).await;
     }
 
-    /// Virtual time since the cluster was created.
+    /// Returns the virtual time since the cluster was created.
     pub fn elapsed(&self) -> Duration {
         self.shared.with_state(|stage| stage.simulation.elapsed())
     }
 
-    /// A hash of everything that reached a node, and when. It is equal for equal runs.
+    /// Returns a hash of all inputs that the nodes have received, with their times. Identical runs have equal hashes,
+    /// so you can use the hash to check that a test is deterministic.
     pub fn trace_hash(&self) -> u64 {
         self.shared.with_state(|stage| stage.simulation.trace_hash())
     }

@@ -7,7 +7,7 @@ use super::TestCluster;
 use super::shared_simulation::{SharedSimulation, TestClusterState};
 use crate::testkit::{NodeIndex, RuleGuard};
 
-/// Keeps the network of a [`TestCluster`] partitioned. Dropping it heals the network.
+/// The guard of a network partition, created by [`TestCluster::partition`]. Dropping the guard heals the partition.
 #[must_use = "the network heals when this is dropped; bind it to a name, and `heal` it when it has done its work"]
 pub struct Partition {
     shared: Weak<SharedSimulation>,
@@ -15,7 +15,7 @@ pub struct Partition {
 }
 
 impl Partition {
-    /// Heals the network now, as dropping this does.
+    /// Heals the partition now. Equivalent to dropping the guard.
     pub fn heal(self) {}
 }
 
@@ -38,9 +38,18 @@ impl fmt::Debug for Partition {
 }
 
 impl TestCluster {
-    /// Splits the network into these sides and silently drops all packets between them. Nodes that are not named form
-    /// one more side. A node that is started later is on no side and reaches all others. The partition lasts until the
-    /// guard is dropped or [`TestCluster::heal`] is called.
+    /// Partitions the network into the given sides, and silently drops all packets between them.
+    ///
+    /// Nodes that are not listed form one more side. A node that starts later is on no side, and reaches all others.
+    /// The partition lasts until the guard is dropped or [`TestCluster::heal`] is called.
+    ///
+    /// For other faults, such as a one-way partition, add rules to the [`network`](TestCluster::network).
+    ///
+    /// # Panics
+    ///
+    /// Panics if a listed node was never started, or is listed on two sides.
+    ///
+    /// # Examples
     ///
     /// ```
     /// # use unisono::testkit::TestCluster;
@@ -57,12 +66,6 @@ impl TestCluster {
     /// # let _ = (gary, harry);
     /// # });
     /// ```
-    ///
-    /// For other cuts, such as in one direction only, add rules to the [`network`](TestCluster::network).
-    ///
-    /// # Panics
-    ///
-    /// If a node was never started, or is on two sides.
     pub fn partition(&self, sides: &[&[&str]]) -> Partition {
         let mut named: Vec<&str> = sides.iter().copied().flatten().copied().collect();
         named.sort_unstable();
@@ -79,7 +82,7 @@ impl TestCluster {
         Partition { shared: Arc::downgrade(&self.shared), cuts }
     }
 
-    /// Ends all partitions and all other rules of the network, even if their guards still exist.
+    /// Heals all partitions and removes all other network rules, even if their guards still exist.
     pub fn heal(&self) {
         self.shared.with_state(|stage| stage.simulation.network().heal());
     }

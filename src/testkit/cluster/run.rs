@@ -15,15 +15,30 @@ const TEST_BODY_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 const SEED_ENV_VAR: &str = "UNISONO_SEED";
 
 impl TestCluster {
-    /// Runs a test body on a new cluster, in its own runtime with virtual time. When no task has anything to do, time
-    /// advances to the next event. Returns the result of the body.
+    /// Runs a test body on a new cluster, in a new tokio runtime with virtual time, and returns the body's result. When
+    /// all tasks are idle, time jumps to the next event.
     ///
-    /// If the body panics, the seed and the command that repeats the run are printed. A body that takes more than a day
-    /// of virtual time counts as hanging, and panics. Time passed with [`TestCluster::advance`] does not count.
+    /// If the body panics, the seed and the command that reproduces the run are printed.
     ///
     /// # Panics
     ///
-    /// If the body or the simulation panics, and within another tokio runtime: use [`TestCluster::new`] there.
+    /// Panics if the body or the simulation panics, or if the body takes more than a day of virtual time, not counting
+    /// time spent in [`TestCluster::advance`]. Also panics inside another tokio runtime: use [`TestCluster::new`]
+    /// there.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// use std::time::Duration;
+    /// use unisono::testkit::TestCluster;
+    ///
+    /// let elapsed = TestCluster::run(42, |cluster| async move {
+    ///     cluster.start("larry", |builder| builder).await.unwrap();
+    ///     cluster.advance(Duration::from_secs(10)).await; // does not really sleep
+    ///     cluster.elapsed()
+    /// });
+    /// assert_eq!(elapsed.as_secs(), 10);
+    /// ```
     pub fn run<F: Future>(seed: u64, body: impl FnOnce(Self) -> F) -> F::Output {
         let repeat = PrintSeedOnPanic { seed, is_selectable_by_env: false };
         let output = run_on_virtual_time(seed, body);
@@ -31,12 +46,12 @@ impl TestCluster {
         output
     }
 
-    /// Runs a test body for each seed in turn, as [`TestCluster::run`] does. With `UNISONO_SEED=17`
-    /// in the environment, runs only that seed.
+    /// Runs a test body once per seed, like [`TestCluster::run`]. With `UNISONO_SEED=17` in the environment, runs only
+    /// that seed.
     ///
     /// # Panics
     ///
-    /// As [`TestCluster::run`], at the first seed that fails.
+    /// Panics like [`TestCluster::run`], at the first seed that fails.
     pub fn run_seeds<F: Future<Output = ()>>(seeds: impl IntoIterator<Item = u64>, mut body: impl FnMut(Self) -> F) {
         let chosen = std::env::var(SEED_ENV_VAR).ok().map(|text| match text.parse() {
             Ok(seed) => seed,

@@ -8,17 +8,17 @@ use super::shared_simulation::TestClusterState;
 use super::wait_limit::{WaitLimit, are_roles_moving};
 use crate::util::text::Escaped;
 
-/// The nodes of a [`TestCluster`] did not settle in time.
+/// The error of [`TestCluster::settle`]: the nodes did not converge in time.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("seed {seed}: not settled after {within:?} of virtual time: {}", lags.join("; "))]
 #[non_exhaustive]
 #[doc(alias = "NotConverged")]
 pub struct Unsettled {
-    /// The seed that repeats the run.
+    /// The seed that reproduces the run.
     pub seed: u64,
     /// How long the test waited.
     pub within: Duration,
-    /// What kept the nodes from settling at the end, as text.
+    /// Descriptions of what still prevented convergence when the wait timed out.
     pub lags: Vec<String>,
 }
 
@@ -26,36 +26,45 @@ pub struct Unsettled {
 const SETTLE_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 impl TestCluster {
-    /// The timeout of [`TestCluster::settle`] and [`TestCluster::assert_converged`]. It is longer than a cluster needs
-    /// to declare a vanished host Down, or to merge two sides. It is extended while slow roles keep moving.
+    /// The timeout of [`TestCluster::settle`] and [`TestCluster::assert_converged`].
+    ///
+    /// It is longer than a cluster needs to declare an unreachable host Down, or to merge after a partition. The
+    /// timeout is extended while slow-starting roles keep moving.
     pub const TIMEOUT: Duration = Duration::from_secs(120);
 
-    /// Waits until the nodes that can reach each other have converged. Returns the virtual time that this took.
+    /// Waits until all mutually reachable nodes have converged. Returns the virtual time that the wait took.
     ///
-    /// Converged means that all of these nodes see exactly each other and hold equal tables, with no task of a role
-    /// starting or stopping. Each side of a partition settles by itself. Nodes that are paused or do not run are
-    /// ignored.
+    /// Nodes have converged when they see exactly each other and hold equal tables, and no role task is starting or
+    /// stopping. Each side of a partition converges separately. Paused and stopped nodes are ignored.
     ///
-    /// **It also succeeds if tasks have panicked or instances are missing**, and only prints that. Roles may still move
-    /// for balance. [`TestCluster::converged_state`] fails for the former, and waits for the latter.
+    /// **This method succeeds even if tasks have panicked or role instances are missing**, and only prints those
+    /// problems. Roles may still be rebalanced afterwards. [`TestCluster::converged_state`] fails on such problems, and
+    /// waits for rebalancing.
     ///
-    /// The check compares all nodes from outside, at one moment, while
-    /// [`Cluster::converged`](crate::Cluster::converged) reports what one node knows. It cannot
-    /// succeed while an application keeps writing.
+    /// The check compares all nodes at one instant, whereas [`Cluster::converged`](crate::Cluster::converged) reports
+    /// what one node knows. The check cannot succeed while the application keeps writing.
     ///
     /// # Errors
     ///
-    /// [`Unsettled`] after [`TestCluster::TIMEOUT`], with the nodes that lag and the reasons.
+    /// Returns [`Unsettled`] after [`TestCluster::TIMEOUT`], with the lagging nodes and the reasons.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe: it only observes the nodes.
     #[doc(alias = "wait_for_convergence")]
     pub async fn settle(&self) -> Result<Duration, Unsettled> {
         self.wait_until_settled(WaitLimit::extensible(Self::TIMEOUT), sides).await
     }
 
-    /// [`TestCluster::settle`] with another timeout.
+    /// Waits for convergence like [`TestCluster::settle`], but with the given timeout.
     ///
     /// # Errors
     ///
-    /// [`Unsettled`] after that time.
+    /// Returns [`Unsettled`] if the nodes do not converge in time.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe: it only observes the nodes.
     pub async fn settle_within(&self, within: Duration) -> Result<Duration, Unsettled> {
         self.wait_until_settled(WaitLimit::fixed(within), sides).await
     }

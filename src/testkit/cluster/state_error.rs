@@ -5,35 +5,35 @@ use std::time::Duration;
 
 use crate::util::text::Escaped;
 
-/// Why there is no [`ConvergedState`](super::ConvergedState), or why it cannot show something. `Debug` prints the
-/// message, so that `unwrap` is readable.
+/// An error from waiting for a [`ConvergedState`](super::ConvergedState), or from reading one of its tables.
+///
+/// `Debug` prints the error message, so that the output of `unwrap` is readable.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StateError {
-    /// A task has panicked, instances of a role are missing, or a [strict](super::Convergence::strict) check has
-    /// failed.
+    /// A task has panicked, role instances are missing, or a [strict](super::Convergence::strict) check has failed.
     #[error("the application is broken:{}\nif the test expects that, add `.allow_failure(NAME)`", lines(problems))]
     #[non_exhaustive]
     Broken {
-        /// Each names the task, its node and the cause.
+        /// One description per problem, naming the task, its node and the cause.
         problems: Vec<String>,
     },
-    /// The nodes have not come to rest in time.
+    /// The nodes did not converge in time.
     #[error("not converged after {within:?}:{}", lines(lags))]
     #[non_exhaustive]
     Unsettled {
         /// How long the test waited.
         within: Duration,
-        /// What was in the way at the end.
+        /// Descriptions of what still prevented convergence when the wait timed out.
         lags: Vec<String>,
     },
-    /// The state has no such table, or cannot decode it.
+    /// The converged state has no such table, or the table's rows failed to deserialize.
     #[error("the table {table:?} cannot be shown: {}", Escaped(why))]
     #[non_exhaustive]
     Table {
-        /// Its name.
+        /// The table's name.
         table: String,
-        /// The cause, and what to do.
+        /// The cause and its remedy.
         why: String,
     },
 }

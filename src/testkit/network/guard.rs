@@ -4,7 +4,9 @@ use std::fmt;
 
 use super::Network;
 
-/// Keeps a network rule in force. Dropping the guard ends the rule.
+/// The guard of an active [`NetworkRule`](super::NetworkRule). Dropping the guard removes the rule.
+///
+/// # Examples
 ///
 /// ```
 /// use std::time::Duration;
@@ -30,10 +32,10 @@ impl RuleGuard {
         Self { network, rule }
     }
 
-    /// Ends the rule now, as dropping the guard does.
+    /// Removes the rule now. Equivalent to dropping the guard.
     pub fn heal(self) {}
 
-    /// Keeps the rule in force until [`Network::heal`].
+    /// Consumes the guard, and leaves the rule active until [`Network::heal`].
     pub fn keep(mut self) {
         // No rule has this number, so nothing ends when the guard is dropped.
         self.rule = 0;

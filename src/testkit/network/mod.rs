@@ -28,7 +28,8 @@ use super::host::NodeIndex;
 use crate::time::Instant;
 use crate::util::sync::IgnorePoison as _;
 
-/// The network of a [`Simulation`](super::Simulation). Cheap to clone; all clones are the same network.
+/// A handle to the simulated network of a [`Simulation`](super::Simulation) or a [`TestCluster`](super::TestCluster),
+/// for injecting faults. Cloning is cheap, and all clones control the same network.
 #[derive(Clone, Debug, Default)]
 pub struct Network(Arc<Mutex<ActiveNetworkRules>>);
 
@@ -118,7 +119,7 @@ impl Network {
         RuleGuard::new(self.clone(), number)
     }
 
-    /// Silently drops all packets between the two sides. Nodes on neither side reach both.
+    /// Partitions two groups of nodes: silently drops all packets between them. Nodes in neither group reach both.
     #[doc(alias = "partition")]
     pub fn cut(&self, one: &[NodeIndex], other: &[NodeIndex]) -> RuleGuard {
         self.add(NetworkRule::cut().between(one, other))
@@ -129,12 +130,12 @@ impl Network {
         self.add(NetworkRule::cut().from(from).to(to))
     }
 
-    /// Rejects all packets between the two sides, as a firewall can do.
+    /// Actively rejects all packets between two groups of nodes, like a firewall.
     pub fn reject(&self, one: &[NodeIndex], other: &[NodeIndex]) -> RuleGuard {
         self.add(NetworkRule::rejection().between(one, other))
     }
 
-    /// Ends all rules, even if their guards still exist.
+    /// Removes all rules, even if their guards still exist.
     pub fn heal(&self) {
         let mut rules = self.lock();
         rules.rules.clear();
@@ -142,13 +143,13 @@ impl Network {
         rules.version += 1;
     }
 
-    /// Whether any rule is in force.
+    /// Returns whether any network rule is active.
     #[doc(alias = "has_faults")]
     pub fn is_hurt(&self) -> bool {
         !self.lock().rules.is_empty()
     }
 
-    /// Sets the delay of every packet, to which rules can add more. Default: 0.1 to 0.5 ms.
+    /// Sets the base latency of every packet; rules can add further delay. Default: 0.1 to 0.5 ms.
     pub fn set_base_delay(&self, delay: Delay) {
         self.lock().base_delay = delay;
     }

@@ -8,9 +8,12 @@ use rand::rngs::SmallRng;
 
 use super::super::host::NodeIndex;
 
-/// One effect of the network on packets. It applies to all nodes unless it is narrowed to some.
+/// A simulated network fault, such as packet loss or delay. A rule applies to all nodes, unless you restrict it with
+/// [`from`](Self::from), [`to`](Self::to) or [`between`](Self::between).
 ///
 /// Rules compose: all rules that match a packet apply, in the order in which they were added.
+///
+/// # Examples
 ///
 /// ```
 /// use std::time::Duration;
@@ -53,26 +56,27 @@ pub(super) enum NetworkEffect {
     LargestDatagram(usize),
 }
 
-/// The delay of packets.
+/// A distribution of packet delays on the simulated network.
 #[derive(Clone, Copy, PartialEq, Debug)]
 #[non_exhaustive]
 pub enum Delay {
     /// The same delay for all packets.
     Fixed(Duration),
-    /// Uniformly distributed between two values.
+    /// A delay that is uniformly distributed between a minimum and a maximum.
     Uniform(Duration, Duration),
-    /// Exponentially distributed: mostly short and sometimes long, as in queues.
+    /// An exponentially distributed delay: mostly short and occasionally long, as in queues.
     Exponential {
-        /// The mean.
+        /// The mean delay.
         mean: Duration,
     },
-    /// One delay for most packets and another for a share of them. Models a garbage collector or a radio link.
+    /// Tail latency: one delay for most packets, and another for a fraction of them. Models garbage collection pauses
+    /// or a radio link.
     Tail {
         /// The delay of most packets.
         usual: Duration,
         /// The delay of the late packets.
         late: Duration,
-        /// The share of late packets, 0 to 1.
+        /// The fraction of late packets, from 0 to 1.
         share: f64,
     },
 }
@@ -111,29 +115,31 @@ impl NetworkRule {
         Self { effect, links: NetworkRuleScope::default() }
     }
 
-    /// Drops this share of the datagrams, 0 to 1. Frames of streams are sent again, as in TCP: the first loss costs 200
-    /// ms, and each further loss in a row costs twice as much as the one before.
+    /// Drops the given fraction (0 to 1) of packets.
+    ///
+    /// UDP datagrams are lost. TCP frames are retransmitted: the first loss costs 200 ms, and each consecutive loss
+    /// costs twice as much as the previous one.
     pub fn loss(share: f64) -> Self {
         Self::new(NetworkEffect::Loss(share.clamp(0.0, 1.0)))
     }
 
-    /// Duplicates this share of the datagrams, 0 to 1. The copy has its own delay.
+    /// Duplicates the given fraction (0 to 1) of UDP datagrams. Each copy has its own delay.
     pub fn duplication(share: f64) -> Self {
         Self::new(NetworkEffect::Duplication(share.clamp(0.0, 1.0)))
     }
 
-    /// Delays this share of the datagrams, 0 to 1, by up to `by`, so that later ones overtake them.
+    /// Delays the given fraction (0 to 1) of UDP datagrams by up to `by`, so that later datagrams overtake them.
     pub fn reordering(share: f64, by: Duration) -> Self {
         Self::new(NetworkEffect::Reordering { share: share.clamp(0.0, 1.0), by })
     }
 
-    /// Delays all packets. Streams keep their order; datagrams overtake each other.
+    /// Delays all packets. TCP connections preserve their order; UDP datagrams can be reordered.
     pub fn delay(delay: Delay) -> Self {
         Self::new(NetworkEffect::Delay(delay))
     }
 
-    /// Flips one to three bits in this share of the datagrams and frames, 0 to 1. Models errors that the checksums of
-    /// UDP and TCP do not detect (Stone and Partridge, "When the CRC and TCP Checksum Disagree", 2000).
+    /// Flips one to three bits in the given fraction (0 to 1) of UDP datagrams and TCP frames. Models corruption that
+    /// the UDP and TCP checksums miss (Stone and Partridge, "When the CRC and TCP Checksum Disagree", 2000).
     #[doc(alias = "corruption")]
     pub fn flips(share: f64) -> Self {
         Self::new(NetworkEffect::Flips(share.clamp(0.0, 1.0)))
@@ -145,18 +151,20 @@ impl NetworkRule {
         Self::new(NetworkEffect::Cut)
     }
 
-    /// Rejects all packets, as a firewall can do: nothing gets through, and attempts to open a stream are refused.
+    /// Actively rejects all packets, like a firewall: nothing is delivered, and TCP connection attempts are refused.
     pub fn rejection() -> Self {
         Self::new(NetworkEffect::Rejection)
     }
 
-    /// Drops beacons only. Models separate broadcast domains.
+    /// Drops only discovery beacons. Models separate broadcast domains.
     pub fn no_broadcast() -> Self {
         Self::new(NetworkEffect::NoBroadcast)
     }
 
-    /// Makes the link between each two nodes slow. Datagrams wait only for each other, and streams get the rest of the
-    /// bandwidth. `queue` is in bytes. A datagram that does not fit the queue is lost; a stream waits.
+    /// Limits the bandwidth of the link between each pair of nodes.
+    ///
+    /// UDP datagrams queue only behind each other, and TCP connections get the remaining bandwidth. `queue` is the
+    /// queue size in bytes. A datagram that does not fit into the queue is dropped; TCP data waits.
     #[doc(alias = "bandwidth_limit")]
     pub fn slow(bytes_per_second: u64, queue: usize) -> Self {
         Self::new(NetworkEffect::Slow { bytes_per_second: bytes_per_second.max(1), queue, is_fair: true })
@@ -168,68 +176,70 @@ impl NetworkRule {
         Self::new(NetworkEffect::Slow { bytes_per_second: bytes_per_second.max(1), queue, is_fair: false })
     }
 
-    /// Makes each stream slow by itself, and no datagram. Models a thin link with fair queueing.
+    /// Limits the bandwidth of each TCP connection separately, without affecting UDP datagrams. Models a low-bandwidth
+    /// link with fair queueing.
     pub fn slow_streams(bytes_per_second: u64) -> Self {
         Self::new(NetworkEffect::SlowStreams { bytes_per_second: bytes_per_second.max(1) })
     }
 
-    /// Drops datagrams and beacons, but not streams. Models a firewall that passes TCP and drops UDP.
+    /// Drops UDP datagrams and discovery beacons, but not TCP traffic. Models a firewall that allows only TCP.
     pub fn no_datagrams() -> Self {
         Self::new(NetworkEffect::NoDatagrams)
     }
 
-    /// Blocks streams, but not datagrams. No stream opens, and open streams stall silently.
+    /// Blocks TCP, but not UDP. New connections cannot be opened, and existing connections stall silently.
     pub fn no_streams() -> Self {
         Self::new(NetworkEffect::NoStreams)
     }
 
-    /// Refuses attempts to open a stream, as a host does where no process listens. Open streams continue.
+    /// Refuses new TCP connections, like a host on which no process is listening. Existing connections are unaffected.
     pub fn streams_refused() -> Self {
         Self::new(NetworkEffect::StreamsRefused)
     }
 
-    /// Accepts each new stream and closes it, as a proxy does that cannot reach the other end. No stream is refused,
-    /// also if the process there has ended. Open streams continue.
+    /// Accepts and then closes each new TCP connection, like a proxy that cannot reach its backend. No connection is
+    /// refused, even if the target process has exited. Existing connections are unaffected.
     #[doc(alias("proxy", "sidecar"))]
     pub fn streams_closed() -> Self {
         Self::new(NetworkEffect::StreamsClosed)
     }
 
-    /// Lets hosts accept new streams, but not their processes, which never answer. Models a process
-    /// without free file descriptors. Streams that are already open continue. When the rule ends,
-    /// the process accepts all waiting streams.
+    /// Makes hosts accept new TCP connections that their processes never answer. Models a process that is out of file
+    /// descriptors.
+    ///
+    /// Existing connections are unaffected. When the rule is removed, the process accepts all pending connections.
     pub fn streams_unanswered() -> Self {
         Self::new(NetworkEffect::StreamsUnanswered)
     }
 
-    /// Breaks the stream of this share of the frames, 0 to 1, instead of
-    /// delivering them. Both ends find the stream closed.
+    /// Resets the TCP connection instead of delivering a frame, for the given fraction (0 to 1) of frames. Both ends
+    /// see the connection close.
     pub fn resets(share: f64) -> Self {
         Self::new(NetworkEffect::Resets(share.clamp(0.0, 1.0)))
     }
 
-    /// Silently drops datagrams with more bytes than this. Models a path with a small MTU that reports no errors
-    /// (RFC 2923 §2.1). Streams adapt to the MTU.
+    /// Silently drops UDP datagrams larger than `bytes`. Models an MTU black hole (RFC 2923 §2.1). TCP connections
+    /// adapt to the MTU.
     #[doc(alias = "mtu")]
     pub fn largest_datagram(bytes: usize) -> Self {
         Self::new(NetworkEffect::LargestDatagram(bytes))
     }
 
-    /// Narrows the rule to packets from these nodes.
+    /// Restricts the rule to packets from the given nodes.
     #[must_use]
     pub fn from(mut self, nodes: &[NodeIndex]) -> Self {
         self.links.from = Some(nodes.iter().copied().collect());
         self
     }
 
-    /// Narrows the rule to packets to these nodes.
+    /// Restricts the rule to packets to the given nodes.
     #[must_use]
     pub fn to(mut self, nodes: &[NodeIndex]) -> Self {
         self.links.to = Some(nodes.iter().copied().collect());
         self
     }
 
-    /// Narrows the rule to packets between the two sides, in both directions.
+    /// Restricts the rule to packets between two groups of nodes, in both directions.
     #[must_use]
     pub fn between(mut self, one: &[NodeIndex], other: &[NodeIndex]) -> Self {
         self.links.both_ways = true;

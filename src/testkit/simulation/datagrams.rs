@@ -13,8 +13,10 @@ use crate::testkit::host::NodeIndex;
 use crate::testkit::network::{DirectedLink, NetworkPathState, TransportKind};
 
 impl Simulation {
-    /// Lets the datagrams of all hosts pass through one queue, in which each takes this long. The more the nodes send,
-    /// the later it arrives, as on an overloaded host or link. The default is zero. Streams are not held up.
+    /// Routes all hosts' UDP datagrams through one shared queue, in which each datagram takes `cost`. Default: zero.
+    ///
+    /// The more the nodes send, the later their datagrams arrive, as on an overloaded host or link. TCP connections are
+    /// not delayed.
     pub fn set_datagram_cost(&mut self, cost: Duration) {
         self.bottleneck.cost = cost;
     }

@@ -13,15 +13,15 @@ use crate::testkit::trace::TraceStep;
 use crate::time::span::saturating_millis;
 
 impl Simulation {
-    /// Ends the process of a node at once. Its host stays up, closes the streams and refuses connections.
+    /// Kills a node's process immediately. The host stays up, closes the node's TCP connections, and refuses new ones.
     pub fn kill(&mut self, node: NodeIndex) {
         for end in self.end_process(node) {
             self.close_stream(end);
         }
     }
 
-    /// Cuts the power of a host: its process is gone, and other nodes are not
-    /// notified. [`Self::restart`] restores the power.
+    /// Cuts a host's power: the node's process dies, and the other nodes are not notified. [`Self::restart`] restores
+    /// the power.
     #[doc(alias = "power_off")]
     pub fn unplug(&mut self, node: NodeIndex) {
         self.end_process(node);
@@ -43,7 +43,8 @@ impl Simulation {
         self.open_stream_ends(node.0, generation)
     }
 
-    /// Starts a new process on the host of a node, without the state of the former one.
+    /// Starts a new process on a node's host, without the previous process's state. Kills the previous process if it is
+    /// still running.
     pub fn restart(&mut self, node: NodeIndex) {
         self.kill(node);
         self.hosts[node.0].is_powered = true;
@@ -52,23 +53,24 @@ impl Simulation {
         self.retry_blocked_streams();
     }
 
-    /// Like [`Self::restart`], but with another node name. Models a host on which every process has its own name.
+    /// Restarts a node like [`Self::restart`], under a new node name. Models a host on which every process has its own
+    /// name.
     ///
     /// # Panics
     ///
-    /// If the name is not a valid [`NodeId`].
+    /// Panics if the name is not a valid [`NodeId`].
     pub fn restart_as(&mut self, node: NodeIndex, name: &str) {
         self.hosts[node.0].options.node = NodeId::new(name).expect("the name of a simulated node is well formed");
         self.restart(node);
     }
 
-    /// Pauses the process of a node, as a debugger, the migration of a virtual machine or a starved scheduler does.
-    /// Packets to the process wait in the buffers of its host, which hold 256 datagrams.
+    /// Freezes a node's process, like a debugger, a virtual machine migration or CPU starvation. Incoming packets wait
+    /// in the host's buffers, which hold 256 datagrams.
     pub fn pause(&mut self, node: NodeIndex) {
         self.hosts[node.0].paused = true;
     }
 
-    /// Resumes a paused node. It processes the waiting packets first, and then its deadlines.
+    /// Resumes a paused node. The node processes its buffered packets first, and then its expired timers.
     pub fn resume(&mut self, node: NodeIndex) {
         let host = &mut self.hosts[node.0];
         if !std::mem::take(&mut host.paused) {
@@ -84,22 +86,22 @@ impl Simulation {
         self.schedule_beacon(node.0);
     }
 
-    /// Sets the error of the wall clock of a node's host. On a running node, the clock jumps.
+    /// Sets the skew of a host's wall clock. If the node is running, its clock jumps.
     pub fn set_skew(&mut self, node: NodeIndex, skew: Skew) {
         self.hosts[node.0].options.skew_ms = skew.0;
     }
 
-    /// Changes the configuration of a node, from its next start on.
+    /// Changes a node's configuration. The change takes effect at the node's next start.
     pub fn reconfigure(&mut self, node: NodeIndex, change: impl FnOnce(NodeOptions) -> NodeOptions) {
         let options = &mut self.hosts[node.0].options;
         *options = change(options.clone());
     }
 
-    /// Records a sample at a node, for a signal of its application that shows how busy it is.
+    /// Sets the value of a node's simulated load signal, which shows how busy the node is.
     ///
     /// # Panics
     ///
-    /// If the sample is negative or not a number.
+    /// Panics if the value is negative or NaN.
     pub fn sample(&mut self, node: NodeIndex, value: f64) {
         let now = self.now_at(node);
         let host = &mut self.hosts[node.0];
@@ -113,7 +115,8 @@ impl Simulation {
             .expect("a sample is a number of at least 0");
     }
 
-    /// Requests a role at a running node, as its application would. The reply is in [`Self::replies`], under number 1.
+    /// Adds a role through a running node, as its application would. The reply appears in [`Self::replies`] with
+    /// request id 1.
     pub fn add_role(&mut self, node: NodeIndex, spec: RoleSpec) {
         self.schedule_input(
             node.0,
@@ -122,7 +125,7 @@ impl Simulation {
         );
     }
 
-    /// Asks a node to remove a role. The reply is in [`Self::replies`], under number 1.
+    /// Asks a node to remove a role. The reply appears in [`Self::replies`] with request id 1.
     pub fn remove_role(&mut self, node: NodeIndex, role: &str) {
         let role = role.to_owned();
         self.schedule_input(
@@ -132,13 +135,15 @@ impl Simulation {
         );
     }
 
-    /// Asks a node to leave, with a timeout for the handover. The reply is in [`Self::replies`], under number 0. Role
-    /// tasks without their own stop grace have 5 s to end.
+    /// Asks a node to shut down gracefully, with `timeout` for the handover. The reply appears in [`Self::replies`]
+    /// with request id 0.
+    ///
+    /// Role tasks without their own shutdown grace period have 5 s to stop.
     pub fn leave(&mut self, node: NodeIndex, timeout: Duration) {
         self.request_leave(node, timeout, None);
     }
 
-    /// Like [`Self::leave`], with a limit for the whole leave.
+    /// Asks a node to shut down gracefully like [`Self::leave`], with a `deadline` for the whole shutdown.
     pub fn leave_within(&mut self, node: NodeIndex, timeout: Duration, deadline: Duration) {
         self.request_leave(node, timeout, Some(deadline));
     }

@@ -8,22 +8,22 @@ use crate::id::NodeId;
 use crate::testkit::host::{NodeIndex, NodeOptions};
 
 impl Simulation {
-    /// The replies of a node to commands.
+    /// Returns a node's replies to commands such as [`Self::add_role`], each with its request id.
     pub fn replies(&self, node: NodeIndex) -> &[(RequestId, Reply)] {
         &self.hosts[node.0].replies
     }
 
-    /// The events of a node since its host was added.
+    /// Returns all events that a node has reported since its host was added.
     pub fn events(&self, node: NodeIndex) -> &[Event] {
         &self.hosts[node.0].events
     }
 
-    /// The engine of a node, if it runs.
+    /// Returns a node's protocol engine, or `None` if the node is not running.
     pub fn engine(&self, node: NodeIndex) -> Option<&Engine> {
         self.hosts[node.0].engine.as_ref()
     }
 
-    /// The status that a node reports, if it runs.
+    /// Returns the status that a node reports, or `None` if the node is not running.
     pub fn status(&self, node: NodeIndex) -> Option<&Status> {
         self.hosts[node.0].status.as_deref()
     }
@@ -33,30 +33,31 @@ impl Simulation {
         &self.hosts[node.0].options
     }
 
-    /// The name of a node.
+    /// Returns a node's name.
     pub fn name(&self, node: NodeIndex) -> NodeId {
         self.hosts[node.0].options.node.clone()
     }
 
-    /// All hosts, in the order in which they were added.
+    /// Returns all hosts, in the order in which they were added.
     pub fn nodes(&self) -> Vec<NodeIndex> {
         (0..self.hosts.len()).map(NodeIndex).collect()
     }
 
-    /// The names in the view of a node. Empty if the node does not run or is in no view.
+    /// Returns the names of the members that a node considers active. The list is empty if the node is not running or
+    /// is in no view.
     pub fn view(&self, node: NodeIndex) -> Vec<NodeId> {
         let members = self.status(node).map(|status| status.members.as_slice()).unwrap_or_default();
         members.iter().filter(|member| member.in_view).map(|member| member.node.clone()).collect()
     }
 
-    /// The nodes on which a task of this role really runs now, from its start until it has
-    /// ended. The views of the nodes do not matter.
+    /// Returns the nodes that are actually running a task of the given role, regardless of what the nodes believe. A
+    /// task counts from its start until it has exited.
     pub fn running(&self, role: &str) -> Vec<NodeIndex> {
         (0..self.hosts.len()).filter(|index| self.hosts[*index].tasks.contains(role)).map(NodeIndex).collect()
     }
 
-    /// Running nodes that were wrongly superseded: some node knows an admission
-    /// that gave their name to another process.
+    /// Returns the running nodes that were wrongly superseded: according to some node's roster, another process has
+    /// taken over their name.
     #[doc(alias = "superseded")]
     pub fn ousted(&self) -> Vec<NodeIndex> {
         let running = || self.hosts.iter().filter_map(|host| host.engine.as_ref());
@@ -86,7 +87,7 @@ impl Simulation {
         self.tokens_issued
     }
 
-    /// Number of open streams of a node.
+    /// Returns the number of a node's open TCP connections.
     pub fn open_streams(&self, node: NodeIndex) -> usize {
         let ends = self.open_stream_ends(node.0, self.hosts[node.0].generation);
         ends.into_iter().filter(|end| self.is_stream_accepted(*end)).count()
@@ -97,12 +98,12 @@ impl Simulation {
         self.hosts[node.0].oversized
     }
 
-    /// All hosts whose node runs.
+    /// Returns all hosts whose node is running.
     pub fn alive(&self) -> Vec<NodeIndex> {
         (0..self.hosts.len()).filter(|index| self.hosts[*index].engine.is_some()).map(NodeIndex).collect()
     }
 
-    /// Whether a node is paused.
+    /// Returns whether a node is [paused](Self::pause).
     pub fn is_paused(&self, node: NodeIndex) -> bool {
         self.hosts[node.0].paused
     }
@@ -116,13 +117,13 @@ impl Simulation {
             && self.can_handshake(one.0, other.0)
     }
 
-    /// Whether all nodes that run see each other as alive, agree, and hold equal tables.
+    /// Returns whether all running nodes have converged: they see each other as alive, agree, and hold equal tables.
     pub fn all_converged(&self) -> bool {
         let alive = self.alive();
         self.converged(&alive)
     }
 
-    /// Whether these nodes see exactly each other, agree, and hold equal tables.
+    /// Returns whether the given nodes have converged: they see exactly each other, agree, and hold equal tables.
     pub fn converged(&self, nodes: &[NodeIndex]) -> bool {
         let ready = |node: &NodeIndex| {
             let fine = |member: &Member| !member.in_view || member.liveness == Liveness::Alive;

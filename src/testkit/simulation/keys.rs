@@ -10,22 +10,23 @@ use crate::time::Now;
 use crate::wire;
 
 impl Simulation {
-    /// Changes the keys of a node as a key file does: now if it runs, and for its next start.
+    /// Replaces a node's cluster keys, as an updated key file would. The keys apply immediately if the node is running,
+    /// and at its next start.
     ///
     /// # Panics
     ///
-    /// As [`NodeOptions::keys`](crate::testkit::NodeOptions::keys).
+    /// Panics in the same cases as [`NodeOptions::keys`](crate::testkit::NodeOptions::keys).
     pub fn set_keys(&mut self, node: NodeIndex, keys: &[Key], mode: Mode) {
         self.reconfigure(node, |options| options.keys(keys, mode));
         self.apply_keys(node.0, self.hosts[node.0].options.keys.clone());
     }
 
-    /// The keys that `node` knows `other` to hold.
+    /// Returns the ids of the cluster keys that `node` knows `other` to have.
     pub fn keys_known(&self, node: NodeIndex, other: NodeIndex) -> &[KeyId] {
         self.hosts[node.0].encryption.seal_endpoint().peer_key_ids_at_address(self.hosts[other.0].address)
     }
 
-    /// What the last process of a node has sealed and refused.
+    /// Returns the encryption counters of a node's latest process: what it has encrypted and what it has rejected.
     pub fn seal_stats(&self, node: NodeIndex) -> SealStats {
         self.hosts[node.0].encryption.seal_endpoint().stats()
     }

@@ -45,16 +45,16 @@ use crate::roles::InstanceId;
 use crate::store::{Store, StoreWriteError, TableName};
 use crate::time::{Instant, Now};
 
-/// A condition did not come true in time.
+/// The error of [`Simulation::run_until`]: the condition did not become true in time.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("seed {seed}: the condition did not hold within {within:?} of virtual time; views: {views:?}")]
 #[non_exhaustive]
 pub struct Timeout {
-    /// The seed that repeats the run.
+    /// The seed that reproduces the run.
     pub seed: u64,
     /// How long the simulation waited.
     pub within: Duration,
-    /// The view of each node that runs, at the end.
+    /// The name and membership view of each running node when the wait timed out.
     pub views: Vec<(NodeId, Vec<NodeId>)>,
 }
 
@@ -102,7 +102,10 @@ pub(super) enum SimulationEvent {
     },
 }
 
-/// A cluster on virtual time.
+/// A deterministic simulation of a cluster's protocols, which a test advances step by step in virtual time.
+///
+/// Its nodes run mock role tasks. To test your own roles and tables, use [`TestCluster`](super::TestCluster). The
+/// [`testkit`](crate::testkit) module has an example.
 #[derive(Debug)]
 pub struct Simulation {
     seed: u64,
@@ -133,7 +136,8 @@ pub struct Simulation {
     voters: Option<voters::VoterLedger>,
 }
 
-/// Number of datagrams sent, and their total length in bytes, by kind.
+/// The number of UDP datagrams sent and their total size in bytes, by kind of datagram. Returned by
+/// [`Simulation::take_account`].
 #[doc(alias = "DatagramCounts")]
 pub type Sent = BTreeMap<String, (u64, u64)>;
 
@@ -167,12 +171,12 @@ impl Simulation {
         }
     }
 
-    /// The seed that determines the whole run.
+    /// Returns the random seed that determines the whole run.
     pub fn seed(&self) -> u64 {
         self.seed
     }
 
-    /// Adds a host and starts a node on it, at any time.
+    /// Adds a host and starts a node on it. You can add hosts at any time.
     pub fn add(&mut self, options: NodeOptions) -> NodeIndex {
         let index = self.hosts.len();
         self.hosts.push(SimulatedHost::new(index, options));
@@ -180,68 +184,69 @@ impl Simulation {
         NodeIndex(index)
     }
 
-    /// The rules of the network.
+    /// Returns the simulated network, for injecting faults.
     pub fn network(&self) -> Network {
         self.network.clone()
     }
 
-    /// Virtual time since the start.
+    /// Returns the virtual time since the simulation started.
     pub fn elapsed(&self) -> Duration {
         self.now.since(Instant::ZERO)
     }
 
-    /// A hash of every input of every node and its time. It is equal for equal runs.
+    /// Returns a hash of all inputs that the nodes have received, with their times. Identical runs have equal hashes.
     pub fn trace_hash(&self) -> u64 {
         self.trace_hash
     }
 
-    /// Starts to record the inputs of all nodes. Call it before the first node is added. Of the writes, only those by
-    /// [`Self::put`] and [`Self::remove`] are recorded.
+    /// Starts recording the inputs of all nodes as a [`Trace`]. Call this method before you add the first node.
+    ///
+    /// Writes are recorded only if they are made with [`Self::put`] or [`Self::remove`].
     ///
     /// # Panics
     ///
-    /// If a node was added before.
+    /// Panics if a node has already been added.
     pub fn record(&mut self) {
         assert!(self.hosts.is_empty(), "a trace begins before the first node");
         self.recorder = Some(TraceRecorder::new(self.seed));
     }
 
-    /// Ends the recording and returns it.
+    /// Stops recording and returns the trace, or `None` if the simulation is not [recording](Self::record).
     pub fn take_trace(&mut self) -> Option<Trace> {
         self.recorder.take().map(TraceRecorder::finish)
     }
 
-    /// Starts to count the datagrams of all nodes, by kind.
+    /// Starts counting the UDP datagrams that all nodes send, by kind. [`Self::take_account`] returns the counts.
     #[doc(alias = "count_datagrams")]
     pub fn account(&mut self) {
         self.datagram_counts = Some(Sent::new());
     }
 
-    /// Ends the count and returns it.
+    /// Stops counting UDP datagrams, and returns the counts since [`Self::account`].
     #[doc(alias = "take_datagram_counts")]
     pub fn take_account(&mut self) -> Sent {
         self.datagram_counts.take().unwrap_or_default()
     }
 
-    /// The store of a node, to write to and to read from as an application would.
+    /// Returns a node's row store, for reading and writing as an application would.
     pub fn store(&self, node: NodeIndex) -> &Arc<Store> {
         &self.hosts[node.0].store
     }
 
-    /// Writes at a node, as its application would.
+    /// Writes a row on a node, as its application would.
     ///
     /// # Errors
     ///
-    /// As [`Store::put`].
+    /// Returns the errors of [`Store::put`].
     pub fn put(&mut self, node: NodeIndex, table: &TableName, key: &[u8], value: &[u8]) -> Result<(), StoreWriteError> {
         self.write(node, table, key, Some(value))
     }
 
-    /// Removes at a node, as its application would.
+    /// Removes a row on a node, as its application would.
     ///
     /// # Errors
     ///
-    /// As [`Store::remove`].
+    /// Returns the errors of [`Store::remove`].
     pub fn remove(&mut self, node: NodeIndex, table: &TableName, key: &[u8]) -> Result<(), StoreWriteError> {
         self.write(node, table, key, None)
     }
@@ -289,13 +294,15 @@ impl Simulation {
         Ok(())
     }
 
-    /// Wakes the engine. Call it after writing to a store directly.
+    /// Notifies a node's protocol engine that its store has changed. Call this method after you write to a
+    /// [store](Self::store) directly.
     #[doc(alias = "notify_store_changed")]
     pub fn wrote(&mut self, node: NodeIndex) {
         self.schedule_input(node.0, Duration::ZERO, Input::StoreChanged);
     }
 
-    /// The clocks of a node, as its driver reads them now. The monotonic clock counts from the start of the process.
+    /// Returns the current readings of a node's wall clock and monotonic clock. The monotonic clock counts from the
+    /// start of the node's process.
     pub fn now_at(&self, node: NodeIndex) -> Now {
         let host = &self.hosts[node.0];
         let wall_ms = self.true_wall_ms().saturating_add_signed(host.options.skew_ms);
@@ -308,7 +315,7 @@ impl Simulation {
             + u64::try_from(self.elapsed().as_millis()).unwrap_or(u64::MAX - SIMULATION_START_WALL_MS)
     }
 
-    /// Lets time pass.
+    /// Runs the simulation for `span` of virtual time.
     pub fn run_for(&mut self, span: Duration) {
         self.run_to(self.now + span);
     }
@@ -324,11 +331,11 @@ impl Simulation {
         self.now = self.now.max(end);
     }
 
-    /// Lets time pass until a condition holds. Returns how long that took.
+    /// Runs the simulation until `condition` returns `true`. Returns the virtual time that this took.
     ///
     /// # Errors
     ///
-    /// [`Timeout`], with the views of the nodes.
+    /// Returns [`Timeout`], with the nodes' membership views, if the condition is still false after `within`.
     pub fn run_until(
         &mut self,
         within: Duration,

@@ -15,12 +15,16 @@ use crate::wire::{self, Envelope};
 const DATAGRAM_KIND_ROWS: u8 = 2;
 
 impl Simulation {
-    /// Copies a running process with its whole state to a new host, as the clone of a virtual machine does. The copy
-    /// has the same replica id and the same tasks, another address, and no streams. Both processes go on.
+    /// Clones a running process with its whole state onto a new host, like a cloned virtual machine. Returns the new
+    /// host.
+    ///
+    /// The clone has the same replica id and role tasks, a different address, and no TCP connections. Both processes
+    /// keep running.
     ///
     /// # Panics
     ///
-    /// If the node does not run, or if the simulation is not [recorded](Self::record): the copy repeats all inputs.
+    /// Panics if the node is not running, or if the simulation is not [recording](Self::record): the clone is built by
+    /// replaying all inputs.
     #[doc(alias = "clone_process")]
     pub fn copy(&mut self, node: NodeIndex) -> NodeIndex {
         let index = self.hosts.len();
@@ -51,8 +55,10 @@ impl Simulation {
         NodeIndex(index)
     }
 
-    /// Sends a row to `to` that `author` did not write, in a datagram of the member `by`. Its sequence number is
-    /// `ahead` of the last write of `author`.
+    /// Delivers a forged row to the node `to`. The row claims to be written by `author`, and arrives in a datagram from
+    /// the member `by`.
+    ///
+    /// The row's sequence number is that of `author`'s last write, plus `ahead`.
     pub fn forge(
         &mut self,
         table: &TableName,

@@ -151,14 +151,14 @@ impl Simulation {
         self.deliver_input(host, Input::Role(report));
     }
 
-    /// Sets the behaviour of simulated role tasks on a host, including those that run. With
-    /// `fails_percent` at 0, no task fails any more.
+    /// Sets the behaviour of a host's mock role tasks, including running ones. Once `fails_percent` is 0, no more tasks
+    /// fail.
     #[doc(alias = "set_task_behaviour")]
     pub fn set_habits(&mut self, node: NodeIndex, habits: Habits) {
         self.hosts[node.0].options.habits = habits;
     }
 
-    /// Lets the simulated task of a role fail on a host. Does nothing if none runs there.
+    /// Makes a role's mock task fail on the given host. Does nothing if no such task is running there.
     pub fn fail_role(&mut self, node: NodeIndex, role: &str) {
         let host = &mut self.hosts[node.0];
         let Some(started) = host.fake_tasks.get(role).map(|task| task.started) else { return };
@@ -168,7 +168,7 @@ impl Simulation {
         self.deliver_input(node.0, Input::Role(RoleReport::Failed { role, started, why }));
     }
 
-    /// The nodes on which a simulated task of this role is up and was not asked to end.
+    /// Returns the nodes on which a mock task of the given role has finished starting, and has not been asked to stop.
     pub fn serving(&self, role: &str) -> Vec<NodeIndex> {
         let serves =
             |index: &usize| self.hosts[*index].fake_tasks.get(role).is_some_and(|task| task.up && !task.ending);
@@ -180,12 +180,13 @@ impl Simulation {
         self.hosts[node.0].fake_tasks.get(role).map(|task| (task.started, task.token))
     }
 
-    /// Number of simulated tasks that were started, and number of those that failed, on all hosts.
+    /// Returns how many mock role tasks have started, and how many have failed, across all hosts.
     pub fn task_counts(&self) -> (u64, u64) {
         self.hosts.iter().fold((0, 0), |(starts, failures), host| (starts + host.starts, failures + host.failures))
     }
 
-    /// A role whose task still ran when the node reported that it had left without aborting any task.
+    /// Returns a role whose task was still running when the node reported that it had left without aborting any task.
+    /// Returns `None` if there was no such role.
     #[doc(alias = "role_running_at_leave")]
     pub fn cut_off(&self, node: NodeIndex) -> Option<&str> {
         self.hosts[node.0].role_running_at_leave.as_deref()

@@ -12,11 +12,11 @@ use crate::recording::named::MessagePackEncoded;
 const TRACE_FILE_HEADER: &[u8] = b"unisono trace 5\n";
 const TRACE_FILE_HEADER_V4: &[u8] = b"unisono trace 4\n";
 
-/// A trace cannot be read or written.
+/// An error from reading or writing a [`Trace`] file.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum TraceError {
-    /// The file cannot be read or written.
+    /// An I/O error occurred while reading or writing the file.
     #[error("the trace cannot be read or written; check the file and the room on its disk")]
     Io(#[from] io::Error),
     /// The file is not a trace, or it has the format of a later version.
@@ -25,17 +25,17 @@ pub enum TraceError {
     /// The file is truncated or corrupted.
     #[error("the trace is damaged after {records} records; record it again from its seed")]
     Damaged {
-        /// Number of records that can be read.
+        /// The number of records that were read successfully.
         records: usize,
     },
 }
 
 impl Trace {
-    /// Writes the trace; a buffered writer is faster.
+    /// Writes the trace in its file format. A buffered writer is faster.
     ///
     /// # Errors
     ///
-    /// [`TraceError::Io`].
+    /// Returns [`TraceError::Io`] if writing fails.
     pub fn write(&self, mut to: impl Write) -> Result<(), TraceError> {
         to.write_all(TRACE_FILE_HEADER)?;
         to.write_all(&self.seed.to_be_bytes())?;
@@ -47,11 +47,11 @@ impl Trace {
         Ok(to.flush()?)
     }
 
-    /// Reads a trace of this or an earlier release; a buffered reader is faster.
+    /// Reads a trace that this or an earlier release wrote. A buffered reader is faster.
     ///
     /// # Errors
     ///
-    /// [`TraceError`].
+    /// Returns a [`TraceError`] if reading fails, or if the data is not a supported trace or is corrupted.
     pub fn read(mut from: impl Read) -> Result<Self, TraceError> {
         let mut first_line = [0; TRACE_FILE_HEADER.len()];
         let mut seed = [0; 8];

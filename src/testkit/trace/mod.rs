@@ -28,7 +28,7 @@ use crate::recording::hash_engine_output;
 use crate::store::{Store, TableName};
 use crate::time::{Instant, Now};
 
-/// An action on one engine or store.
+/// A recorded action on one simulated node's protocol engine or store.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum TraceStep {
@@ -36,60 +36,62 @@ pub enum TraceStep {
     Boot {
         /// The configuration of the process.
         config: Box<EngineConfig>,
-        /// Maximum size of a datagram of rows, and approximate maximum size of a frame, in bytes.
+        /// The maximum size of a datagram of rows, and the approximate maximum size of a TCP frame, in bytes.
         packing: (usize, usize),
     },
-    /// The engine received this input.
+    /// The node's protocol engine received this input.
     Input(Input),
     /// The application wrote to the store: table, key, and the value or `None` for a removal.
     Write((TableName, Vec<u8>, Option<Vec<u8>>)),
-    /// The application recorded this sample.
+    /// The application set its load signal to this value.
     Sample(f64),
-    /// The process ended.
+    /// The node's process exited.
     End,
     /// The application wrote a row with an empty value.
     PutFor {
-        /// The table.
+        /// The table's name.
         table: TableName,
-        /// The key.
+        /// The row's key.
         key: Vec<u8>,
-        /// The time after which the row expires, if it does.
+        /// The row's time to live, or `None` if the row does not expire.
         ttl: Option<std::time::Duration>,
     },
 }
 
-/// One step of a trace.
+/// One recorded step of a [`Trace`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct TraceEntry {
-    /// Time since the start of the simulation.
+    /// The virtual time since the simulation started.
     pub at: Instant,
-    /// The clocks of the host as its process reads them.
+    /// The host's clock readings, as seen by its process.
     pub now: Now,
-    /// The host.
+    /// The host on which the step happened.
     pub host: NodeIndex,
-    /// The action.
+    /// The recorded action.
     pub step: TraceStep,
-    /// Hash of all outputs of the engine in this step.
+    /// A hash of all outputs of the protocol engine in this step.
     pub outputs: u64,
 }
 
-/// All recorded steps of a cluster.
+/// A recording of all inputs to a simulation's nodes, which can be saved and replayed. Returned by
+/// [`Simulation::take_trace`](super::Simulation::take_trace) and [`Trial::record`](super::Trial::record).
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Trace {
     /// The seed of the recorded simulation.
     pub seed: u64,
-    /// The steps, in order.
+    /// The recorded steps, in chronological order.
     pub records: Vec<TraceEntry>,
 }
 
 impl Trace {
-    /// Replays the trace with engines of this build. Calls `each` with every record and its outputs.
+    /// Replays the trace on this build's protocol engines. Calls `each` with every record and the outputs that it
+    /// produced.
     ///
     /// # Errors
     ///
-    /// [`Diverged`] at the first step whose outputs differ from the recorded ones.
+    /// Returns [`Diverged`] at the first step whose outputs differ from the recorded ones.
     pub fn replay(&self, mut each: impl FnMut(&TraceEntry, &[Output])) -> Result<(), Diverged> {
         let mut replay = replay::TraceReplayer::default();
         for (number, record) in self.records.iter().enumerate() {

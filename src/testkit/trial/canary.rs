@@ -4,8 +4,9 @@ use super::Trial;
 use crate::testkit::invariants;
 
 impl Trial {
-    /// Checks only the invariant of this name, besides the requirement to heal. This shows that the invariant can
-    /// fail even where others would fail first.
+    /// Checks only the named invariant, in addition to the requirement that the cluster recovers.
+    ///
+    /// Use this method to show that an invariant can fail even where others would fail first.
     #[must_use]
     #[doc(alias = "only_invariant")]
     pub fn judge(mut self, invariant: &str) -> Self {
@@ -13,7 +14,7 @@ impl Trial {
         self
     }
 
-    /// The names of all invariants that a trial checks.
+    /// Returns the names of all invariants that a trial checks.
     pub fn invariants() -> Vec<&'static str> {
         invariants::all_invariants().iter().map(|invariant| invariant.name()).collect()
     }

@@ -76,7 +76,12 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Interval between two calls of [`Invariant::on_tick`].
 const INVARIANT_TICK_INTERVAL: Duration = Duration::from_millis(250);
 
-/// A trial that has not run yet.
+/// A randomized fault-injection test of the library's protocols.
+///
+/// A trial injects faults that are derived from a seed into a simulated cluster, removes them, and checks that the
+/// cluster recovers. Invariants are checked throughout.
+///
+/// # Examples
 ///
 /// ```
 /// use unisono::testkit::Trial;
@@ -99,33 +104,34 @@ pub struct Trial {
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct TrialReport {
-    /// The kind of faults.
+    /// The kind of faults that the trial injected.
     pub plan: Plan,
-    /// A hash that is equal for equal runs.
+    /// A hash of all inputs that the nodes received. Identical runs have equal hashes.
     pub trace_hash: u64,
     /// The virtual time that the trial took.
     pub elapsed: Duration,
-    /// How long the cluster took to heal.
+    /// How long the cluster took to recover after the faults were removed.
     pub healed_after: Duration,
-    /// Number of acknowledged writes.
+    /// The number of acknowledged writes.
     pub writes: usize,
-    /// Number of collected tombstones.
+    /// The number of garbage-collected tombstones.
     pub collected: u64,
-    /// Number of rows that came back although one side had collected them. Only possible
-    /// if members were evicted from the roster.
+    /// The number of removed rows that reappeared after one side had garbage-collected their tombstones. This can
+    /// happen only if members were evicted from the roster.
     pub resurrected: u64,
-    /// Number of comparisons of a cluster before and after the loss of one member, with no other change in between.
+    /// How often the trial compared role placement before and after the loss of one member, with no other change in
+    /// between.
     pub losses_judged: u64,
-    /// Number of such comparisons with no change in between at all.
+    /// How often the trial compared role placement at two times with no change at all in between.
     pub calm_judged: u64,
-    /// Number of steps of the simulation: inputs, deadlines, beacons.
+    /// The number of simulation steps: inputs, timer expiries and discovery beacons.
     pub steps: u64,
     #[doc(hidden)]
     pub tally: CheckTally,
 }
 
 impl Trial {
-    /// The trial of a seed, with 5 nodes and a plan that follows from the seed.
+    /// Creates a trial with 5 nodes and a fault [`Plan`] that is derived from the seed.
     pub fn new(seed: u64) -> Self {
         Self {
             seed,
@@ -137,14 +143,14 @@ impl Trial {
         }
     }
 
-    /// Sets the number of nodes at the start, at least 2.
+    /// Sets the initial number of nodes. Values below 2 are raised to 2.
     #[must_use]
     pub fn nodes(mut self, nodes: usize) -> Self {
         self.nodes = nodes.max(2);
         self
     }
 
-    /// Sets the kind of faults.
+    /// Sets the kind of faults to inject.
     #[must_use]
     pub fn plan(mut self, plan: Plan) -> Self {
         self.plan = Some(plan);
@@ -155,12 +161,12 @@ impl Trial {
     ///
     /// # Errors
     ///
-    /// The first invariant that did not hold.
+    /// Returns a [`Violation`] for the first invariant that did not hold.
     pub fn run(self) -> Result<TrialReport, Box<Violation>> {
         self.run_recorded().0
     }
 
-    /// Runs the trial and records it. Returns a trace for every outcome.
+    /// Runs the trial like [`run`](Self::run), and also returns its trace, whether the trial passes or fails.
     pub fn record(mut self) -> (Result<TrialReport, Box<Violation>>, Trace) {
         self.records = true;
         let seed = self.seed;

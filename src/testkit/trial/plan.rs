@@ -5,38 +5,40 @@ use std::time::Duration;
 use super::super::rng::Rng;
 use crate::engine::Timing;
 
-/// The kind of faults in a trial.
+/// The kind of faults that a [`Trial`](super::Trial) injects.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 #[non_exhaustive]
 #[doc(alias("FaultPlan", "nemesis"))]
 pub enum Plan {
-    /// All faults except those of the next two plans: partitions, loss, delays, flipped
-    /// bits, pauses, crashes, restarts, leaving.
+    /// Partitions, packet loss, delays, bit flips, process freezes, crashes, restarts and graceful shutdowns: all
+    /// faults except those that `Evicted` and `Skewed` add.
     #[doc(alias = "AllFaults")]
     Hurt,
-    /// As `Hurt`, and Down members are evicted from the roster so soon that they may still be alive.
+    /// The faults of `Hurt`, and Down members are evicted from the roster so quickly that they may still be alive.
     Evicted,
-    /// As `Hurt`, with clocks that are wrong by up to a minute and jump.
+    /// The faults of `Hurt`, and clocks that jump and are skewed by up to a minute.
     Skewed,
-    /// Datagrams are lost, duplicated, late and out of order, and processes die, but every live node can be reached.
+    /// Datagrams are lost, duplicated, delayed and reordered, and processes crash, but every live node stays reachable.
     Lossy,
-    /// The nodes start as two islands, which write independently before they meet. Members are evicted as in `Evicted`.
+    /// The nodes start in two partitioned groups, which write independently before they merge. Members are evicted as
+    /// in `Evicted`.
     Islands,
-    /// No faults but a little loss. An operator restarts and replaces the nodes by the manual, without broadcast.
-    /// Lookups are slow, fail or lead in one direction only, and the clock of one host may be wrong by an hour.
+    /// A simulated deployment: an operator restarts and replaces the nodes as the manual describes, without broadcast
+    /// discovery. The network has only light packet loss. Discovery lookups are slow, fail or work in only one
+    /// direction, and one host's clock may be skewed by an hour.
     Deploy,
 }
 
 impl Plan {
-    /// All plans that inject faults. [`Plan::all`] has the others too.
+    /// All plans that inject faults, which excludes [`Plan::Deploy`]. [`Plan::all`] returns every plan.
     pub const ALL: [Self; 5] = [Self::Hurt, Self::Evicted, Self::Skewed, Self::Lossy, Self::Islands];
 
-    /// All plans.
+    /// Returns all plans.
     pub fn all() -> impl Iterator<Item = Self> {
         Self::ALL.into_iter().chain([Self::Deploy])
     }
 
-    /// The name, as the example `simulate` accepts it.
+    /// Returns the plan's name, as the `simulate` example accepts it.
     pub fn name(self) -> &'static str {
         match self {
             Self::Hurt => "hurt",

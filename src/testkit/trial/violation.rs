@@ -7,24 +7,24 @@ use std::time::Duration;
 use super::{BrokenInvariant, Plan, Trial, TrialRun};
 use crate::id::ReplicaId;
 
-/// An invariant did not hold.
+/// The error of a failed [`Trial`]: an invariant was violated.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("seed {seed}, {nodes} nodes, plan {}: at {at:?} \"{invariant}\" did not hold: {why}", plan.name())]
 #[non_exhaustive]
 pub struct Violation {
-    /// The seed.
+    /// The seed that reproduces the trial.
     pub seed: u64,
-    /// Number of nodes at the start.
+    /// The initial number of nodes.
     pub nodes: usize,
-    /// The kind of faults.
+    /// The kind of faults that the trial injected.
     pub plan: Plan,
-    /// The first invariant that did not hold.
+    /// The name of the first violated invariant.
     pub invariant: String,
-    /// The reason, as text.
+    /// A description of the violation.
     pub why: String,
-    /// The virtual time at which it did not hold.
+    /// The virtual time of the violation.
     pub at: Duration,
-    /// The last actions before the violation.
+    /// The trial's last actions before the violation.
     pub last: Vec<String>,
     /// The state of every node, as text.
     pub scene: Vec<String>,
@@ -44,7 +44,7 @@ impl Violation {
         }
     }
 
-    /// The whole report, on several lines.
+    /// Returns a multi-line report with the violation, the trial's last actions and every node's state.
     #[doc(alias = "report")]
     pub fn story(&self) -> String {
         let lines = |lines: &[String]| lines.iter().map(|line| format!("  {line}\n")).collect::<String>();

@@ -15,54 +15,67 @@ use crate::roles::FencingToken;
 use crate::time::WallTime;
 use crate::values::entity_state::pending_effects::{Due, OutboxEntry, RetryState};
 
-/// The state of an [entity](crate::entity) that the library saves, and how a call changes it.
+/// An [entity](crate::entity) whose state the library saves and replicates. The implementing type is the state.
 ///
-/// A key without a state begins with `Default`. The state is stored with field names, so serde's rules for changes
-/// apply: `#[serde(default)]`, `alias`, new variants. A save keeps the fields that this program does not know. It drops
-/// only those within a list that the call has changed, or within a field in which it has read an alias. Calls and
-/// replies [have names](crate::versions) too, and keys have none: see the [limits](crate::role::RoleProtocol#limits).
+/// A key that has no saved state starts with `Default`. [`SavedRef`](crate::entity::SavedRef) has an example.
+///
+/// # Schema evolution
+///
+/// The state is stored in a self-describing encoding, so you can evolve it with serde's `#[serde(default)]`, `alias`
+/// and new variants. A save preserves fields that this program does not know, except those inside a list that the call
+/// changed, or inside a field in which an alias was read. Calls and replies are [self-describing](crate::versions) too,
+/// but keys use a positional encoding: see its [limits](crate::role::RoleProtocol#limits).
 #[doc(alias("durable_object", "persistent_actor"))]
 pub trait SavedEntity: Default + Serialize + DeserializeOwned + Send + 'static {
-    /// The key. Equal keys must have equal encodings, so it must not contain a `HashMap` or a `HashSet`.
+    /// The key that identifies an entity. Equal keys must have equal encodings, so the key must not contain a `HashMap`
+    /// or a `HashSet`.
     type Key: Serialize + DeserializeOwned + Send + Sync + 'static;
-    /// A call; an enum, if there are several kinds of calls.
+    /// The request type. Use an enum for several kinds of calls.
     type Call: Serialize + DeserializeOwned + Send + 'static;
-    /// The answer to a call.
+    /// The reply to a call.
     type Reply: Serialize + DeserializeOwned + Send + 'static;
 
-    /// Carries out one call. The caller gets the reply when the changed state is safe.
+    /// Handles one call. The caller gets the reply once the changed state is safely replicated.
     ///
-    /// After an error or a panic, the changes of this call are dropped, and the caller gets
+    /// If the host fails before the state is replicated, the call runs again on the next host. The state changes only
+    /// once, but side effects may happen twice, including
+    /// [calls to other entities](crate::entity#transactions-across-two-entities).
+    ///
+    /// # Errors
+    ///
+    /// If this method returns an error or panics, the call's changes are rolled back, and the caller gets
     /// [`MessageError::Refused`](crate::error::MessageError::Refused).
-    ///
-    /// If the host fails before the state is safe, the call runs again on its successor. It changes the state once, but
-    /// whatever else it does may happen twice. That includes [calls to other
-    /// entities](crate::entity#transactions-across-two-entities).
     fn call(
         &mut self,
         call: Self::Call,
         context: &mut SavedContext<Self>,
     ) -> impl Future<Output = Result<Self::Reply, RoleError>> + Send;
 
-    /// Runs when the [alarm](crate::entity#alarms) is due, between two calls. It is cleared, unless this sets it.
+    /// Handles the entity's [alarm](crate::entity#alarms) when it is due, between two calls. The alarm is then cleared,
+    /// unless this method sets it again.
     ///
-    /// After an error or a panic, its changes are dropped, and it runs again later. The default fails, so a program
-    /// without this method loses no alarm.
+    /// Once a call has cleared the alarm, this method can run only on a frozen host that had just started it.
     ///
-    /// After a call has cleared the alarm, this runs only on a paused host that had just begun it.
+    /// # Errors
+    ///
+    /// If this method returns an error or panics, its changes are rolled back, and the alarm is retried later. The
+    /// default implementation always fails, so a program that lacks this method loses no alarm.
     fn alarm(&mut self, context: &mut SavedContext<Self>) -> impl Future<Output = RoleResult> + Send {
         let _ = context;
         async { Err("this entity type does not implement `alarm`".into()) }
     }
 
-    /// Makes one state of several [versions](crate::entity#conflicts), as after a netsplit. The version with the
-    /// highest token is the first. A deleted one is `Default`.
+    /// Merges [conflicting versions](crate::entity#conflicts) of the state into one, for example after a network
+    /// partition.
     ///
-    /// With `None`, which is the default, the first version stays, and the others are
-    /// [kept](Cluster::kept_versions) for an operator. For a CRDT, return [`merge_versions`]. The new state gets
-    /// the earliest alarm of all versions. If it is `Default` and a version was deleted, the entity stays deleted.
+    /// The version with the highest fencing token comes first in `versions`. A deleted version is passed as `Default`.
     ///
-    /// The host settles a conflict within seconds, also without a call. It reports kept versions with
+    /// If this method returns `None`, as it does by default, the first version wins, and the others are
+    /// [stored](Cluster::kept_versions) for an operator to review. For a CRDT, return [`merge_versions`]. The merged
+    /// state gets the earliest alarm of all versions. If the merged state is `Default` and one version was deleted, the
+    /// entity stays deleted.
+    ///
+    /// The host resolves a conflict within seconds, even without a call, and reports stored losing versions with
     /// [`Event::EntityConflicts`](crate::Event::EntityConflicts).
     fn resolve(versions: Vec<Self>) -> Option<Self> {
         drop(versions);
@@ -70,7 +83,9 @@ pub trait SavedEntity: Default + Serialize + DeserializeOwned + Send + 'static {
     }
 }
 
-/// The [`SavedEntity::resolve`] of a state that is a CRDT.
+/// Merges all versions of a CRDT into one. Returns `None` if `versions` is empty.
+///
+/// Use this function to implement [`SavedEntity::resolve`] for a state that is a CRDT.
 pub fn merge_versions<C: CvRDT>(versions: Vec<C>) -> Option<C> {
     let mut versions = versions.into_iter();
     let mut merged = versions.next()?;
@@ -80,8 +95,9 @@ pub fn merge_versions<C: CvRDT>(versions: Vec<C>) -> Option<C> {
     Some(merged)
 }
 
-/// What a call of a [`SavedEntity`] knows and can use. All changes are saved together with the state, and are dropped
-/// if the call fails.
+/// The context of a [`SavedEntity`]'s call or alarm: its key, its node, its alarm and its job outbox.
+///
+/// Changes made through the context are saved atomically with the state, and are rolled back if the call fails.
 #[non_exhaustive]
 pub struct SavedContext<E: SavedEntity> {
     pub(super) key: E::Key,
@@ -96,7 +112,8 @@ pub struct SavedContext<E: SavedEntity> {
 /// The value that the application has registered with a type.
 pub(crate) type AppState = Arc<dyn Any + Send + Sync>;
 
-/// [`SavedContext::app_state`] was asked for a type that this node has not registered with the entity.
+/// The error of [`SavedContext::app_state`] when this node has registered no application state of the requested type
+/// for the entity type.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error(
     "this entity type has no application state of type {type_name}; pass a value of exactly that type to \
@@ -104,7 +121,7 @@ pub(crate) type AppState = Arc<dyn Any + Send + Sync>;
 )]
 #[non_exhaustive]
 pub struct AppStateError {
-    /// The type that was asked for.
+    /// The name of the requested type.
     pub type_name: &'static str,
 }
 
@@ -126,52 +143,55 @@ pub(crate) struct TurnChanges {
 pub(crate) type SaveWaiter = tokio::sync::oneshot::Sender<()>;
 
 impl<E: SavedEntity> SavedContext<E> {
-    /// The key of this entity.
+    /// Returns this entity's key.
     pub fn key(&self) -> &E::Key {
         &self.key
     }
 
-    /// The fencing token of its shard, for resources outside the cluster.
+    /// Returns the fencing token of this entity's shard, for guarding resources outside the cluster.
     #[doc(alias = "fencing_token")]
     pub fn token(&self) -> FencingToken {
         self.token
     }
 
-    /// The node that this entity runs on. This handle and its clones do not keep the node alive.
+    /// Returns a handle to the node that runs this entity. The handle and its clones do not keep the node alive.
     pub fn cluster(&self) -> &Cluster {
         &self.cluster
     }
 
-    /// The value that this node gave to [`saved_entity_with`](crate::Builder::saved_entity_with), such as a pool of
-    /// connections. It is not saved, and does not move with the entity.
+    /// Returns the application state that this node passed to [`saved_entity_with`](crate::Builder::saved_entity_with),
+    /// such as a connection pool. Application state is not saved, and does not move with the entity.
     ///
     /// # Errors
     ///
-    /// [`AppStateError`] if there is none, or if its type is not `T`.
+    /// Returns [`AppStateError`] if there is no application state, or if its type is not `T`.
     #[doc(alias("resource", "dependency", "extension"))]
     pub fn app_state<T: Send + Sync + 'static>(&self) -> Result<Arc<T>, AppStateError> {
         let state = self.app_state.clone().and_then(|state| state.downcast().ok());
         state.ok_or(AppStateError { type_name: type_name::<T>() })
     }
 
-    /// Deletes the state and the alarm when this call succeeds. The next call begins with `Default`.
+    /// Deletes the entity's state and alarm when this call succeeds. The next call starts with `Default`.
     ///
-    /// **This also drops what the same call writes to the state or the alarm afterwards.** Its jobs are still enqueued.
-    /// To begin anew within one call, assign `Default` to `self` instead.
+    /// **Later changes that the same call makes to the state or the alarm are discarded too.** The call's jobs are
+    /// still enqueued. To reset the state and continue within one call, assign `Default` to the entity instead.
     pub fn delete(&mut self) {
         self.changes.is_deleted = true;
     }
 
-    /// When the [alarm](crate::entity#alarms) is due, by the [time of the cluster](Cluster::now).
+    /// Returns when the [alarm](crate::entity#alarms) is due, in [cluster time](Cluster::now), or `None` if no alarm is
+    /// set.
     pub fn alarm(&self) -> Option<WallTime> {
         self.changes.alarm.as_ref()?.due.time(&self.cluster.node.context.store.timeline())
     }
 
-    /// Lets [`SavedEntity::alarm`] run after this time, in place of any earlier alarm. A stop of all nodes counts as
-    /// time, and a correction of the clocks does not.
+    /// Schedules [`SavedEntity::alarm`] to run after `delay`, replacing any previous alarm.
+    ///
+    /// Time during a full-cluster shutdown counts towards the delay; clock corrections do not.
     ///
     /// # Panics
-    /// If called in a table's `update` closure or an index function.
+    ///
+    /// Panics if called in a table's `update` closure or an index function.
     #[doc(alias("reminder", "timer"))]
     pub fn set_alarm(&mut self, delay: Duration) {
         let node = &self.cluster.node;
@@ -179,12 +199,16 @@ impl<E: SavedEntity> SavedContext<E> {
         self.replace_alarm(Some(RetryState::new(Due::after(node.stamp_time(), delay))));
     }
 
-    /// As [`set_alarm`](Self::set_alarm), at a [time of the cluster](Cluster::now).
+    /// Schedules [`SavedEntity::alarm`] to run at the given [cluster time](Cluster::now), replacing any previous alarm.
+    /// See also [`set_alarm`](Self::set_alarm).
     pub fn set_alarm_at(&mut self, time: WallTime) {
         self.replace_alarm(Some(RetryState::new(Due::At(time))));
     }
 
-    /// Cancels the alarm. This always saves, so that a host that was replaced cannot answer it.
+    /// Cancels the alarm.
+    ///
+    /// This always causes a save, even if no alarm is set, so that a host that has been replaced cannot acknowledge the
+    /// call.
     pub fn clear_alarm(&mut self) {
         self.replace_alarm(None);
     }

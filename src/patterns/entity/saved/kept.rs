@@ -13,15 +13,17 @@ use crate::values::{Encoding, Lww, Named, RowError, decode_key};
 
 const MAX_LISTED_IDS: usize = 100;
 
-/// A version of a saved entity that lost a conflict; from [`Cluster::kept_versions`].
+/// A conflicting version of a saved entity: a state that lost a conflict, and is stored for review. Returned by
+/// [`Cluster::kept_versions`].
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct KeptVersion<K, E> {
-    /// Its key in the table of kept versions, and for [`Cluster::dismiss_kept_version`].
+    /// The version's key in the table of conflicting versions. Pass it to [`Cluster::dismiss_kept_version`].
     pub id: String,
     /// The key of the entity.
     pub key: K,
-    /// The state; `None` if this version had deleted the entity.
+    /// The version's state: `Ok(None)` if this version deleted the entity, or an error if the state failed to
+    /// deserialize.
     pub state: Result<Option<E>, RowError>,
 }
 
@@ -86,13 +88,16 @@ impl KeptVersions {
     }
 }
 
+/// # Saved entity conflicts
 impl Cluster {
-    /// The versions of [saved entities](crate::entity#conflicts) of this type that lost a conflict, or that an
-    /// [import](Self::import) has skipped. They may have acknowledged changes that the present state lacks.
+    /// Returns the conflicting versions of the given [saved entity](crate::entity#conflicts) type: states that lost a
+    /// conflict, or that an [import](Self::import) skipped.
+    ///
+    /// These versions may contain acknowledged changes that the current state lacks.
     ///
     /// # Errors
     ///
-    /// [`TableError`] if their table, `entity:NAME/kept`, cannot be opened.
+    /// Returns a [`TableError`] if the table `entity:NAME/kept` cannot be opened.
     pub fn kept_versions<E: SavedEntity>(&self, entity: &str) -> Result<Vec<KeptVersion<E::Key, E>>, TableError> {
         let KeptVersions(table) = KeptVersions::open(self, entity, false)?;
         let mut versions = Vec::new();
@@ -106,11 +111,11 @@ impl Cluster {
         Ok(versions)
     }
 
-    /// Removes a [kept version](Self::kept_versions) on all nodes. Returns whether there was one.
+    /// Removes a [conflicting version](Self::kept_versions) of a saved entity on all nodes. Returns whether it existed.
     ///
     /// # Errors
     ///
-    /// [`WriteError`]; nothing was changed.
+    /// Returns a [`WriteError`] if the removal fails. Nothing is changed in that case.
     pub fn dismiss_kept_version(&self, entity: &str, id: &str) -> Result<bool, WriteError> {
         let Ok(KeptVersions(table)) = KeptVersions::open(self, entity, false) else { return Ok(false) };
         Ok(table.remove(id)?.is_some())

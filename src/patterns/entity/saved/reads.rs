@@ -9,39 +9,67 @@ use crate::cluster::table::{SavedTable, TableError};
 use crate::values::entity_state::saved::{SAVED_LAYOUT, Saved};
 use crate::values::{Encoding, Named, RowError, encode_key_for_layout};
 
-/// Why saved states were not read.
+/// An error from reading saved entity states with [`Cluster::saved_state`] or [`Cluster::saved_states`].
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SavedStateError {
-    /// Their table, `entity:NAME`, cannot be opened.
+    /// The entity type's table, `entity:NAME`, cannot be opened.
     #[error(transparent)]
     Table(#[from] TableError),
-    /// A key is too long, or a state is not of this type.
+    /// A key is too long, or a state failed to deserialize as the requested type.
     #[error(transparent)]
     Row(#[from] RowError),
 }
 
+/// # Saved entity state
 impl Cluster {
-    /// The keys of this type of [saved entities](crate::entity) that have a state, as far as this node knows, in no
-    /// order. It starts no entity, and takes time in proportion to all states.
+    /// Returns the keys of all [saved entities](crate::entity) of the given type that have a state in the local
+    /// replica, in arbitrary order.
+    ///
+    /// This method starts no entity, and takes time proportional to the number of states.
     ///
     /// # Errors
     ///
-    /// [`TableError`] if their table, `entity:NAME`, cannot be opened.
+    /// Returns a [`TableError`] if the table `entity:NAME` cannot be opened.
     pub fn saved_keys<E: SavedEntity>(&self, entity: &str) -> Result<Vec<E::Key>, TableError> {
         let states = self.table::<E::Key, Saved<AnyValue>>(states_table(entity))?;
         Ok(states.iter().filter_map(|(key, state)| state.and(Some(key))).collect())
     }
 
-    /// The state of a [saved entity](crate::entity) as this node holds it; `None` if it has none. This starts no
-    /// entity, and the node need not have registered the type.
+    /// Reads the state of a [saved entity](crate::entity) from the local replica. Returns `None` if there is no state.
     ///
-    /// **The state may be a moment old, or have a change that is not safe yet.** So it may lack a call that has just
-    /// returned. Use it for pages and reports, and call the entity to decide anything.
+    /// This method starts no entity, and this node need not have registered the entity type.
+    ///
+    /// **The state may be slightly stale, or include a change that is not yet safely replicated.** It may not reflect a
+    /// call that has just returned. Use it for dashboards and reports, and call the entity to make decisions.
     ///
     /// # Errors
     ///
-    /// [`SavedStateError`].
+    /// Returns a [`SavedStateError`] if the table cannot be opened, the key is too long, or the state fails to
+    /// deserialize.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use unisono::{entity::{EntitySpec, SavedContext, SavedEntity}, role::RoleError};
+    /// # #[derive(Default, serde::Serialize, serde::Deserialize)]
+    /// # struct Account { balance: u64 }
+    /// # impl SavedEntity for Account {
+    /// #     type Key = String; type Call = u64; type Reply = ();
+    /// #     async fn call(&mut self, amount: u64, _: &mut SavedContext<Self>) -> Result<(), RoleError> {
+    /// #         self.balance += amount;
+    /// #         Ok(())
+    /// #     }
+    /// # }
+    /// # unisono::internal::example::with_builder(async |builder| {
+    /// # let cluster = builder.saved_entity::<Account>(EntitySpec::new("account").shards(8)).start().await?;
+    /// cluster.saved_entity::<Account>("account", "ada")?.call(100).await?; // a deposit
+    ///
+    /// let ada = cluster.saved_state::<Account>("account", "ada")?;
+    /// assert_eq!(ada.map(|account| account.balance), Some(100));
+    /// assert!(cluster.saved_state::<Account>("account", "bob")?.is_none());
+    /// # Ok(()) }).unwrap();
+    /// ```
     pub fn saved_state<E: SavedEntity>(
         &self,
         entity: &str,
@@ -51,12 +79,13 @@ impl Cluster {
         Ok(read_state(&table.into(), key)?)
     }
 
-    /// The [`saved_state`](Self::saved_state) of each of the [`saved_keys`](Self::saved_keys). They are not of one
-    /// instant.
+    /// Reads the key and [state](Self::saved_state) of every saved entity of the given type from the local replica. The
+    /// result is not a point-in-time snapshot.
     ///
     /// # Errors
     ///
-    /// [`SavedStateError`], also if only one state does not decode. The others can then be read by their keys.
+    /// Returns a [`SavedStateError`] if the table cannot be opened, or if even one state fails to deserialize. You can
+    /// then read the other states individually, using [`saved_keys`](Self::saved_keys).
     pub fn saved_states<E: SavedEntity>(&self, entity: &str) -> Result<Vec<(E::Key, E)>, SavedStateError> {
         let table = self.table::<E::Key, Saved<AnyValue>>(states_table(entity))?.into();
         let mut states = Vec::new();

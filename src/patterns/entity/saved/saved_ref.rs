@@ -38,8 +38,40 @@ const MAX_REPEAT_TIME: Duration = Duration::from_secs(3_600);
 /// The pause before a call is repeated.
 const REPEAT_PAUSE: Duration = Duration::from_millis(5);
 
-/// A handle that calls one saved entity from any node; from [`Cluster::saved_entity`]. Cloning is cheap. It keeps
-/// neither the entity nor the node alive.
+/// A handle for calling one [saved entity](crate::entity) from any node. Created by [`Cluster::saved_entity`].
+///
+/// Cloning is cheap. The handle keeps neither the entity nor the node alive.
+///
+/// # Examples
+///
+/// ```
+/// # unisono::internal::example::with_builder(async |builder| {
+/// use unisono::entity::{EntitySpec, SavedContext, SavedEntity};
+/// use unisono::{error::MessageError, role::RoleError};
+///
+/// #[derive(Default, serde::Serialize, serde::Deserialize)]
+/// struct Account {
+///     balance: i64,
+/// }
+///
+/// impl SavedEntity for Account {
+///     type Key = String;
+///     type Call = i64;
+///     type Reply = i64;
+///
+///     async fn call(&mut self, amount: i64, _: &mut SavedContext<Self>) -> Result<i64, RoleError> {
+///         self.balance += amount;
+///         if self.balance < 0 { Err("insufficient funds".into()) } else { Ok(self.balance) }
+///     }
+/// }
+///
+/// let cluster = builder.saved_entity::<Account>(EntitySpec::new("account").shards(8)).start().await?;
+/// let ada = cluster.saved_entity::<Account>("account", "ada")?;
+/// assert_eq!(ada.call(100).await?, 100);
+/// assert!(matches!(ada.call(-500).await, Err(MessageError::Refused { .. })));
+/// assert_eq!(ada.call(-30).await?, 70); // the failed call was rolled back
+/// # Ok(()) }).unwrap();
+/// ```
 #[non_exhaustive]
 pub struct SavedRef<E> {
     target: UntypedRef,
@@ -82,14 +114,17 @@ impl Drop for OpenCall<'_> {
     }
 }
 
+/// # Saved entities
 impl Cluster {
-    /// The [saved entity](crate::entity) of this type with this key, to call it. This starts nothing, and this node
-    /// need not have registered the type.
+    /// Returns a handle for calling the [saved entity](crate::entity) with the given type name and key.
+    ///
+    /// This method does not start the entity, and this node need not have registered the entity type. [`SavedRef`] has
+    /// an example.
     ///
     /// # Errors
     ///
-    /// [`MessageError::NotUnderstood`] if the key cannot be encoded, and [`MessageError::TooLarge`] if it has more than
-    /// [`TableConfig::MAX_SHARED_KEY`](crate::TableConfig::MAX_SHARED_KEY) bytes then.
+    /// Returns [`MessageError::NotUnderstood`] if the key fails to serialize, and [`MessageError::TooLarge`] if the
+    /// serialized key exceeds [`TableConfig::MAX_SHARED_KEY`](crate::TableConfig::MAX_SHARED_KEY) bytes.
     pub fn saved_entity<E: SavedEntity>(
         &self,
         entity: &str,
@@ -126,33 +161,46 @@ impl Cluster {
     }
 }
 
-/// A form in which a key of type `K` can be given: `K` itself, or such as `str` for `String`. See [`BorrowKey`].
+/// A type that can be passed as an entity key of type `K`: either `K` itself, or a borrowed form such as `str` for
+/// `String`. See [`BorrowKey`].
 pub trait EntityKey<K>: Serialize {}
 
 impl<K: BorrowKey<Q>, Q: Serialize + ?Sized> EntityKey<K> for Q {}
 
 impl<E: SavedEntity> SavedRef<E> {
-    /// Calls the entity, and waits until its reply is safe, for at most [`RoleRef::CALL_TIMEOUT`].
+    /// Calls the entity, and returns its reply once the new state is safely replicated. Waits up to
+    /// [`RoleRef::CALL_TIMEOUT`].
     ///
-    /// If the host fails meanwhile, the call is repeated on its successor, and changes the state once.
+    /// If the host fails during the call, the call is retried on the next host, and changes the state only once.
     ///
-    /// For such repeats, an entity remembers replies of up to 4 KiB each, and 16 KiB for all open calls. A call that
-    /// changes nothing writes nothing, unless it was repeated.
+    /// To deduplicate retries, an entity stores replies of up to 4 KiB each, and up to 16 KiB for all in-flight calls.
+    /// A call that changes nothing writes nothing, unless it was retried.
     ///
     /// # Errors
     ///
-    /// After [`Timeout`](MessageError::Timeout), [`Interrupted`](MessageError::Interrupted) and
-    /// [`Gone`](MessageError::Gone), the call has changed the state once or not at all. `Interrupted` means that it was
-    /// repeated and its reply was not remembered. After [`Refused`](MessageError::Refused) by an error of the entity,
-    /// and after all other errors, the state is unchanged. [`AwaitsDisks`](MessageError::AwaitsDisks) is a timeout that
-    /// names its cause.
+    /// - After [`Timeout`](MessageError::Timeout), [`Interrupted`](MessageError::Interrupted) or
+    ///   [`Gone`](MessageError::Gone), the call has changed the state once or not at all. `Interrupted` means that the
+    ///   call was retried and its reply had not been stored. [`AwaitsDisks`](MessageError::AwaitsDisks) is a timeout
+    ///   that names its cause.
+    /// - After [`Refused`](MessageError::Refused) due to an error of the entity, and after all other errors, the state
+    ///   is unchanged.
     ///
-    /// Cancel safe: the call changes the state once or not at all.
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the call changes the state once or not at all.
     pub async fn call(&self, call: E::Call) -> Result<E::Reply, MessageError> {
         self.call_within(call, RoleRef::<SavedProtocol>::CALL_TIMEOUT).await
     }
 
-    /// [`SavedRef::call`] with this timeout, or one hour if that is shorter.
+    /// Calls the entity like [`SavedRef::call`], but waits up to `timeout`, which is capped at one hour.
+    ///
+    /// # Errors
+    ///
+    /// Returns the same errors as [`SavedRef::call`].
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the call changes the state once or not at all.
     pub async fn call_within(&self, call: E::Call, timeout: Duration) -> Result<E::Reply, MessageError> {
         let shard = &self.target.entity.shard;
         let call =
@@ -187,12 +235,14 @@ impl<E: SavedEntity> SavedRef<E> {
         }
     }
 
-    /// Sends a call without waiting for it, as [`EntityRef::cast`] does. It is carried out once or not at all. Its
-    /// change is saved like any other, but the sender does not learn when that is safe, or that the call has failed.
+    /// Sends a call as a fire-and-forget message, like [`EntityRef::cast`]. The call executes at most once.
+    ///
+    /// The state change is saved as usual, but the sender does not learn when it is replicated, or whether the call
+    /// failed.
     ///
     /// # Errors
     ///
-    /// [`MessageError`] if the message certainly does not arrive.
+    /// Returns a [`MessageError`] if the message certainly will not arrive.
     pub fn cast(&self, call: E::Call) -> Result<(), MessageError> {
         let call = Names
             .encode_unmarked(&call, ValueUsage::DecodedMessage)
@@ -200,7 +250,8 @@ impl<E: SavedEntity> SavedRef<E> {
         self.target.entity.cast(call.into_vec().into())
     }
 
-    /// As [`EntityRef::shard`].
+    /// Returns the role name of the entity's shard, or `None` if this node did not know the entity type when the handle
+    /// was created. See [`EntityRef::shard`].
     pub fn shard(&self) -> Option<&str> {
         self.target.entity.shard()
     }

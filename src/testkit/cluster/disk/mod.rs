@@ -31,10 +31,13 @@ use crate::util::sync::IgnorePoison as _;
 /// How long [`TestCluster::unplug_during_commit`] waits for a commit.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The disk of a host in a [`TestCluster`]. A node with a [`data_dir`](crate::Builder::data_dir) keeps its files here,
-/// in memory; no real file is touched. The files outlast [`crash`](TestCluster::crash) and
-/// [`restart`](TestCluster::restart). [`unplug`](TestCluster::unplug) loses, tears and reorders the writes that were
-/// not synced, as the seed decides.
+/// The in-memory disk of a host in a [`TestCluster`]. A node with a [`data_dir`](crate::Builder::data_dir) stores its
+/// files here, and touches no real file.
+///
+/// The files survive [`crash`](TestCluster::crash) and [`restart`](TestCluster::restart).
+/// [`unplug`](TestCluster::unplug) loses, tears and reorders unsynced writes, as determined by the seed.
+///
+/// # Examples
 ///
 /// ```
 /// use unisono::testkit::{DiskFault, TestCluster};
@@ -62,15 +65,15 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Clone)]
 pub struct SimulatedDisk(Arc<Mutex<DiskState>>);
 
-/// What is wrong with a [`SimulatedDisk`]. Reads always succeed.
+/// A fault to inject into a [`SimulatedDisk`]. Reads always succeed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum DiskFault {
-    /// Each write fails for lack of space.
+    /// Every write fails because the disk is full.
     Full,
-    /// Each sync fails. The writes before it may or may not outlast a power cut.
+    /// Every sync fails. Writes before the sync may or may not survive a power loss.
     Failing,
-    /// A running node completes no commit, and gets no error.
+    /// The disk hangs: a running node's commits neither complete nor fail.
     Stuck,
     /// Each write to the data file fails for lack of space, while a compaction has its copy on the disk.
     #[doc(hidden)]
@@ -80,7 +83,7 @@ pub enum DiskFault {
     FailingRename,
 }
 
-/// A copy of all files of a [`SimulatedDisk`]. The default has no files.
+/// A snapshot of all files on a [`SimulatedDisk`]. The default image is empty.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct DiskImage(BTreeMap<PathBuf, Content>);
 
@@ -113,31 +116,31 @@ impl DiskState {
 }
 
 impl SimulatedDisk {
-    /// Makes the disk fail in this way until it is [repaired](Self::repair), also for later processes.
+    /// Injects a fault into the disk. The fault lasts until [`repair`](Self::repair), even across node restarts.
     pub fn set_fault(&self, fault: DiskFault) {
         self.replace_fault(Some(fault));
     }
 
-    /// Ends the fault of the disk.
+    /// Clears the disk's injected fault.
     pub fn repair(&self) {
         self.replace_fault(None);
     }
 
-    /// The paths of all files, in order. The data file of a directory is `rows.redb`.
+    /// Returns the sorted paths of all files. A data directory's data file is named `rows.redb`.
     pub fn files(&self) -> Vec<PathBuf> {
         self.lock().files.keys().cloned().collect()
     }
 
-    /// Copies all files at one instant, as a snapshot of the file system does. A node may be running.
+    /// Takes a point-in-time snapshot of all files, like a file system snapshot. A node may be running.
     pub fn copy(&self) -> DiskImage {
         DiskImage(self.lock().files.iter().map(|(path, file)| (path.clone(), file.cached.clone())).collect())
     }
 
-    /// Replaces all files by a copy, which may be that of another disk.
+    /// Restores a snapshot, replacing all files. The snapshot may come from another disk.
     ///
     /// # Panics
     ///
-    /// If a node uses the disk.
+    /// Panics if a node is using the disk.
     pub fn put_back(&self, image: &DiskImage) {
         let files = image.0.iter().map(|(path, content)| (path.clone(), SimulatedFile::with_content(content.clone())));
         self.lock_unused().files = files.collect();
@@ -147,23 +150,23 @@ impl SimulatedDisk {
     ///
     /// # Panics
     ///
-    /// If a node uses the disk.
+    /// Panics if a node is using the disk.
     pub fn wipe(&self) {
         self.put_back(&DiskImage::default());
     }
 
-    /// Renames a file, and replaces the file that has the new name.
+    /// Renames a file, replacing any file that already has the new name.
     ///
     /// # Panics
     ///
-    /// If a node uses the disk, or there is no such file.
+    /// Panics if a node is using the disk, or if the file does not exist.
     pub fn rename(&self, from: impl AsRef<Path>, to: impl Into<PathBuf>) {
         let (mut disk, from) = (self.lock_unused(), from.as_ref());
         let file = disk.files.remove(from).unwrap_or_else(|| panic!("there is no file {from:?} on this disk"));
         disk.files.insert(to.into(), file);
     }
 
-    /// Inverts one byte of each data file, chosen by the seed. The byte may be in a page that is no longer in use.
+    /// Corrupts each data file by inverting one byte, chosen by the seed. The byte may be in an unused page.
     pub fn flip_byte(&self) {
         let DiskState { files, rng, .. } = &mut *self.lock();
         files.iter_mut().filter(|(path, _)| path.ends_with(DATA_FILE)).for_each(|(_, file)| file.flip_byte(rng));
@@ -249,17 +252,22 @@ impl SimulatedDisk {
 }
 
 impl TestCluster {
-    /// Returns the disk of a host. It exists before the first node starts there.
+    /// Returns a host's simulated disk. The disk exists even before a node starts on the host.
     pub fn disk(&self, host: &str) -> SimulatedDisk {
         self.shared.with_state(|stage| stage.disk(host))
     }
 
-    /// As [`TestCluster::unplug`], in the middle of one of the next commits of the node, and at the latest after a
-    /// second. Write to a durable table just before.
+    /// Cuts a host's power like [`TestCluster::unplug`], in the middle of one of the node's next disk commits, or after
+    /// one second at the latest. Write to a durable table just before you call this method.
     ///
     /// # Panics
     ///
-    /// If no node runs there.
+    /// Panics if no node is running on that host.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is not cancel safe: if the future is dropped, the node keeps running, but can still lose access to
+    /// its disk during a later commit.
     pub async fn unplug_during_commit(&self, name: &str) {
         let (expected_cut, cut) = oneshot::channel();
         self.disk(name).lock().expected_cut = Some(expected_cut);
