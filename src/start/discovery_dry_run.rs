@@ -15,22 +15,29 @@ use crate::driver::{DiscoveryTasks, run_discovery_strategies};
 const LOCAL_CONNECT_TIMEOUT: Duration = Duration::from_millis(200);
 
 impl Config {
-    /// Runs the strategies of `peers` and `discovery` for this long, and returns the last result of each. It takes no
-    /// port of a node, and joins none of the nodes that it finds. Of the ports that `local` tries, it returns those
-    /// that accept a connection. Cancel safe.
+    /// Runs the discovery strategies in `peers` and `discovery` for `span`, without starting a node, and returns each
+    /// strategy's latest result.
+    ///
+    /// This dry run binds no node port, and joins none of the nodes that it finds. For the `local` strategy, the result
+    /// lists only the ports that accept a connection.
     ///
     /// # Errors
     ///
-    /// [`StartError`], if a setting is wrong.
+    /// Returns a [`StartError`] if a setting is invalid, or if the operating system provides no random bytes.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe: dropping the future stops the strategies.
+    ///
+    /// # Examples
     ///
     /// ```
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// let config = unisono::Config { peers: vec!["10.20.0.5:4871".into()], ..Default::default() };
+    /// # unisono::internal::example::with_node(async |cluster| {
+    /// # let seed = cluster.address();
+    /// let config = unisono::Config { peers: vec![seed.to_string()], ..Default::default() };
     /// let results = config.discover(std::time::Duration::from_secs(1)).await?;
-    /// assert_eq!(results[0].found, ["10.20.0.5:4871".parse()?]);
-    /// # Ok(())
-    /// # }
+    /// assert_eq!(results[0].found, [seed]);
+    /// # Ok(()) }).unwrap();
     /// ```
     pub async fn discover(&self, span: Duration) -> Result<Vec<StrategyStatus>, StartError> {
         let (settings, notes) = (self.to_validated()?, DiscoveryStatus::default());

@@ -9,7 +9,7 @@ use rand::rngs::SysRng;
 
 use crate::id::ReplicaId;
 
-/// The operating system gave no random bytes.
+/// The error returned when the operating system's random number generator fails while a node starts.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "the operating system's random number generator failed ({why}); if the host is still booting, start the node later"

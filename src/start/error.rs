@@ -6,32 +6,44 @@ use super::entropy::EntropyError;
 use crate::configuration::ConfigError;
 use crate::driver::BindError;
 
-/// Why a node did not start. Nothing is left running or bound.
+/// The error returned when [`Builder::start`](crate::Builder::start) fails. Nothing is left running or bound.
+///
+/// # Examples
+///
+/// ```
+/// # unisono::internal::example::with_builder(async |builder| {
+/// use unisono::error::StartError;
+///
+/// let error = builder.node("two words").start().await.unwrap_err();
+/// assert!(matches!(error, StartError::Config(_)));
+/// assert_eq!(error.field(), "node");
+/// # Ok(()) }).unwrap();
+/// ```
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {
-    /// A setting is wrong.
+    /// A setting is invalid.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// The network cannot be used as configured: no interface in the subnet, no free port, and the like. The message
-    /// begins with the field of the [`Config`](crate::Config) to change.
+    /// The node cannot listen as configured, for example because no interface is in the subnet or no port is free. The
+    /// message begins with the [`Config`](crate::Config) field to change.
     #[error("{field}: {0}", field = config_field_for_bind_error(.0))]
     Bind(BindError),
-    /// The operating system gave no random bytes.
+    /// The operating system's random number generator failed.
     #[error(transparent)]
     Entropy(#[from] EntropyError),
     /// The operating system could not start a thread for the node.
     #[error("own_thread: failed to spawn the node's thread: {0}; raise the thread limit, or set own_thread to false")]
     Thread(std::io::Error),
-    /// There is no tokio runtime, or it has no IO or no timers.
+    /// The caller is not inside a tokio runtime, or the runtime has I/O or timers disabled.
     #[error("no usable tokio runtime was found; start the node inside a runtime that has IO and time enabled")]
     NoRuntime,
-    /// The file of the recording cannot be created.
+    /// The flight recorder's file cannot be created.
     #[error("recorder.file: {} cannot be created: {why}; choose a path in a writable directory", path.display())]
     Recorder {
-        /// The file.
+        /// The path of the recording file.
         path: std::path::PathBuf,
-        /// What the operating system said.
+        /// The operating system's error.
         why: std::io::Error,
     },
     /// The data directory cannot be used.
@@ -40,7 +52,7 @@ pub enum StartError {
 }
 
 impl StartError {
-    /// The field of the [`Config`](crate::Config) to change; empty where no field is at fault.
+    /// Returns the name of the setting to change, such as `net`, or an empty string if no setting caused the error.
     pub fn field(&self) -> &str {
         match self {
             Self::Config(error) => error.field(),

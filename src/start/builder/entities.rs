@@ -14,15 +14,41 @@ use crate::patterns::entity::{EntityContext, EntitySpec, LIVE_KEYS_HANDLER, list
 use crate::patterns::job::{JobContext, JobHandler, JobRecord, QueueSpec, job_handler, open_queue, rescue_jobs};
 use crate::roles::{RoleSpec, worker_kind};
 
+/// # Entities
 impl Builder {
-    /// Registers a type of [entities](crate::entity), and declares its shards. This node can then host them. A node
-    /// that only calls entities does not need this.
+    /// Registers a type of plain [entities](crate::entity) and declares its shards, so that this node can host them. A
+    /// node that only calls entities need not register their type.
     ///
-    /// The factory is called for a key that has a call and no entity, and its future runs as a task. The task should
-    /// run until its [mailbox](EntityContext::mailbox) ends. If it returns, fails or panics before that, only this
-    /// entity ends, and the next call starts it again.
+    /// `factory` is called when a message arrives for a key that has no running entity, and the returned future runs as
+    /// a task. The task should run until its [mailbox](EntityContext::mailbox) closes. If the task returns, fails or
+    /// panics earlier, only that entity stops, and the next call restarts it.
     ///
     /// Equal keys must have equal encodings, so `K` must not contain a `HashMap` or a `HashSet`.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// use unisono::entity::{EntityContext, EntitySpec};
+    /// use unisono::role::{Message, RoleProtocol, RoleResult};
+    ///
+    /// struct Greeter;
+    /// impl RoleProtocol for Greeter { type Call = String; type Reply = String; type Cast = (); }
+    ///
+    /// async fn greeter(context: EntityContext<String>) -> RoleResult {
+    ///     let mut mailbox = context.mailbox::<Greeter>();
+    ///     while let Some(Message::Call(greeting, responder)) = mailbox.next().await {
+    ///         responder.reply(format!("{greeting}, {}", context.key()));
+    ///     }
+    ///     Ok(())
+    /// }
+    ///
+    /// # unisono::internal::example::with_builder(async |builder| {
+    /// let cluster = builder.entity_kind(EntitySpec::new("greeter"), greeter).start().await?;
+    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// let reply = cluster.entity::<Greeter>("greeter", "larry")?.call("hello".into()).await?;
+    /// assert_eq!(reply, "hello, larry");
+    /// # Ok(()) }).unwrap();
+    /// ```
     pub fn entity_kind<K, F, R>(mut self, spec: EntitySpec, factory: F) -> Self
     where
         K: Serialize + DeserializeOwned + Send + 'static,
@@ -39,46 +65,104 @@ impl Builder {
         })
     }
 
-    /// Registers a type of [saved entities](crate::entity), and declares its shards. This node can then host them. A
-    /// node that only calls them does not need this.
+    /// Registers a type of [saved entities](crate::entity), whose state is replicated, and declares its shards, so that
+    /// this node can host them. A node that only calls entities need not register their type.
     ///
-    /// The states are the table `entity:NAME`. It is [durable](crate::storage) if a node that hosts the type has a data
-    /// directory.
+    /// The entities' states are stored in the table `entity:NAME`. That table is [durable](crate::storage) if a node
+    /// that hosts the type has a data directory.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// use unisono::entity::{EntitySpec, SavedContext, SavedEntity};
+    /// use unisono::role::RoleError;
+    ///
+    /// #[derive(Default, serde::Serialize, serde::Deserialize)]
+    /// struct Account {
+    ///     balance: u64,
+    /// }
+    ///
+    /// impl SavedEntity for Account {
+    ///     type Key = String;
+    ///     type Call = u64;
+    ///     type Reply = u64;
+    ///
+    ///     async fn call(&mut self, amount: u64, _: &mut SavedContext<Self>) -> Result<u64, RoleError> {
+    ///         self.balance += amount;
+    ///         Ok(self.balance)
+    ///     }
+    /// }
+    ///
+    /// # unisono::internal::example::with_builder(async |builder| {
+    /// let cluster = builder.saved_entity::<Account>(EntitySpec::new("account")).start().await?;
+    /// assert_eq!(cluster.saved_entity::<Account>("account", "larry")?.call(100).await?, 100);
+    /// # Ok(()) }).unwrap();
+    /// ```
     pub fn saved_entity<E: SavedEntity>(self, spec: EntitySpec) -> Self {
         self.saved_type::<E>(spec, None, run_alarms)
     }
 
-    /// As [`saved_entity`](Self::saved_entity), with a value of the application, such as an HTTP client or a pool. The
-    /// entities on this node get it from [`app_state`](crate::entity::SavedContext::app_state).
+    /// Registers a type of saved entities like [`saved_entity`](Self::saved_entity), together with shared application
+    /// state, such as an HTTP client or a connection pool.
+    ///
+    /// The entities on this node access the state through [`app_state`](crate::entity::SavedContext::app_state).
+    ///
+    /// # Examples
     ///
     /// ```
-    /// # use unisono::{Cluster, entity::{EntitySpec, SavedContext, SavedEntity}, role::RoleError};
+    /// # use unisono::{entity::{EntitySpec, SavedContext, SavedEntity}, role::RoleError};
     /// # #[derive(Default, serde::Serialize, serde::Deserialize)]
     /// # struct Cart { total: u64 }
     /// # struct Catalog;
     /// # impl Catalog { async fn price(&self, _: &str) -> Result<u64, RoleError> { Ok(3) } }
     /// impl SavedEntity for Cart {
-    /// #   type Key = String; type Call = String; type Reply = ();
-    ///     async fn call(&mut self, item: String, context: &mut SavedContext<Self>) -> Result<(), RoleError> {
+    /// #   type Key = String; type Call = String; type Reply = u64;
+    ///     async fn call(&mut self, item: String, context: &mut SavedContext<Self>) -> Result<u64, RoleError> {
     ///         self.total += context.app_state::<Catalog>()?.price(&item).await?;
-    ///         Ok(())
+    ///         Ok(self.total)
     ///     }
     /// }
     ///
+    /// # unisono::internal::example::with_builder(async |builder| {
     /// # let catalog = Catalog;
-    /// let builder = Cluster::builder().saved_entity_with::<Cart>(EntitySpec::new("cart"), catalog);
+    /// let cluster = builder.saved_entity_with::<Cart>(EntitySpec::new("cart"), catalog).start().await?;
+    /// assert_eq!(cluster.saved_entity::<Cart>("cart", "larry")?.call("tea".into()).await?, 3);
+    /// # Ok(()) }).unwrap();
     /// ```
     #[doc(alias = "with_state")]
     pub fn saved_entity_with<E: SavedEntity>(self, spec: EntitySpec, app_state: impl Send + Sync + 'static) -> Self {
         self.saved_type::<E>(spec, Some(Arc::new(app_state)), run_alarms)
     }
+}
 
-    /// Registers a [job queue](crate::job), and declares its shards. This node then runs its jobs, and keeps a share of
-    /// them. A node that only enqueues them does not need this.
+/// # Job queues
+impl Builder {
+    /// Registers a [job queue](crate::job) with its handler, and declares the queue's shards. This node then executes
+    /// the queue's jobs and owns some of its shards. A node that only enqueues jobs need not register the queue.
     ///
-    /// The handler is called for each attempt, and its future runs as a task. After an error or a panic, the job is
-    /// tried again. A job that does not decode as `J` is left to the other workers; if none can decode it, that
-    /// counts as an error.
+    /// `handler` is called for each attempt, and the returned future runs as a task. After an error or a panic, the job
+    /// is retried. A job that fails to deserialize as `J` is left to the other workers; if no worker can deserialize
+    /// the job, that counts as an error.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_builder(async |builder| {
+    /// use unisono::job::{JobContext, QueueSpec};
+    ///
+    /// let (outbox, mut sent) = tokio::sync::mpsc::unbounded_channel::<String>();
+    /// let builder = builder.job_queue(QueueSpec::new("mail"), move |recipient: String, _: JobContext| {
+    ///     let outbox = outbox.clone();
+    ///     async move {
+    ///         outbox.send(recipient)?; // an error causes a retry
+    ///         Ok(())
+    ///     }
+    /// });
+    /// let cluster = builder.start().await?;
+    /// cluster.jobs::<String>("mail")?.enqueue(&"larry".to_owned()).await?;
+    /// assert_eq!(sent.recv().await.as_deref(), Some("larry"));
+    /// # Ok(()) }).unwrap();
+    /// ```
     pub fn job_queue<J, F, R>(self, spec: QueueSpec, handler: F) -> Self
     where
         J: DeserializeOwned,
@@ -88,8 +172,10 @@ impl Builder {
         self.queue(spec, Some(job_handler(handler)))
     }
 
-    /// Registers a [job queue](crate::job) whose jobs this node keeps, but does not run. So it can enqueue them while
-    /// no worker is there: they are safe, and run when one comes.
+    /// Registers a [job queue](crate::job) whose jobs this node stores but does not execute.
+    ///
+    /// The node can then enqueue jobs while no worker is running. The jobs are replicated, and execute once a worker
+    /// joins.
     #[doc(alias = "producer")]
     pub fn job_queue_without_handler(self, spec: QueueSpec) -> Self {
         self.queue(spec, None)

@@ -17,15 +17,33 @@ use crate::start::plan::SimulatedNodeStarter;
 use crate::start::run::{DiscoverySetup, NodeRuntime, start_node};
 use crate::util::log::log;
 
+/// # Start the node
 impl Builder {
-    /// Checks the settings, binds the ports and starts the node.
+    /// Validates the settings, binds the ports and starts the node.
     ///
-    /// The node runs on a thread of its own (see [`Config::own_thread`]). Its roles, handlers and strategies run on the
-    /// current tokio runtime. This returns before the node has joined; await [`Cluster::wait_ready`] for that.
+    /// By default, the node runs on a dedicated thread (see [`Config::own_thread`]). Its roles, handlers and discovery
+    /// strategies run on the current tokio runtime. This method returns before the node has joined a cluster; to wait
+    /// for that, call [`Cluster::wait_ready`].
     ///
     /// # Errors
     ///
-    /// [`StartError`]; nothing is left running or bound. Cancel safe: dropping the future leaves nothing behind either.
+    /// Returns a [`StartError`] if a setting is invalid, if a port, the data directory or the recording file cannot be
+    /// used, if there is no usable tokio runtime, or if the operating system provides no thread or random bytes. After
+    /// an error, nothing is left running or bound.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe: dropping the future leaves nothing running or bound.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_builder(async |builder| {
+    /// let cluster = builder.start().await?;
+    /// cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// assert_eq!(cluster.members().len(), 1);
+    /// # Ok(()) }).unwrap();
+    /// ```
     pub async fn start(mut self) -> Result<Cluster, StartError> {
         tokio::runtime::Handle::try_current().map_err(|_| StartError::NoRuntime)?;
         // tokio panics if the runtime has no timers.

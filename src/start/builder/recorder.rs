@@ -5,14 +5,17 @@ use std::path::PathBuf;
 use super::Builder;
 use crate::recording::RecorderConfig;
 
+/// # Flight recorder
 impl Builder {
-    /// Records the run of this node into a file, see [`RecorderConfig::file`] and [`recorder`](crate::recorder).
+    /// Records all of this node's inputs to a file, from startup, so that the run can be [replayed](crate::recorder).
+    ///
+    /// `{node}` in the path expands to the node name. See [`RecorderConfig::file`].
     pub fn record(mut self, path: impl Into<PathBuf>) -> Self {
         self.settings.config.recorder.file = Some(path.into());
         self
     }
 
-    /// Replaces all settings of the flight recorder, including the file.
+    /// Replaces all [flight recorder](crate::recorder) settings, including a file set with [`record`](Self::record).
     pub fn recorder(mut self, recorder: RecorderConfig) -> Self {
         self.settings.config.recorder = recorder;
         self

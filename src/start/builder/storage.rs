@@ -5,16 +5,22 @@ use std::time::Duration;
 
 use super::Builder;
 
+/// # Durable storage
 impl Builder {
-    /// The directory in which this node keeps the [durable](crate::TableConfig::durable) tables; see
-    /// [`storage`](crate::storage). Needs the feature `storage`.
+    /// Sets the directory in which this node stores its [durable](crate::TableConfig::durable) tables. Requires the
+    /// `storage` feature.
+    ///
+    /// The directory is created if it is missing, and each node needs its own. Without a data directory, the node holds
+    /// durable tables only in memory. See [`storage`](crate::storage).
     #[doc(alias("persistence", "storage_dir"))]
     pub fn data_dir(mut self, path: impl Into<PathBuf>) -> Self {
         self.settings.storage.data_dir = Some(path.into());
         self
     }
 
-    /// For how long after a commit the application's rows wait for the next one, see
+    /// Sets the minimum interval between disk commits of application writes, 0 to 1 s. Default: 0.
+    ///
+    /// A longer interval writes fewer bytes, but the last interval's writes are lost if all processes are killed. See
     /// [`StorageConfig::commit_interval`](crate::storage::StorageConfig::commit_interval).
     #[doc(alias("everysec", "group_commit", "fsync_interval"))]
     pub fn commit_interval(mut self, interval: Duration) -> Self {
@@ -22,14 +28,20 @@ impl Builder {
         self
     }
 
-    /// Whether to use a stale data directory, see
+    /// Sets whether to use the data directory even if it is [stale](crate::storage#stale-disks), instead of
+    /// quarantining its data file. Default: false.
+    ///
+    /// With a stale directory, removed rows may reappear and counters may double-count. See
     /// [`StorageConfig::adopt_stale`](crate::storage::StorageConfig::adopt_stale).
     pub fn adopt_stale(mut self, adopt: bool) -> Self {
         self.settings.storage.adopt_stale = adopt;
         self
     }
 
-    /// Whether to start a copy of a data directory apart from its cluster, see
+    /// Sets whether to discard the data directory's record of the other members, so that a copy of the directory can
+    /// run in isolation. Default: false.
+    ///
+    /// For isolation, also configure no peers and disable broadcast. See
     /// [`StorageConfig::detach`](crate::storage::StorageConfig::detach).
     pub fn detach(mut self, detach: bool) -> Self {
         self.settings.storage.detach = detach;

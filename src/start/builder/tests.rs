@@ -5,7 +5,10 @@ use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
 use super::*;
-use crate::configuration::ConfigError;
+use crate::cluster::role::RoleContext;
+use crate::configuration::{Config, ConfigError, MonitorConfig, Preset, TimingConfig};
+use crate::engine::FoundingConfig;
+use crate::roles::{Balance, RoleSpec};
 use crate::start::StartError;
 
 async fn start_error(builder: Builder) -> StartError {
@@ -94,4 +97,52 @@ fn settings_of_the_builder_are_those_of_the_configuration() {
         monitor: MonitorConfig::OFF,
     };
     assert_eq!(builder.settings.config, expected);
+}
+
+fn founding_with(min_nodes: usize) -> FoundingConfig {
+    FoundingConfig { min_nodes, ..FoundingConfig::default() }
+}
+
+fn settings_with(min_nodes: usize) -> Settings {
+    Settings { founding: founding_with(min_nodes), ..Settings::default() }
+}
+
+fn min_nodes_of(builder: Builder) -> usize {
+    builder.settings.founding.min_nodes
+}
+
+#[test]
+fn min_nodes_survives_later_settings_that_leave_it_at_its_default() {
+    let three = || Cluster::builder().min_nodes(3);
+    assert_eq!(min_nodes_of(three()), 3);
+    assert_eq!(min_nodes_of(three().settings(Settings::default())), 3);
+    assert_eq!(min_nodes_of(three().config(Config::default())), 3);
+    assert_eq!(min_nodes_of(three().founding(FoundingConfig::default()).settings(Settings::default())), 3);
+
+    let patient = FoundingConfig { wait: Duration::from_secs(8), ..FoundingConfig::default() };
+    assert_eq!(three().founding(patient.clone()).settings.founding, FoundingConfig { min_nodes: 3, ..patient });
+}
+
+#[test]
+fn a_later_min_nodes_overrides_an_earlier_one() {
+    let three = || Cluster::builder().min_nodes(3);
+    assert_eq!(min_nodes_of(three().founding(founding_with(5))), 5);
+    assert_eq!(min_nodes_of(three().settings(settings_with(2))), 2);
+    assert_eq!(min_nodes_of(three().min_nodes(1).settings(Settings::default())), 1);
+    assert_eq!(min_nodes_of(Cluster::builder().founding(founding_with(5)).min_nodes(1)), 1);
+    assert_eq!(min_nodes_of(three().founding(founding_with(5)).founding(FoundingConfig::default())), 3);
+}
+
+#[test]
+fn without_a_call_of_min_nodes_later_settings_reset_it() {
+    assert_eq!(min_nodes_of(Cluster::builder().founding(founding_with(3)).founding(FoundingConfig::default())), 1);
+    assert_eq!(min_nodes_of(Cluster::builder().founding(founding_with(3)).settings(Settings::default())), 1);
+    assert_eq!(min_nodes_of(Cluster::builder().settings(settings_with(3)).founding(FoundingConfig::default())), 1);
+}
+
+#[tokio::test]
+async fn a_min_nodes_of_zero_is_refused() {
+    let builder = Cluster::builder().port(0).min_nodes(0);
+    let StartError::Config(refused) = start_error(builder).await else { panic!("not a matter of configuration") };
+    assert_eq!(refused, ConfigError::MinNodes { value: 0 });
 }
