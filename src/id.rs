@@ -11,12 +11,14 @@ use std::sync::Arc;
 use serde::de::Visitor;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// The stable name of a node, 1 to 64 bytes of printable text without spaces.
+/// The stable name of a node: 1 to 64 bytes of printable text without spaces.
 ///
-/// Only one live process has a name at a time: the one that was admitted first. Another process gets the name only with
-/// proof that the former is gone: it left, is Down, another process listens at its address, or it answered neither a
-/// datagram nor a stream within 500 ms. Without proof it is refused; see
-/// [`WaitError::NameTaken`](crate::error::WaitError::NameTaken). The clocks of the hosts do not matter.
+/// Only one live process holds a name at a time: the one that joined first. Another process can take over the name only
+/// with evidence that the holder is gone: the holder has left or is Down, another process listens at its address, or it
+/// responded over neither UDP nor TCP within 500 ms. Otherwise the new process is rejected with
+/// [`WaitError::NameTaken`](crate::error::WaitError::NameTaken). The hosts' clocks play no part in this decision.
+///
+/// # Examples
 ///
 /// ```
 /// use unisono::NodeId;
@@ -29,32 +31,37 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeId(Arc<str>);
 
-/// Why a text is not a [`NodeId`].
+/// The error returned when a string is not a valid [`NodeId`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum NodeIdError {
-    /// The text is empty.
+    /// The node name is empty.
     #[error("the node name is empty; use a name of 1 to {} bytes", NodeId::MAX_BYTES)]
     Empty,
-    /// The text is longer than [`NodeId::MAX_BYTES`].
+    /// The node name is longer than [`NodeId::MAX_BYTES`].
     #[error("the node name is {bytes} bytes long; shorten it to at most {} bytes", NodeId::MAX_BYTES)]
     TooLong {
-        /// Its length.
+        /// The length of the name, in bytes.
         bytes: usize,
     },
-    /// The text contains a space or a control character.
+    /// The node name contains whitespace or a control character.
     #[error("the node name {name:?} contains a space or a control character; use printable characters only")]
     NotPrintable {
-        /// The text.
+        /// The invalid name.
         name: String,
     },
 }
 
 impl NodeId {
-    /// The longest name, in bytes of UTF-8.
+    /// The maximum length of a node name, in UTF-8 bytes.
     pub const MAX_BYTES: usize = 64;
 
-    /// Creates a name from a text, after checking it.
+    /// Validates `name`, and creates a node name from it.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`NodeIdError`] if `name` is empty, is longer than 64 bytes, or contains whitespace or a control
+    /// character.
     pub fn new(name: impl AsRef<str>) -> Result<Self, NodeIdError> {
         let name = name.as_ref();
         if name.is_empty() {
@@ -70,7 +77,7 @@ impl NodeId {
         Ok(Self(name.into()))
     }
 
-    /// The name as text.
+    /// Returns the node name as a string slice.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -148,10 +155,19 @@ impl std::str::FromStr for NodeId {
     }
 }
 
-/// The id of one process: random at every start, never stored, never reused.
+/// The identifier of one run of a node. Each start generates a new random replica id, which is never restored from disk
+/// or reused.
 ///
-/// In texts and in human-readable formats such as JSON, it is written as 16 hexadecimal digits. Readers of JSON often
-/// treat numbers as floating point, and would round it.
+/// `Display` and human-readable formats such as JSON write the id as 16 hexadecimal digits, because JSON parsers often
+/// read numbers as floating point, and would round it.
+///
+/// # Examples
+///
+/// ```
+/// use unisono::ReplicaId;
+///
+/// assert_eq!(ReplicaId(0xbeef).to_string(), "000000000000beef");
+/// ```
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ReplicaId(#[serde(with = "word")] pub u64);
 

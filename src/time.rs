@@ -53,25 +53,25 @@ pub(crate) fn checked_stamp<'de, D: Deserializer<'de>>(deserializer: D) -> Resul
     if stamp.is_valid() { Ok(stamp) } else { Err(serde::de::Error::custom("a timestamp after the year 2200")) }
 }
 
-/// Monotone time, in nanoseconds since a start that only this process knows.
+/// A reading of a node's monotonic clock, in nanoseconds since an origin that is local to the process.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct Instant(u64);
 
 impl Instant {
-    /// The start of time.
+    /// The origin of the monotonic clock.
     pub const ZERO: Self = Self(0);
 
-    /// `nanos` nanoseconds after the start.
+    /// Returns the instant `nanos` nanoseconds after the clock's origin.
     pub const fn from_nanos(nanos: u64) -> Self {
         Self(nanos)
     }
 
-    /// Nanoseconds since the start.
+    /// Returns the number of nanoseconds since the clock's origin.
     pub const fn as_nanos(self) -> u64 {
         self.0
     }
 
-    /// How long ago `earlier` was; zero if it is in the future.
+    /// Returns the time elapsed from `earlier` to this instant, or zero if `earlier` is later.
     pub const fn since(self, earlier: Self) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
     }
@@ -99,11 +99,11 @@ impl fmt::Debug for Instant {
     }
 }
 
-/// Both clocks of this host at one moment, as the driver read them.
+/// A simultaneous reading of a host's monotonic clock and wall clock.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Now {
-    /// The monotone clock.
+    /// The reading of the monotonic clock.
     pub instant: Instant,
     /// The wall clock, in milliseconds since the Unix epoch. It steps when the host's clock is set.
     #[doc(hidden)]
@@ -116,7 +116,7 @@ impl Now {
         Self { instant, wall_ms }
     }
 
-    /// The reading of the wall clock.
+    /// Returns the reading of the wall clock.
     pub fn wall_time(self) -> WallTime {
         WallTime::from_millis(self.wall_ms)
     }

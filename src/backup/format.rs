@@ -28,20 +28,20 @@ const TARGET_BLOCK_BYTES: usize = 64 << 10;
 /// The longest payload. Only the shares of one key make a block longer than the target.
 const MAX_BLOCK_BYTES: usize = 4 << 20;
 
-/// What a backup holds.
+/// The origin, time and size of a backup.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct BackupSummary {
-    /// The name of the cluster that it comes from.
+    /// The name of the cluster from which the backup was exported.
     pub cluster: String,
-    /// When its snapshot was taken, by the time of that cluster.
+    /// When the backup's snapshot was taken, according to the source cluster's clock.
     #[serde(rename = "at_ms")]
     pub at: WallTime,
     /// The number of tables that have rows, are durable, or were created by a server.
     pub tables: u64,
-    /// The number of stored rows: an element of a set is one row, and so is the share of one process in a counter.
+    /// The number of stored rows. Each set element counts as one row, and so does each process's share of a counter.
     pub rows: u64,
-    /// Its length.
+    /// The size of the backup, in bytes.
     pub bytes: u64,
 }
 
@@ -216,11 +216,26 @@ impl<R: Read> BackupReader<R> {
     }
 }
 
-/// Reads a backup to its end, checks it as an import does, and says what it holds. This needs no node, and blocks.
+/// Reads a whole backup, verifies it as an import would, and returns its summary.
+///
+/// This function needs no running node. It blocks the calling thread.
 ///
 /// # Errors
 ///
-/// [`BackupError`].
+/// Returns a [`BackupError`] if reading fails, or if the data is not a complete, intact backup in a supported format.
+///
+/// # Examples
+///
+/// ```
+/// # unisono::internal::example::with_node(async |cluster| {
+/// use unisono::storage::check_backup;
+///
+/// cluster.table::<String, unisono::Lww<u32>>("limits")?.insert("cars", &100)?;
+/// let (backup, _) = cluster.export(Vec::<u8>::new(), &["limits"]).await?;
+/// assert_eq!(check_backup(&backup[..])?.rows, 1);
+/// assert!(check_backup(&backup[..backup.len() - 1]).is_err()); // truncated
+/// # Ok(()) }).unwrap();
+/// ```
 pub fn check_backup(reader: impl Read) -> Result<BackupSummary, BackupError> {
     let mut reader = BackupReader::open(reader)?;
     while reader.next_rows()?.is_some() {}

@@ -70,14 +70,16 @@ pub(crate) fn create_unnamed_file() -> io::Result<File> {
     PartialFile::create(&path).map(|(_removed, file)| file)
 }
 
-/// Copies a backup, such as the answer of the route `/api/export`, to a file. This needs no node, and blocks.
+/// Copies a backup, such as the response of the inspector's `/api/export` route, to a file, and returns its summary.
 ///
-/// The copy is written beside `path` and [checked](check_backup). Only then does it replace a former file. Only its
-/// owner can read it.
+/// The copy is written to a temporary file next to `path`, and replaces any existing file only after it is
+/// [verified](check_backup). On Unix, only the file's owner can read it. This function needs no running node. It blocks
+/// the calling thread.
 ///
 /// # Errors
 ///
-/// [`BackupError`].
+/// Returns a [`BackupError`] if reading or writing fails, if `path` exists and is not a regular file, or if the backup
+/// fails verification.
 pub fn save_backup(mut reader: impl Read, path: impl AsRef<Path>) -> Result<BackupSummary, BackupError> {
     replace_file(path.as_ref(), |file| {
         io::copy(&mut reader, file)?;

@@ -11,30 +11,33 @@ use super::format::BackupSummary;
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct RestoreReport {
-    /// The whole backup, also if only some of its tables were chosen.
+    /// The summary of the whole backup, even if only some of its tables were selected.
     pub backup: BackupSummary,
-    /// The chosen tables, by name.
+    /// The changes to each selected table, by table name.
     pub tables: BTreeMap<String, RestoreCounts>,
 }
 
-/// How a table differed from its backup. The numbers count keys; for a set or a bag they count elements.
+/// How a table differed from its backup at the time of a restore. The fields count keys, or elements for a set or a
+/// bag.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct RestoreCounts {
-    /// Only the backup had them.
+    /// The number of keys that were only in the backup, which a restore adds.
     pub added: u64,
-    /// The backup had another value. Counters are compared by their sums, other values by their encoded bytes.
+    /// The number of keys with a different value in the backup. Counters are compared by their totals, other values by
+    /// their encoded bytes.
     pub changed: u64,
-    /// The backup lacked them, or they have expired there.
+    /// The number of keys that were missing or expired in the backup, which a restore removes.
     pub removed: u64,
-    /// The backup had the same value. A restore writes them too, with the expiry from the backup.
+    /// The number of keys with the same value in the backup. A restore rewrites them too, with the backup's expiry
+    /// time.
     pub unchanged: u64,
-    /// Keys of the backup that are left out, because their time to live is over.
+    /// The number of keys in the backup that a restore skips because their TTL has expired.
     pub expired: u64,
 }
 
 impl RestoreReport {
-    /// The sums over all chosen tables.
+    /// Returns the counts summed over all selected tables.
     pub fn total(&self) -> RestoreCounts {
         let mut total = RestoreCounts::default();
         for counts in self.tables.values() {

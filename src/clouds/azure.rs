@@ -22,7 +22,9 @@ const AZURE_REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The first request for events switches the service on, which may take two minutes.
 const AZURE_FIRST_EVENTS_REQUEST_TIMEOUT: Duration = Duration::from_secs(150);
 
-/// The metadata service of Azure.
+/// A client for the Azure Instance Metadata Service.
+///
+/// # Examples
 ///
 /// ```no_run
 /// # async fn f() -> Result<(), Box<dyn std::error::Error>> {
@@ -41,17 +43,17 @@ pub struct Azure {
     machine_name: Arc<OnceLock<String>>,
 }
 
-/// The data of a machine in Azure.
+/// The name, region and network of an Azure virtual machine, as returned by [`Azure::instance`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct AzureInstance {
-    /// The name of the machine.
+    /// The name of the virtual machine.
     pub name: String,
-    /// The region, as in `westeurope`.
+    /// The Azure region, such as `westeurope`.
     pub region: String,
-    /// The private addresses of the machine.
+    /// The virtual machine's private IP addresses.
     pub addresses: Vec<String>,
-    /// The subnets that it is in, as in `10.0.0.0/24`.
+    /// The virtual machine's subnets in CIDR notation, such as `10.0.0.0/24`.
     pub nets: Vec<String>,
 }
 
@@ -62,24 +64,28 @@ impl Default for Azure {
 }
 
 impl Azure {
-    /// The service of this machine.
+    /// Creates a client for this virtual machine's metadata service.
     pub fn new() -> Self {
         Self::at(AZURE_METADATA_URL)
     }
 
-    /// A service at another address, for tests.
+    /// Creates a client for a metadata service at another URL, such as a mock server in a test.
     pub fn at(url: impl AsRef<str>) -> Self {
         Self { http: CloudMetadataClient::new(url.as_ref(), AZURE_REQUEST_TIMEOUT), machine_name: Arc::default() }
     }
 
-    /// The name, region and network of this machine.
+    /// Fetches this virtual machine's name, region and network.
     ///
-    /// Azure allows five requests a second for each machine. A throttled request is repeated for up to 12 s.
+    /// Azure allows five requests per second per machine. A throttled request is retried for up to 12 s.
     ///
     /// # Errors
     ///
-    /// [`MetadataError`] if the service cannot be reached, as outside of Azure, or its
-    /// answer is not valid. Cancel safe.
+    /// Returns a [`MetadataError`] if the service is unreachable, as it is outside Azure, rejects the request, or
+    /// returns an invalid response.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe: it only reads.
     pub async fn instance(&self) -> Result<AzureInstance, MetadataError> {
         let headers = [AZURE_METADATA_HEADER];
         let answer = self.http.request_with_retries(Method::GET, AZURE_INSTANCE_URL_PATH, &headers, Bytes::new());

@@ -41,11 +41,11 @@ pub(crate) struct HttpResponse {
     url: String,
 }
 
-/// Why a metadata service gave no useful answer.
+/// The error returned when a request to a cloud metadata service fails.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum MetadataError {
-    /// It cannot be reached, or does not answer.
+    /// The metadata service is unreachable, or did not respond in time.
     #[doc(alias = "Unreachable")]
     #[error(
         "the metadata service at {url} did not respond: {why}; check that this machine runs on that cloud provider"
@@ -53,26 +53,26 @@ pub enum MetadataError {
     Silent {
         /// The URL of the request.
         url: String,
-        /// The error.
+        /// The connection error or timeout message.
         why: String,
     },
-    /// It refuses the request.
+    /// The metadata service responded with an HTTP status other than 200.
     #[error("the metadata service at {url} returned {status}: {body}")]
     Refused {
         /// The URL of the request.
         url: String,
-        /// The HTTP status.
+        /// The HTTP status code.
         status: u16,
-        /// The beginning of its answer.
+        /// The first 200 characters of the response body.
         body: String,
     },
-    /// Its answer is not the documented one.
+    /// The metadata service's response does not have the documented format.
     #[doc(alias = "InvalidResponse")]
     #[error("the metadata service at {url} returned an invalid response: {why}")]
     Strange {
         /// The URL of the request.
         url: String,
-        /// What is wrong with the answer.
+        /// A description of what is invalid in the response.
         why: String,
     },
 }

@@ -7,14 +7,14 @@ use hyper::Method;
 
 use super::http::{CloudMetadataClient, MetadataError};
 
-/// This machine will be taken away.
+/// A cloud provider's notice that this machine is about to be preempted, stopped or rebooted.
 #[doc(alias = "PreemptionNotice")]
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Notice {
-    /// The provider, and what will happen.
+    /// The provider's name and the type of event, such as `Azure: Preempt`.
     pub why: String,
-    /// When, if that is known.
+    /// When the event is scheduled, if known.
     pub at: Option<SystemTime>,
     /// The request that tells the provider not to wait any longer, if the provider has one.
     pub(super) approval: Option<MaintenanceApprovalRequest>,
@@ -36,21 +36,25 @@ pub(super) fn system_now() -> SystemTime {
 }
 
 impl Notice {
-    /// How much time is left; `None` if the notice has no time.
+    /// Returns the time remaining until the event, or `None` if the notice has no scheduled time.
     #[doc(alias = "remaining")]
     pub fn left(&self) -> Option<Duration> {
         self.at.map(|at| at.duration_since(system_now()).unwrap_or_default())
     }
 
-    /// Tells the provider not to wait any longer.
+    /// Approves the event, so that the provider need not wait until the scheduled time.
     ///
-    /// Azure then begins at once, **on all machines that the event names**. The other providers have no such
-    /// request, so this does nothing.
+    /// Azure then starts the event immediately, **on all machines that the event affects**. For other providers, this
+    /// method does nothing.
     ///
     /// # Errors
     ///
-    /// [`MetadataError`] if the service does not accept the request. A throttled request is repeated for up to 12 s.
-    /// Cancel safe.
+    /// Returns a [`MetadataError`] if the metadata service is unreachable or rejects the request. A throttled request
+    /// is retried for up to 12 s.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe, but a cancelled call may already have approved the event.
     #[doc(alias("acknowledge", "approve"))]
     pub async fn let_go(&self) -> Result<(), MetadataError> {
         let Some(MaintenanceApprovalRequest { http, path, header, body }) = &self.approval else { return Ok(()) };

@@ -30,9 +30,10 @@ const DEFAULT_LEAVE_DURATION: Duration = Duration::from_secs(15);
 /// machine, which therefore leaves at once.
 const LEAD_TIME_MARGIN: Duration = Duration::from_secs(30);
 
-/// The provider that may take this machine away. It is asked while [`notice`](Self::notice) is awaited.
+/// A source of preemption notices: a cloud provider's warnings that it will reclaim this machine.
 ///
-/// See [`Cluster::leave_when_taken`](crate::Cluster::leave_when_taken).
+/// The provider's metadata service is polled only while [`notice`](Self::notice) or
+/// [`Cluster::leave_when_taken`](crate::Cluster::leave_when_taken) is awaited.
 #[derive(Clone, Debug)]
 pub struct Preemption {
     provider: CloudProvider,
@@ -52,29 +53,31 @@ impl Preemption {
         Self { provider, on_advice: false, lead_time: None }
     }
 
-    /// Scheduled events of Azure: `Preempt`, `Terminate`, `Reboot` and `Redeploy` of this machine. Asks every 1 to 2 s.
+    /// Creates a source for this machine's Azure Scheduled Events: `Preempt`, `Terminate`, `Reboot` and `Redeploy`.
+    /// Polls every 1 to 2 s.
     ///
-    /// Azure announces events up to seven days ahead. The earliest one becomes a notice when it is within the
-    /// [`lead_time`](Self::lead_time), or when it starts early. An event from which the machine has recovered is
-    /// ignored. `Freeze` is only logged.
+    /// Azure announces events up to seven days ahead. The earliest event becomes a notice once it is within the
+    /// [`lead_time`](Self::lead_time), or if it starts early. An event from which the machine has recovered is ignored.
+    /// `Freeze` events are only logged.
     pub fn azure() -> Self {
         Self::new(CloudProvider::Azure(Azure::new()))
     }
 
-    /// Interruptions of spot instances of AWS. Asks every five seconds.
+    /// Creates a source for AWS Spot Instance interruption notices. Polls every five seconds.
     pub fn aws() -> Self {
         Self::new(CloudProvider::Aws(CloudMetadataClient::new(aws::AWS_METADATA_URL, METADATA_REQUEST_TIMEOUT)))
     }
 
-    /// Preemptible and spot machines of Google. The notice arrives at once.
+    /// Creates a source for preemption notices of Google Cloud preemptible and Spot VMs. A notice arrives without
+    /// polling delay.
     ///
-    /// GKE with Workload Identity hides the notice from pods, which causes a warning in the log. There, leave on
-    /// SIGTERM: the kubelet sends it when the machine is preempted.
+    /// GKE with Workload Identity hides the notice from pods, which logs a warning. In that case, leave the cluster on
+    /// SIGTERM, which the kubelet sends when the machine is preempted.
     pub fn gcp() -> Self {
         Self::new(CloudProvider::Gcp(CloudMetadataClient::new(gcp::GCP_METADATA_URL, METADATA_REQUEST_TIMEOUT)))
     }
 
-    /// Asks a service at another address, for tests.
+    /// Sets the metadata service's URL, for example to use a mock server in a test.
     #[must_use]
     pub fn at(self, url: impl AsRef<str>) -> Self {
         let url = url.as_ref();
@@ -86,25 +89,31 @@ impl Preemption {
         Self { provider, ..self }
     }
 
-    /// How long before an event of Azure the notice comes. It may come some seconds later, with the next request.
+    /// Sets how long before an Azure event the notice is delivered. Delivery may be a few seconds late, because of
+    /// polling.
     ///
-    /// Default: 45 s. [`Cluster::leave_when_taken`](crate::Cluster::leave_when_taken) takes 30 s more than its node
-    /// may need to leave, which is the same with the default leave timeout and stop grace. AWS and Google announce at
-    /// most two minutes ahead, and their notices always come at once.
+    /// Default: 45 s. [`Cluster::leave_when_taken`](crate::Cluster::leave_when_taken) instead defaults to the time that
+    /// its node may need to leave plus 30 s, which is also 45 s with the default leave timeout and shutdown grace
+    /// period. AWS and Google give at most two minutes' warning, so their notices are always delivered immediately.
     #[must_use]
     pub fn lead_time(self, lead_time: Duration) -> Self {
         Self { lead_time: Some(lead_time), ..self }
     }
 
-    /// Also treats a recommendation to rebalance as a notice. AWS may send one before it interrupts.
+    /// Also treats an AWS rebalance recommendation as a notice. AWS may send one before it interrupts a Spot Instance.
     #[doc(alias = "rebalance_recommendation")]
     #[must_use]
     pub fn or_on_advice(self) -> Self {
         Self { on_advice: true, ..self }
     }
 
-    /// Waits until the provider reports that it will soon take this machine away. A request that fails is repeated
-    /// within 4 s, and the third failure in a row is logged as a warning. Cancel safe.
+    /// Waits until the provider announces that it will soon reclaim this machine.
+    ///
+    /// A failed request is retried within 4 s, and the third consecutive failure logs a warning.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe: dropping the future only stops the polling.
     pub async fn notice(&self) -> Notice {
         self.notice_in_time_to_leave(|| DEFAULT_LEAVE_DURATION).await
     }

@@ -12,12 +12,16 @@ use crate::discovery::{
     AddressRecords, File, KubernetesConfig, Local, Lookup, Multicast, MulticastConfig, StaticList, Strategy,
 };
 
-/// One strategy to find other nodes: a table `[[discovery]]` in TOML. Several can run at once, also of one kind.
+/// The configuration of one discovery strategy: a `[[discovery]]` table of a TOML file.
+///
+/// Several strategies can run concurrently, even of the same kind.
+///
+/// # Examples
 ///
 /// ```
-/// use unisono::Config;
+/// use unisono::config::Settings;
 ///
-/// let config = Config::from_toml_str(
+/// let settings = Settings::from_toml_str(
 ///     r#"
 ///     own_port = 4871
 ///     broadcast = false
@@ -32,7 +36,8 @@ use crate::discovery::{
 ///     interval = "10s"
 ///     "#,
 /// )?;
-/// config.check()?;
+/// settings.check()?;
+/// assert_eq!(settings.config.discovery.len(), 2);
 /// # Ok::<(), unisono::error::ConfigError>(())
 /// ```
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
@@ -52,7 +57,8 @@ pub struct DiscoveryConfig {
     pub kind: DiscoveryKind,
 }
 
-/// The kinds of discovery strategies.
+/// The type of a configured discovery strategy, with the settings specific to that type. In TOML, the `kind` key
+/// selects the variant.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "lowercase", deny_unknown_fields)]
 #[non_exhaustive]
@@ -137,7 +143,7 @@ impl DiscoveryKind {
 }
 
 impl DiscoveryConfig {
-    /// A strategy of this kind, with defaults for all other keys.
+    /// Creates the configuration for a strategy of this kind, with defaults for the other fields.
     pub fn new(kind: DiscoveryKind) -> Self {
         Self { id: None, interval: None, log_results: false, kind }
     }

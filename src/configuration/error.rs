@@ -22,225 +22,241 @@ pub(crate) const MAX_HANDLER_NAME: usize = 256;
 /// Maximum length of a TOML text, in bytes. The parser may need some hundred times as much memory.
 pub(super) const MAX_TOML_BYTES: usize = 2 << 20;
 
-/// Why a [`Config`](super::Config) is refused. The message begins with the field and says what to do.
+/// The error returned when a node's [settings](crate::config::Settings) are invalid or cannot be loaded.
+///
+/// The message begins with the offending field, and names the remedy.
+///
+/// # Examples
+///
+/// ```
+/// use unisono::{config::Settings, error::ConfigError};
+///
+/// let mut settings = Settings::default();
+/// settings.founding.min_nodes = 0;
+/// let error = settings.check().unwrap_err();
+/// assert_eq!(error, ConfigError::MinNodes { value: 0 });
+/// assert_eq!(error.field(), "founding.min_nodes");
+/// ```
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConfigError {
-    /// The file cannot be read.
+    /// The configuration file cannot be read.
     #[error("{}: {why}; specify the path of a readable TOML file", path.display())]
     File {
-        /// Its path.
+        /// The path of the configuration file.
         path: PathBuf,
-        /// The message of the operating system.
+        /// The operating system's error message.
         why: String,
     },
-    /// The text is not valid TOML, has an unknown key, or has a value of the wrong type.
+    /// The configuration is not valid TOML, has an unknown key, or has a value of the wrong type.
     #[error("{message}\nfix that line, or remove it to use the default")]
     Toml {
-        /// The key on the line at fault; empty where there is none.
+        /// The key on the offending line; empty if the line has no key.
         key: String,
-        /// What is wrong, with the text of the line.
+        /// A description of the problem that quotes the offending line.
         message: String,
     },
-    /// An environment variable has a value that is not allowed.
+    /// An environment variable has an invalid value.
     #[error("{variable}: {value:?} is not {wanted}; correct the environment variable or unset it{hint}")]
     Variable {
-        /// Its name.
+        /// The name of the environment variable.
         variable: String,
-        /// Its value.
+        /// The invalid value.
         value: String,
-        /// The allowed values.
+        /// A description of the allowed values.
         wanted: &'static str,
-        /// Where such a value probably comes from; empty if that is not known.
+        /// The likely source of the invalid value; empty if unknown.
         hint: &'static str,
     },
-    /// A variable that the file names is not set.
+    /// The configuration file references an environment variable that is not set, and gives no default.
     #[error(
         "{variable}: not set in the environment, and the configuration file gives no default; set the variable, or \
          write ${{{variable}:-default}}"
     )]
     Unset {
-        /// Its name.
+        /// The name of the environment variable.
         variable: String,
     },
     /// The cluster name is empty or too long.
     #[error("cluster: the name is {bytes} bytes long; use a name of 1 to {} bytes", MAX_CLUSTER_NAME_BYTES)]
     Cluster {
-        /// Its length.
+        /// The length of the cluster name, in bytes.
         bytes: usize,
     },
     /// The node name is not valid.
     #[error("node: {0}")]
     Node(#[from] NodeIdError),
-    /// The subnet is not valid.
+    /// `net` is not a subnet, or a list of subnets, in CIDR notation.
     #[error("net: {:?} is not a valid subnet; use CIDR notation, as in 10.20.0.0/16", excerpt(value))]
     Net {
-        /// The text.
+        /// The invalid value of `net`.
         value: String,
     },
-    /// The cluster port is 0, but a discovery strategy looks at the ports after it.
+    /// The cluster port is 0, but `local` discovery needs a fixed cluster port, because it probes the ports above it.
     #[error(
         "port: `local` discovery cannot find other nodes on this host if the cluster port is 0; set a non-zero port, \
          or list the addresses in `peers`"
     )]
     PortZero,
-    /// The node's own port is the cluster port.
+    /// `own_port` equals the cluster port, which all nodes on a host share.
     #[error(
         "own_port: {port} is the cluster port, which all nodes on a host share; choose a different port, or leave \
          own_port unset"
     )]
     OwnPort {
-        /// The port.
+        /// The port number used for both settings.
         port: u16,
     },
-    /// The cluster port is 65535, so no port after it is left for the node itself.
+    /// The cluster port is 65535 and `own_port` is not fixed, so there is no higher port for the node to listen on.
     #[error(
         "port: the node listens on the first free port above the cluster port, and there is none above 65535; choose \
          a lower port, or set own_port"
     )]
     LastPort,
-    /// `bind` is a wildcard address, and `advertise` does not say which address other nodes can send to.
+    /// `bind` is a wildcard address such as `0.0.0.0`, and `advertise` is not set, so other nodes have no address to
+    /// connect to.
     #[error(
         "bind: {bind} is a wildcard address, which other nodes cannot connect to; bind to a specific address, or also \
          set `advertise`"
     )]
     Wildcard {
-        /// The address.
+        /// The wildcard address.
         bind: IpAddr,
     },
-    /// Neither the address of a host nor the name of an interface.
+    /// A setting such as `bind` is neither an IP address nor a network interface name.
     #[error(
         "{field}: {:?} is neither an IP address nor a network interface name; use a value such as 10.20.0.5 or eth0, \
          or for `advertise` a host name without a port",
         excerpt(value)
     )]
     Host {
-        /// The field.
+        /// The name of the setting.
         field: &'static str,
-        /// The text.
+        /// The invalid value.
         value: String,
     },
-    /// Not an address that other nodes can send to.
+    /// A setting such as `advertise` is not an address that other nodes can connect to.
     #[error(
         "{field}: {:?} is not an address that other nodes can connect to; use a specific IP address, as in 10.20.0.5 \
          or 10.20.0.5:4871",
         excerpt(value)
     )]
     Address {
-        /// The field.
+        /// The name of the setting.
         field: &'static str,
-        /// The text.
+        /// The invalid value.
         value: String,
     },
-    /// Neither an address nor the name of a host.
+    /// A seed node is neither a valid address nor a host name.
     #[error("{field}: {}", excerpt(why))]
     Target {
-        /// The field.
+        /// The setting that lists the seed node: `peers` or `discovery`.
         field: &'static str,
-        /// What is wrong.
+        /// The parse error, which holds the invalid value.
         why: TargetError,
     },
-    /// Hosts may be found without a port, but this node's own port may change at every start.
+    /// A discovery strategy may find hosts without a port, but `own_port`, which is assumed for such hosts, is not
+    /// fixed.
     #[error(
         "{field}: {} may yield hosts without a port; set own_port, which is then assumed for all nodes, or add a port \
          to each host",
         excerpt(strategy)
     )]
     HostPort {
-        /// The field.
+        /// The setting that configures the strategy: `peers` or `discovery`.
         field: &'static str,
-        /// The strategy that finds them.
+        /// The name of the strategy that may find hosts without a port.
         strategy: String,
     },
-    /// A discovery strategy is not built in.
+    /// A discovery strategy requires a Cargo feature that is not enabled.
     #[error("discovery: the kind `{kind}` is not compiled in; build unisono with the feature `{feature}`")]
     DiscoveryFeature {
-        /// Its kind.
+        /// The kind of the strategy, such as `dns`.
         kind: &'static str,
-        /// The feature that it needs.
+        /// The Cargo feature that the strategy requires.
         feature: &'static str,
     },
-    /// A duration is zero or too long.
+    /// A duration setting is outside its allowed range.
     #[error(
         "{field}: {} is out of range; use a duration from {} to {}",
         format_duration(*value), format_duration(*min), format_duration(*max)
     )]
     #[doc(alias = "DurationOutOfRange")]
     Span {
-        /// The field.
+        /// The name of the setting.
         field: &'static str,
-        /// Its value.
+        /// The configured duration.
         value: Duration,
-        /// The minimum.
+        /// The shortest allowed duration.
         min: Duration,
-        /// The maximum.
+        /// The longest allowed duration.
         max: Duration,
     },
-    /// A number is out of bounds.
+    /// A numeric setting is outside its allowed range.
     #[error("{field}: {value} is out of range; use {wanted}")]
     Number {
-        /// The field.
+        /// The name of the setting.
         field: &'static str,
-        /// Its value.
+        /// The configured value.
         value: String,
-        /// The allowed values.
+        /// A description of the allowed values.
         wanted: &'static str,
     },
-    /// A key or the list of keys is wrong.
+    /// A cluster key, or the list of cluster keys, is invalid.
     #[error("{field}: {why}")]
     Key {
-        /// The field or the variable.
+        /// The name of the setting or environment variable.
         field: &'static str,
-        /// What is wrong.
+        /// The reason why the key or list was rejected.
         why: KeyError,
     },
     /// The key file cannot be read, or holds no valid list of keys.
     #[error("security.key_file: {}: {why}", excerpt(&path.display()))]
     KeyFile {
-        /// Its path.
+        /// The path of the key file.
         path: PathBuf,
-        /// What is wrong, and what to do.
+        /// A description of the problem and its remedy.
         why: String,
     },
-    /// Both keys and a key file are set.
+    /// Both `security.keys` and `security.key_file` are set; only one is allowed.
     #[error("security.key_file: `security.keys` is also set; move those keys into the key file, or unset key_file")]
     KeysAndFile,
-    /// Timers do not work together.
+    /// The [timing settings](crate::config::TimingConfig) are inconsistent with each other.
     #[error("timing: {0}")]
     Timing(#[from] TimingError),
-    /// The declaration of a role is wrong.
+    /// A role's [`RoleSpec`] is invalid.
     #[error("{}", excerpt(.0))]
     Role(RoleSpecError),
-    /// A label of this node, or its value, is empty or too long.
+    /// The name or value of one of this node's labels is empty or too long.
     #[error(
         "labels: {:?} is {} bytes long; use label names and values of 1 to {} bytes",
         excerpt(text), text.len(), RoleSpec::MAX_NAME
     )]
     Label {
-        /// The label or the value.
+        /// The invalid label name or value.
         text: String,
     },
     /// This node has too many labels.
     #[error("labels: this node has {count} labels, which is too many; use at most {}", RoleSpec::MAX_CONSTRAINTS)]
     Labels {
-        /// Their number.
+        /// The number of configured labels.
         count: usize,
     },
-    /// A factory was registered for a kind that no role can have.
+    /// The name of a registered role kind is empty or too long.
     #[error(
         "role_kind: the kind {kind:?} is {} bytes long; use a name of 1 to {} bytes",
         kind.len(), RoleSpec::MAX_NAME
     )]
     Kind {
-        /// The kind.
+        /// The invalid name of the role kind.
         kind: String,
     },
-    /// Two factories were registered for one kind.
+    /// A role kind was registered twice.
     #[error(
         "role_kind: the kind {kind:?} is registered twice; register each kind once (several roles can share a kind)"
     )]
     KindTwice {
-        /// The kind.
+        /// The name of the role kind.
         kind: String,
     },
     /// The name of a handler is empty or too long.
@@ -249,33 +265,34 @@ pub enum ConfigError {
         handler.len()
     )]
     HandlerName {
-        /// The name.
+        /// The invalid handler name.
         handler: String,
     },
     /// Two handlers were registered under one name.
     #[error("handler: {handler:?} is registered twice; give each handler a unique name")]
     HandlerTwice {
-        /// The name.
+        /// The duplicate handler name.
         handler: String,
     },
-    /// [`min_nodes`](crate::config::FoundingConfig::min_nodes) is 0, or more than a cluster can have.
+    /// [`min_nodes`](crate::config::FoundingConfig::min_nodes) is 0, or exceeds the maximum cluster size.
     #[error("founding.min_nodes: {value} is out of range; use a number from 1 to {}", crate::wire::MAX_MEMBERS)]
     MinNodes {
-        /// The number that was given.
+        /// The configured value of `min_nodes`.
         value: usize,
     },
-    /// A loader of [`Config`](crate::Config) met a setting that only [`Settings`](crate::config::Settings) has.
+    /// A [`Config`](crate::Config) loader encountered a setting that only [`Settings`](crate::config::Settings) has.
+    /// Load the configuration with `Settings` instead.
     #[error(
         "{key}: Config has no such setting; load the configuration with Settings::{loader}, and pass the result to \
          Builder::settings"
     )]
     NeedsSettings {
-        /// The key in the file, or the environment variable.
+        /// The TOML key or environment variable that `Config` does not support.
         key: String,
-        /// The method of `Settings` that reads it.
+        /// The name of the `Settings` method to use instead.
         loader: &'static str,
     },
-    /// A TOML text, with the values of its variables, has more than 2 MiB.
+    /// The TOML configuration exceeds 2 MiB, including the values of substituted variables.
     #[error(
         "the configuration exceeds the size limit of {} KiB; shorten it, or add roles in code with Builder::role",
         MAX_TOML_BYTES >> 10
@@ -285,16 +302,16 @@ pub enum ConfigError {
     #[error("storage.data_dir: {why}")]
     #[non_exhaustive]
     DataDir {
-        /// What is wrong, and what to do.
+        /// A description of the problem and its remedy.
         why: String,
     },
     /// A setting of an [entity type](crate::entity::EntitySpec) is out of range.
     #[error("entity_kind: {entity:?}: {why}")]
     #[non_exhaustive]
     Entity {
-        /// The entity type.
+        /// The name of the entity type.
         entity: String,
-        /// What is wrong, and what to do.
+        /// A description of the problem and its remedy.
         why: String,
     },
 }
@@ -307,8 +324,8 @@ impl From<RoleSpecError> for ConfigError {
 }
 
 impl ConfigError {
-    /// The field at fault: of the configuration, the key in the file, or the environment variable. Empty if the whole
-    /// file is at fault.
+    /// Returns the name of the offending setting, TOML key or environment variable, or an empty string if the error
+    /// concerns the whole file.
     pub fn field(&self) -> &str {
         match self {
             Self::File { .. } | Self::TomlTooLong => "",

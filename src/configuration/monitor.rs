@@ -11,27 +11,30 @@ use serde::{Deserialize, Deserializer, Serialize};
 use super::check::MAX_CONFIG_DURATION;
 use super::error::ConfigError;
 
-/// How a node measures its own host; the table `[monitor]` of a file.
+/// Settings for sampling the host's CPU and memory usage: the `[monitor]` table of a TOML file.
 ///
-/// It is on by default, because the least busy node of a cluster should be chosen by its CPU and memory too. On Linux
-/// it adds one dependency; leave out the feature `monitor` of this crate to avoid it. All nodes of a cluster should
-/// measure: a node that does not measure looks less busy than it is, by at least the two weights, which count even if
-/// CPU and memory are idle.
+/// Sampling is on by default, so that CPU and memory usage count when the cluster picks the least busy node. On Linux
+/// it adds one dependency, which you can avoid by disabling the `monitor` feature. Enable sampling on all nodes of a
+/// cluster: a node without it appears less busy than it is, by at least the sum of the two weights, which count even on
+/// an idle host.
+///
+/// # Examples
 ///
 /// ```
-/// use unisono::Config;
+/// use unisono::config::Settings;
 ///
-/// let config = Config::from_toml_str(
+/// let settings = Settings::from_toml_str(
 ///     r#"
 ///     [monitor]
 ///     interval = "10s"
 ///     memory_weight = 0.5
 ///     "#,
 /// )?;
-/// assert!(config.monitor.enabled && config.monitor.history == 100_000);
-/// assert!(!Config::from_toml_str("monitor = false").unwrap().monitor.enabled);
-/// let hasty = Config::from_toml_str("[monitor]\ninterval = \"10ms\"").unwrap();
-/// assert_eq!(hasty.check().unwrap_err().field(), "monitor.interval");
+/// assert!(settings.config.monitor.enabled && settings.config.monitor.history == 100_000);
+/// assert!(!Settings::from_toml_str("monitor = false")?.config.monitor.enabled);
+///
+/// let too_frequent = Settings::from_toml_str("[monitor]\ninterval = '10ms'")?;
+/// assert_eq!(too_frequent.check().unwrap_err().field(), "monitor.interval");
 /// # Ok::<(), unisono::error::ConfigError>(())
 /// ```
 #[derive(Clone, Copy, PartialEq, Debug, Serialize, Deserialize)]
@@ -78,7 +81,7 @@ pub(super) fn table_or_bool<'de, D: Deserializer<'de>>(deserializer: D) -> Resul
 }
 
 impl MonitorConfig {
-    /// No measurements.
+    /// A configuration that disables CPU and memory sampling.
     pub const OFF: Self = Self { enabled: false, ..Self::DEFAULT_ENABLED };
 
     const DEFAULT_ENABLED: Self = Self {

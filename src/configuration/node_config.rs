@@ -25,15 +25,19 @@ use crate::id::NodeId;
 use crate::recording::RecorderConfig;
 use crate::roles::{Balance, RoleSpec};
 
-/// The settings of a node.
+/// The core settings of a node: names, addresses, discovery, roles, timers and keys.
 ///
-/// Every field has a default, so `Config::default()` is a node on the loopback network.
+/// `Config` is a part of [`Settings`](crate::config::Settings), which holds every setting. **To load a file or
+/// environment variables, use `Settings`.**
 ///
-/// Texts are checked when the node starts, or by [`Config::check`], not when they are set. A wrong text is a
-/// [`ConfigError`] that names the field and says what to do.
+/// Every field has a default; `Config::default()` describes a node on the loopback network. Values are validated when
+/// the node starts, or by [`Config::check`], not when they are set. An invalid value causes a [`ConfigError`] that
+/// names the field and the remedy.
 ///
-/// In a file and in the environment, a duration is a text such as `"5s"` or `"1m 30s"`. A number without a unit is
-/// in milliseconds, and is logged as a warning.
+/// In a file or an environment variable, a duration is a string such as `"5s"` or `"1m 30s"`. A number without a unit
+/// is read as milliseconds, and logs a warning.
+///
+/// # Examples
 ///
 /// ```
 /// use unisono::Config;
@@ -157,7 +161,8 @@ pub struct Config {
     pub recorder: RecorderConfig,
 }
 
-/// The timers for a kind of network: how long a node may be silent before it is suspected.
+/// A set of timer values for a type of network. The preset determines, for example, how long a node may be unresponsive
+/// before it is suspected.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
@@ -192,10 +197,16 @@ impl Config {
 
     /// Maximum length of a cluster name, in bytes.
     pub const MAX_CLUSTER_NAME: usize = error::MAX_CLUSTER_NAME_BYTES;
-    /// The default of [`Config::port`].
+    /// The default [cluster port](Config::port), 4870.
     pub const DEFAULT_PORT: u16 = 4_870;
 
-    /// Checks every field and the key file, without touching the network. Starting a node does this too.
+    /// Validates every field and the key file, without using the network. Starting a node runs the same checks.
+    ///
+    /// [`Settings::check`](crate::config::Settings::check) also validates the settings outside `Config`.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`ConfigError`] for the first invalid field, or if the key file is unreadable or invalid.
     pub fn check(&self) -> Result<(), ConfigError> {
         self.to_validated().map(drop)
     }
@@ -241,12 +252,13 @@ impl Config {
 }
 
 impl Config {
-    /// Creates the strategies that [`Config::peers`] and [`Config::discovery`] name, for
-    /// [`Cluster::set_discovery`](crate::Cluster::set_discovery). Starting a node does this too.
+    /// Builds the discovery strategies listed in [`Config::peers`] and [`Config::discovery`], to pass to
+    /// [`Cluster::set_discovery`](crate::Cluster::set_discovery). A starting node builds them automatically.
     ///
     /// # Errors
     ///
-    /// [`ConfigError`] if a strategy lacks a key, has a key of another kind, or needs a feature that is not built in.
+    /// Returns a [`ConfigError`] if a strategy has an invalid setting, needs a fixed `own_port` that is not set, or
+    /// needs a Cargo feature that is not enabled.
     pub fn strategies(&self) -> Result<Vec<Box<dyn Strategy>>, ConfigError> {
         let mut strategies: Vec<Box<dyn Strategy>> = Vec::new();
         if !self.peers.is_empty() {

@@ -11,7 +11,9 @@ use crate::util::text::{InvalidText, read_text_file};
 /// Maximum length of a key file, in bytes.
 const MAX_KEY_FILE_BYTES: usize = 16 << 10;
 
-/// The keys of a node: the table `[security]` of a file. See [`security`](crate::security).
+/// A node's cluster keys and encryption mode: the `[security]` table of a TOML file. See [`security`](crate::security).
+///
+/// # Examples
 ///
 /// ```toml
 /// [security]

@@ -11,25 +11,31 @@ use crate::engine::FoundingConfig;
 use crate::persistence::StorageConfig;
 use crate::wire::MAX_MEMBERS;
 
-/// All settings of a node. New settings are added here, because a new field of [`Config`] would break programs.
+/// All settings of a node: the core [`Config`], plus bootstrapping, storage and role deployment settings.
 ///
-/// In a file, the keys of [`Config`] stand at the top level, beside the other fields. `founding` and `storage` are
+/// Load the settings with [`from_toml_file`](Self::from_toml_file) and [`with_env`](Self::with_env), and pass them to
+/// [`Builder::settings`](crate::Builder::settings). New settings are added to this type, because a new field in
+/// [`Config`] would break existing programs.
+///
+/// In a TOML file, the keys of [`Config`] are at the top level, next to the other fields. `founding` and `storage` are
 /// tables.
 ///
-/// ```
-/// use unisono::{Cluster, Config, config::Settings};
+/// # Examples
 ///
-/// let mut settings = Settings::from(Config { net: "10.20.0.0/16".into(), ..Config::default() });
+/// ```
+/// use unisono::{Cluster, config::Settings};
+///
+/// let mut settings = Settings::default();
+/// settings.config.net = "10.20.0.0/16".into();
 /// settings.founding.join_only = true;
-/// settings.check()?;
+/// assert_eq!(settings.check(), Ok(()));
 /// let builder = Cluster::builder().settings(settings);
-/// # Ok::<(), unisono::error::ConfigError>(())
 /// ```
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Settings {
-    /// Names, addresses, discovery, roles, timers and keys.
+    /// The core settings: names, addresses, discovery, roles, timers and keys.
     #[serde(flatten)]
     pub config: Config,
     /// Whether [the current members' configurations decide](crate::role#deployments) which roles run, so that a
@@ -46,8 +52,12 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// Checks every setting and the key file, without touching the network or the data directory. Starting a node
-    /// does this too.
+    /// Validates every setting and the key file, without using the network or the data directory. Starting a node runs
+    /// the same checks.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`ConfigError`] for the first invalid setting, or if the key file is unreadable or invalid.
     pub fn check(&self) -> Result<(), ConfigError> {
         self.config.check()?;
         check_founding_config(&self.founding)?;

@@ -27,29 +27,24 @@ use variable_table::{apply_to_config, apply_to_settings, toml_keys_only_of_setti
 use variables::read_env_variables;
 
 impl Config {
-    /// Reads a configuration from a TOML text.
+    /// Parses a `Config` from a TOML string. **Prefer [`Settings::from_toml_str`]**, which accepts every setting and
+    /// documents the format.
     ///
-    /// The keys are the fields of [`Config`]. Missing keys keep their defaults; an unknown key is an error. The text
-    /// has at most 2 MiB. A duration without a unit is in milliseconds, and is logged as a warning.
+    /// # Errors
+    ///
+    /// Fails like [`Settings::from_toml_str`]. Also returns [`ConfigError::NeedsSettings`] for a key that only
+    /// [`Settings`] has, such as `[founding]` or `[storage]`.
+    ///
+    /// # Examples
     ///
     /// ```
     /// use unisono::Config;
     ///
-    /// let config = Config::from_toml_str(
-    ///     r#"
-    ///     cluster = "parking"
-    ///     net = "10.20.0.0/16"
-    ///     peers = ["10.20.0.5:4871"]
+    /// let config = Config::from_toml_str("cluster = 'parking'")?;
+    /// assert_eq!(config.cluster, "parking");
     ///
-    ///     [[roles]]
-    ///     name = "gate-1"
-    ///     kind = "gate"
-    ///     "#,
-    /// )?;
-    /// assert_eq!(config.roles[0].count, 1);
-    ///
-    /// let error = Config::from_toml_str("prot = 4870").unwrap_err();
-    /// assert!(error.to_string().contains("prot"));
+    /// let error = Config::from_toml_str("[founding]\nwait = '8s'").unwrap_err();
+    /// assert!(error.to_string().contains("Settings::from_toml_str"));
     /// # Ok::<(), unisono::error::ConfigError>(())
     /// ```
     pub fn from_toml_str(text: &str) -> Result<Self, ConfigError> {
@@ -65,47 +60,26 @@ impl Config {
         deserialize_toml_table(text, table).inspect(|config| warn_of_missing_units(text, config))
     }
 
-    /// Reads a configuration from a TOML file, see [`Config::from_toml_str`].
+    /// Loads a `Config` from a TOML file. **Prefer [`Settings::from_toml_file`]**, which accepts every setting and
+    /// documents the format.
     ///
-    /// The file is in UTF-8, or in UTF-16 with a byte order mark, and has any line ends. Outside of comments, it may
-    /// contain environment variables. An empty variable counts as unset.
+    /// # Errors
     ///
-    /// | Text | Stands for |
-    /// |---|---|
-    /// | `${NAME}`, `${NAME:?text}` | the value; [`ConfigError::Unset`] if there is none |
-    /// | `${NAME:-default}`, `${NAME:=default}`, `${NAME:default}` | the value, or else the default |
-    /// | `$${` | `${` |
-    ///
-    /// A value cannot end its string or add a key. Within quotes, it may be any text. Outside of quotes, as in
-    /// `port = ${PORT:-4870}`, it must be a TOML value, or the elements of an array. A default may contain variables.
+    /// Fails like [`Settings::from_toml_file`]. Also returns [`ConfigError::NeedsSettings`] for a key that only
+    /// [`Settings`] has, such as `[founding]` or `[storage]`.
     pub fn from_toml_file(path: impl AsRef<Path>) -> Result<Self, ConfigError> {
         read_config_file(path.as_ref(), |text| Self::from_toml(text, "from_toml_file"))
     }
 
-    /// Applies environment variables, which replace what is set so far. Usually called with [`std::env::vars_os`].
+    /// Overrides fields with `UNISONO_*` environment variables. **Prefer [`Settings::with_env`]**, which accepts every
+    /// variable and lists them.
     ///
-    /// These variables are read. Empty ones count as unset. Words such as `lan` have any case. Quotes around a value
-    /// are dropped, except from the names of cluster and node.
+    /// # Errors
     ///
-    /// - `UNISONO_CLUSTER`, `_NODE`, `_NET`, `_PORT`, `_OWN_PORT`, `_BIND`, `_ADVERTISE`
-    /// - `_PRESET`: `local`, `lan` or `wan`
-    /// - `_BALANCE`: `even`, `rendezvous`, `sticky` or `off`
-    /// - `_PEERS`: separated by commas, semicolons or white space, as the subnets of `_NET` are
-    /// - `_LABELS`: as in `zone=a,disk=ssd`; only commas separate them, and they replace all labels set before
-    /// - `_BROADCAST`, `_OWN_THREAD`: `true` or `false`; also `yes`, `on`, `1` and `no`, `off`, `0`
-    /// - `_STOP_GRACE`, `_CONVERGE_TIMEOUT`, `_LEAVE_TIMEOUT`, `_STALL_TIMEOUT`: a duration such as `5s` or `1m 30s`,
-    ///   or a number of milliseconds, which is logged as a warning
-    /// - for the [monitor](Config::monitor): `_MONITOR` (`true` or `false`), `_MONITOR_INTERVAL` (a duration),
-    ///   `_MONITOR_HISTORY`, `_MONITOR_CPU_WEIGHT`, `_MONITOR_MEMORY_WEIGHT`
-    /// - for [security](Config::security): `_KEYS` or `_KEY` (separated by commas), `_KEY_FILE`, `_KEY_MODE` (`require`
-    ///   or `prefer`); an empty key or file name is an error
-    /// - for the [recorder](Config::recorder): `_RECORD` (a file), `_RECORD_MAX_BYTES`, `_RECORD_HASH_VALUES`,
-    ///   `_STORY_DIR`
-    /// - `_ROLES`, `_DISCOVERY`, `_TIMING`: written as in TOML, on one line, such as
-    ///   `UNISONO_ROLES='[{ name = "gate-1", kind = "gate" }]'`; they replace all values that were set before
+    /// Fails like [`Settings::with_env`]. Also returns [`ConfigError::NeedsSettings`] for a variable that only
+    /// [`Settings`] has, such as `UNISONO_STORAGE_DATA_DIR`.
     ///
-    /// Other variables that begin with `UNISONO_` are logged and ignored, since orchestrators set some of their own.
-    /// So is `UNISONO_PORT=tcp://10.0.0.1:4871`, which Kubernetes sets for a service named `unisono`.
+    /// # Examples
     ///
     /// ```
     /// use unisono::Config;
@@ -127,17 +101,41 @@ impl Config {
 }
 
 impl Settings {
-    /// Reads all settings from a TOML text: the keys of [`Config::from_toml_str`], and the other fields.
+    /// Parses settings from a TOML string of at most 2 MiB.
+    ///
+    /// The keys are the fields of [`Config`] and the other fields of `Settings`. Missing keys keep their defaults. A
+    /// duration without a unit is read as milliseconds, and logs a warning. To validate the values, call
+    /// [`check`](Self::check).
+    ///
+    /// # Errors
+    ///
+    /// Returns [`ConfigError::Toml`] for invalid TOML, an unknown key or a value of the wrong type, and
+    /// [`ConfigError::TomlTooLong`] if the string exceeds the size limit.
+    ///
+    /// # Examples
     ///
     /// ```
-    /// use unisono::{Config, config::Settings};
+    /// use unisono::config::Settings;
     ///
-    /// let text = "cluster = 'parking'\n[founding]\nwait = '8s'";
-    /// let settings = Settings::from_toml_str(text)?;
-    /// assert_eq!((settings.config.cluster.as_str(), settings.founding.wait.as_secs()), ("parking", 8));
+    /// let settings = Settings::from_toml_str(
+    ///     r#"
+    ///     cluster = "parking"
+    ///     net = "10.20.0.0/16"
+    ///     peers = ["10.20.0.5:4871"]
     ///
-    /// let error = Config::from_toml_str(text).unwrap_err();
-    /// assert!(error.to_string().contains("Settings::from_toml_str"));
+    ///     [founding]
+    ///     wait = "8s"
+    ///
+    ///     [[roles]]
+    ///     name = "gate-1"
+    ///     kind = "gate"
+    ///     "#,
+    /// )?;
+    /// assert_eq!(settings.config.roles[0].count, 1);
+    /// assert_eq!(settings.founding.wait.as_secs(), 8);
+    ///
+    /// let error = Settings::from_toml_str("prot = 4870").unwrap_err();
+    /// assert!(error.to_string().contains("prot"));
     /// # Ok::<(), unisono::error::ConfigError>(())
     /// ```
     pub fn from_toml_str(text: &str) -> Result<Self, ConfigError> {
@@ -153,16 +151,88 @@ impl Settings {
         Ok(settings)
     }
 
-    /// Reads all settings from a TOML file. It may contain environment variables, see [`Config::from_toml_file`].
+    /// Loads settings from a TOML file, substituting the environment variables that the file references.
+    ///
+    /// The keys are those of [`from_toml_str`](Self::from_toml_str). The file must be UTF-8, or UTF-16 with a byte
+    /// order mark, and may use any line endings. Variables are substituted everywhere except in comments. An empty
+    /// variable counts as unset.
+    ///
+    /// | Syntax | Expands to |
+    /// |---|---|
+    /// | `${NAME}`, `${NAME:?text}` | the variable's value, which must be set |
+    /// | `${NAME:-default}`, `${NAME:=default}`, `${NAME:default}` | the variable's value, or else the default |
+    /// | `$${` | a literal `${` |
+    ///
+    /// A substituted value cannot terminate its string or add a key. Inside quotes, the value may be any text. Outside
+    /// quotes, as in `port = ${PORT:-4870}`, it must be a TOML value or the elements of an array. A default may itself
+    /// contain variables.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`ConfigError::File`] if the file cannot be read, and [`ConfigError::Unset`] if a variable without a
+    /// default is not set. Otherwise fails like [`from_toml_str`](Self::from_toml_str).
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// use unisono::config::Settings;
+    ///
+    /// let path = std::env::temp_dir().join(format!("parking-{}.toml", std::process::id()));
+    /// std::fs::write(&path, r#"cluster = "${PARKING_CLUSTER_NAME:-parking}""#)?;
+    /// let settings = Settings::from_toml_file(&path)?;
+    /// assert_eq!(settings.config.cluster, "parking");
+    /// # std::fs::remove_file(path)?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn from_toml_file(path: impl AsRef<Path>) -> Result<Self, ConfigError> {
         read_config_file(path.as_ref(), Self::from_toml_str)
     }
 
-    /// Applies the environment variables of [`Config::with_env`], and those for [`founding`](Self::founding):
-    /// `UNISONO_FOUNDING_WAIT`, `_FOUNDING_WAIT_FOR_DISKS`, `_FOUNDING_JOIN_ONLY`, `_FOUNDING_NON_VOTING`,
-    /// `_FOUNDING_MIN_NODES` and `_FOUNDING_CONFIRM_ALONE`; and for [`storage`](Self::storage):
-    /// `UNISONO_STORAGE_DATA_DIR`, `_STORAGE_COMMIT_INTERVAL`, `_STORAGE_ADOPT_STALE` and `_STORAGE_DETACH`. Each
-    /// other field has its own name in capitals, such as `UNISONO_DECLARATIVE_ROLES`.
+    /// Overrides settings with `UNISONO_*` environment variables. Usually called with [`std::env::vars_os`].
+    ///
+    /// An empty variable counts as unset. Keywords such as `lan` are case-insensitive. Quotes around a value are
+    /// stripped, except from the cluster name and the node name. These variables are read:
+    ///
+    /// - `UNISONO_CLUSTER`, `_NODE`, `_NET`, `_PORT`, `_OWN_PORT`, `_BIND`, `_ADVERTISE`
+    /// - `_PRESET`: `local`, `lan` or `wan`
+    /// - `_BALANCE`: `even`, `rendezvous`, `sticky` or `off`
+    /// - `_PEERS`: separated by commas, semicolons or whitespace, like the subnets in `_NET`
+    /// - `_LABELS`: as in `zone=a,disk=ssd`, separated only by commas; replaces all earlier labels
+    /// - `_BROADCAST`, `_OWN_THREAD`: `true` or `false`; also `yes`, `on`, `1` and `no`, `off`, `0`
+    /// - `_STOP_GRACE`, `_CONVERGE_TIMEOUT`, `_LEAVE_TIMEOUT`, `_STALL_TIMEOUT`: a duration such as `5s` or `1m 30s`,
+    ///   or a number of milliseconds, which logs a warning
+    /// - for the [monitor](Config::monitor): `_MONITOR` (`true` or `false`), `_MONITOR_INTERVAL` (a duration),
+    ///   `_MONITOR_HISTORY`, `_MONITOR_CPU_WEIGHT`, `_MONITOR_MEMORY_WEIGHT`
+    /// - for [security](Config::security): `_KEYS` or `_KEY` (separated by commas), `_KEY_FILE`, `_KEY_MODE` (`require`
+    ///   or `prefer`); an empty key or file name is an error
+    /// - for the [recorder](Config::recorder): `_RECORD` (a file), `_RECORD_MAX_BYTES`, `_RECORD_HASH_VALUES`,
+    ///   `_STORY_DIR`
+    /// - `_ROLES`, `_DISCOVERY`, `_TIMING`: inline TOML on one line, such as `UNISONO_ROLES='[{ name = "gate-1", kind =
+    ///   "gate" }]'`; each replaces all earlier values
+    /// - for [`founding`](Self::founding): `_FOUNDING_WAIT`, `_FOUNDING_WAIT_FOR_DISKS`, `_FOUNDING_JOIN_ONLY`,
+    ///   `_FOUNDING_NON_VOTING`, `_FOUNDING_MIN_NODES`, `_FOUNDING_CONFIRM_ALONE`
+    /// - for [`storage`](Self::storage): `_STORAGE_DATA_DIR`, `_STORAGE_COMMIT_INTERVAL`, `_STORAGE_ADOPT_STALE`,
+    ///   `_STORAGE_DETACH`
+    /// - for each other field of `Settings`, its name in upper case, such as `_DECLARATIVE_ROLES`
+    ///
+    /// Other variables that begin with `UNISONO_` are logged and ignored, because orchestrators set some of their own.
+    /// So is `UNISONO_PORT=tcp://10.0.0.1:4871`, which Kubernetes sets for a Service named `unisono`.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`ConfigError`], usually [`ConfigError::Variable`], if a variable's value cannot be parsed.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// use unisono::config::Settings;
+    ///
+    /// let variables = [("UNISONO_NODE", "larry"), ("UNISONO_FOUNDING_MIN_NODES", "3"), ("HOME", "/root")];
+    /// let settings = Settings::default().with_env(variables)?;
+    /// assert_eq!(settings.config.node.as_deref(), Some("larry"));
+    /// assert_eq!(settings.founding.min_nodes, 3);
+    /// # Ok::<(), unisono::error::ConfigError>(())
+    /// ```
     pub fn with_env<N, V>(mut self, variables: impl IntoIterator<Item = (N, V)>) -> Result<Self, ConfigError>
     where
         N: AsRef<OsStr>,

@@ -8,19 +8,21 @@ use super::check::check_duration_up_to;
 use super::error::ConfigError;
 use crate::engine::Timing;
 
-/// Timers that differ from those of the [preset](crate::config::Preset). `None` keeps the value of the preset. Where
-/// the description of a timer names three values, they are those of `local`, `lan` and `wan`.
+/// Overrides for individual timers of the [preset](crate::config::Preset): the `[timing]` table of a TOML file.
 ///
-/// All nodes of a cluster should have the same timers. They are checked against each other when a node starts, and by
-/// [`Config::check`](crate::Config::check): for example, a suspect can refute only if it is probed within the time that
-/// it has.
+/// `None` keeps the preset's value. Where a field lists three defaults, they apply to the `local`, `lan` and `wan`
+/// presets, in that order.
 ///
-/// In a file they are the table `[timing]`:
+/// All nodes of a cluster should use the same timers. The timers are validated against each other when a node starts,
+/// and by [`Settings::check`](crate::config::Settings::check). For example, a suspected member can refute the suspicion
+/// only if it is probed before `suspicion` expires.
+///
+/// # Examples
 ///
 /// ```
-/// use unisono::Config;
+/// use unisono::config::Settings;
 ///
-/// let config = Config::from_toml_str(
+/// let settings = Settings::from_toml_str(
 ///     r#"
 ///     preset = "lan"
 ///
@@ -28,9 +30,10 @@ use crate::engine::Timing;
 ///     suspicion = "3s"
 ///     "#,
 /// )?;
-/// assert!(config.check().is_ok());
-/// let hasty = Config::from_toml_str("[timing]\nsuspicion = \"200ms\"").unwrap();
-/// assert!(hasty.check().unwrap_err().to_string().contains("at least 300ms"));
+/// assert!(settings.check().is_ok());
+///
+/// let too_short = Settings::from_toml_str("[timing]\nsuspicion = '200ms'")?;
+/// assert!(too_short.check().unwrap_err().to_string().contains("at least 300ms"));
 /// # Ok::<(), unisono::error::ConfigError>(())
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]

@@ -29,20 +29,20 @@ pub(crate) enum BeaconOrigin {
     Unreadable { from: SocketAddr, bytes: Bytes },
 }
 
-/// Counters of beacons since the start.
+/// Counters of discovery beacons, the datagrams by which nodes announce themselves, since the node started.
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct BeaconCounts {
-    /// Beacons sent; a beacon that goes to several addresses counts once. This is also the counter with which
-    /// all strategies of a node seal their beacons, so it must never go back.
+    /// The number of beacons sent; a beacon sent to several addresses counts once. All of a node's strategies also use
+    /// this counter to encrypt their beacons, so it must never decrease.
     pub sent: AtomicU64,
-    /// Beacons of other nodes of this cluster.
+    /// The number of beacons received from other nodes of this cluster.
     pub heard: AtomicU64,
-    /// Datagrams that are not valid beacons.
+    /// The number of received datagrams that were not valid beacons.
     pub malformed: AtomicU64,
-    /// Datagrams from outside the subnet.
+    /// The number of datagrams received from outside the subnet.
     pub outside: AtomicU64,
-    /// Beacons of other clusters.
+    /// The number of beacons received from other clusters.
     pub foreign: AtomicU64,
 }
 

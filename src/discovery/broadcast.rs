@@ -27,9 +27,10 @@ use crate::util::log::log;
 /// The group for beacons on loopback, which has no broadcast on macOS. It has the local scope of RFC 2365.
 const LOOPBACK_GROUP: Ipv4Addr = Ipv4Addr::new(239, 255, 48, 70);
 
-/// The default strategy: beacons to the subnet's broadcast address.
+/// The default discovery strategy, which announces the node with UDP beacons to the subnet's broadcast address.
 ///
-/// Only the driver creates it, because it shares the node's own socket.
+/// Applications cannot construct this type, because it shares the node's socket. Enable or disable it with
+/// [`Builder::broadcast`](crate::Builder::broadcast).
 #[derive(Debug)]
 pub struct Broadcast(BeaconLoop<BroadcastBeaconTransport>);
 

@@ -18,15 +18,18 @@ const ADDRESS_RECORD_TYPES: &str = "A or AAAA";
 /// Default timeout of a name server.
 const NAME_SERVER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Finds the nodes behind a name by its A and AAAA records, every five seconds.
+/// A discovery strategy that resolves a DNS name's A and AAAA records every five seconds.
 ///
-/// The name is that of a headless service of Kubernetes, or any name that lists its hosts.
+/// Use the name of a Kubernetes headless Service, or any other name that resolves to the nodes' hosts.
 ///
-/// All nodes listen at one port: the one given here, or else the node's own, which must then be
-/// [fixed](crate::Config::own_port). Nothing is cached here, and `resolv.conf` is read again for each lookup.
+/// All nodes must listen on the same port: the one set with [`port`](Self::port), or else this node's own port, which
+/// must then be [fixed](crate::Config::own_port). Results are not cached, and `resolv.conf` is reread for each lookup.
 ///
-/// Its servers are asked in the order listed. The next one is asked only if a server is silent or reports a failure,
-/// not if it says that the name does not exist. A name counts as missing only if it is missing in every search domain.
+/// DNS servers are queried in the listed order. The next server is queried only if a server does not respond or reports
+/// a failure, not if it reports that the name does not exist. A name counts as nonexistent only if it is missing from
+/// every search domain.
+///
+/// # Examples
 ///
 /// ```
 /// use unisono::Cluster;
@@ -42,9 +45,12 @@ pub struct Dns {
     server: NameServer,
 }
 
-/// Finds nodes by the SRV records of a name, every five seconds. Each record has a host and a port.
+/// A discovery strategy that resolves a DNS name's SRV records every five seconds. Each record provides a node's host
+/// and port.
 ///
-/// It asks the name servers as [`Dns`] does.
+/// DNS servers are queried as described for [`Dns`].
+///
+/// # Examples
 ///
 /// ```
 /// use unisono::Cluster;
@@ -65,35 +71,35 @@ struct NameServer {
     timeout: Duration,
 }
 
-/// Why a name gave no addresses.
+/// The error reported when a [`Dns`] or [`Srv`] lookup yields no addresses.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum DnsError {
-    /// There is no such name.
+    /// The DNS name does not exist (NXDOMAIN).
     #[error("the DNS name {name:?} does not exist (NXDOMAIN); correct the name, or create its DNS records")]
     NoName {
-        /// The name that was asked for.
+        /// The queried DNS name.
         name: String,
     },
-    /// The name exists, and has no such records.
+    /// The DNS name exists, but has no records of the requested type.
     #[error(
         "the DNS name {name:?} has no {records} records; for a Kubernetes headless Service, set \
          publishNotReadyAddresses so that it also lists pods that are not ready"
     )]
     NoRecords {
-        /// The name that was asked for.
+        /// The queried DNS name.
         name: String,
-        /// The kind of these records.
+        /// The requested record type, such as `SRV`.
         records: &'static str,
     },
-    /// No name server answered, or the answer was an error.
+    /// No DNS server responded, or the response was an error.
     #[error(
         "the DNS server failed to resolve {name:?}: {why}; check the DNS server, or set `server` to a different one"
     )]
     Failed {
-        /// The name that was asked for.
+        /// The queried DNS name.
         name: String,
-        /// The error.
+        /// The resolver's error message.
         why: String,
     },
 }
@@ -137,14 +143,14 @@ fn record_dns_error(error: DnsError, context: &StrategyContext) -> LookupError {
 
 macro_rules! server_settings {
     () => {
-        /// Asks this name server instead of the system's.
+        /// Sets the DNS server to query instead of the system's DNS servers.
         #[must_use]
         pub fn server(mut self, server: SocketAddr) -> Self {
             self.server.address = Some(server);
             self
         }
 
-        /// How long each name server may take for an answer; it is asked twice. Default: 2 s.
+        /// Sets the timeout of each DNS query. Each server is tried twice. Default: 2 s.
         #[must_use]
         pub fn timeout(mut self, timeout: Duration) -> Self {
             self.server.timeout = timeout;
@@ -154,18 +160,18 @@ macro_rules! server_settings {
 }
 
 impl Dns {
-    /// The nodes behind this name.
+    /// Creates a strategy that resolves this DNS name's A and AAAA records.
     pub fn new(name: impl Into<String>) -> Self {
         Self { name: name.into(), port: None, records: AddressRecords::default(), server: NameServer::default() }
     }
 
-    /// The port at which all of them listen. Default: the node's own.
+    /// Sets the port on which all nodes listen. Default: this node's [own port](crate::Config::own_port).
     #[must_use]
     pub fn port(self, port: u16) -> Self {
         Self { port: Some(port), ..self }
     }
 
-    /// Which records count. Default: A and AAAA.
+    /// Sets which record types to query. Default: A and AAAA.
     #[must_use]
     pub fn records(self, records: AddressRecords) -> Self {
         Self { records, ..self }
@@ -175,7 +181,7 @@ impl Dns {
 }
 
 impl Srv {
-    /// The nodes that the SRV records of this name list.
+    /// Creates a strategy that resolves this DNS name's SRV records.
     pub fn new(name: impl Into<String>) -> Self {
         Self { name: name.into(), server: NameServer::default() }
     }

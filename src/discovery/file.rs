@@ -10,13 +10,16 @@ use crate::util::text::{InvalidText, TextFileError, excerpt, read_text_file, spl
 /// Maximum length of a hosts file, in bytes. A longer one fails the lookup, and the last good list stays.
 const MAX_HOSTS_FILE_BYTES: usize = 1 << 20;
 
-/// Reads a list of hosts from a file, every second: one [`Target`] per line, `#` begins a comment.
+/// A discovery strategy that reads a list of hosts from a file every second.
 ///
-/// Commas separate several hosts on a line. Spaces or semicolons do so too, if each host has a dot or a port. The file
-/// has at most 1 MiB, in UTF-8, or in UTF-16 with a byte order mark.
+/// The file has one [`Target`] per line, and `#` starts a comment. Commas separate several hosts on one line. So do
+/// spaces or semicolons, if each host contains a dot or a port. The file must be at most 1 MiB, in UTF-8 or in UTF-16
+/// with a byte order mark.
 ///
-/// The file is opened by its path each time, so it may be replaced. This also works through links, as Kubernetes does
-/// with a ConfigMap. A missing file or a wrong line is reported as an error, and the last good list stays in use.
+/// The file is reopened for each lookup, so it can be replaced, even through a symbolic link, as Kubernetes does for a
+/// ConfigMap. A missing file or an invalid line is reported as an error, and the last valid list stays in use.
+///
+/// # Examples
 ///
 /// ```
 /// use unisono::Cluster;
@@ -45,7 +48,7 @@ enum HostsFileError {
 }
 
 impl File {
-    /// A list in the file at this path.
+    /// Creates a strategy that reads hosts from the file at `path`.
     pub fn new(path: impl Into<PathBuf>) -> Self {
         Self { path: path.into() }
     }

@@ -19,23 +19,37 @@ pub(crate) use routes::InterfaceRoutes;
 /// reach the address of such a bridge, and often have the same one.
 const CONTAINER_BRIDGE_NAME_PREFIXES: [&str; 7] = ["docker", "br-", "podman", "virbr", "lxcbr", "lxdbr", "cni"];
 
-/// The subnets that the nodes of a cluster share: at least one.
+/// A non-empty list of IP subnets that the nodes of a cluster share: the parsed form of
+/// [`Config::net`](crate::Config::net).
+///
+/// # Examples
+///
+/// ```
+/// use unisono::discovery::Nets;
+///
+/// let nets: Nets = "10.20.0.0/16, fd00::/64".parse()?;
+/// assert!(nets.contains(&"10.20.0.5".parse()?));
+/// assert!(!nets.is_loopback());
+/// assert!("10.20.0.5".parse::<Nets>().is_err()); // no prefix length
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[doc(alias("Subnets", "CIDR"))]
 pub struct Nets(Vec<IpNet>);
 
-/// A text that is not a list of subnets.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+/// The error returned when parsing [`Nets`] from a string that is not a comma-separated list of CIDR subnets.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("the text is not a list of subnets; use CIDR notation, and commas between subnets: 10.20.0.0/16, fd00::/64")]
 #[doc(alias = "InvalidSubnets")]
 pub struct NoNets;
 
 impl Nets {
-    /// Whether an address lies in one of the subnets.
+    /// Returns whether `address` is in one of the subnets.
     pub fn contains(&self, address: &IpAddr) -> bool {
         self.0.iter().any(|net| net.contains(address))
     }
 
-    /// Whether all subnets are loopback networks.
+    /// Returns whether all subnets are loopback networks.
     pub fn is_loopback(&self) -> bool {
         self.0.iter().all(|net| net.network().is_loopback() && net.broadcast().is_loopback())
     }
@@ -67,7 +81,7 @@ impl From<IpNet> for Nets {
 impl FromStr for Nets {
     type Err = NoNets;
 
-    /// Reads subnets that are separated by commas, as in `10.20.0.0/16, fd00::/64`.
+    /// Parses comma-separated subnets, as in `10.20.0.0/16, fd00::/64`.
     fn from_str(text: &str) -> Result<Self, NoNets> {
         let nets: Result<Vec<IpNet>, _> = text.split(',').map(|net| net.trim().parse()).collect();
         nets.map(Self).map_err(|_| NoNets)
@@ -83,13 +97,14 @@ impl fmt::Display for Nets {
     }
 }
 
-/// An address of this host, or an interface that has one.
+/// An address of this host, given as an IP address or as a network interface name: the parsed form of
+/// [`Config::bind`](crate::Config::bind).
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum LocalAddress {
-    /// This address.
+    /// An explicit IP address.
     Address(IpAddr),
-    /// The address in the subnets that belongs to the interface of this name.
+    /// The name of a network interface, which stands for that interface's address in the cluster's subnets.
     Interface(String),
 }
 
@@ -97,7 +112,11 @@ impl LocalAddress {
     /// The maximum length of an interface name on Windows. Other systems allow less.
     const MAX_INTERFACE_NAME_CHARS: usize = 256;
 
-    /// The IP address that this value currently stands for.
+    /// Returns the explicit IP address, or the named interface's current address in `nets`.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`NoInterface`] if the named interface does not exist, or has no address in `nets`.
     pub fn resolve(&self, nets: &Nets) -> Result<IpAddr, NoInterface> {
         match self {
             Self::Address(ip) => Ok(*ip),
@@ -123,21 +142,23 @@ impl FromStr for LocalAddress {
     }
 }
 
-/// A text that is neither an address nor the name of an interface.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+/// The error returned when parsing a [`LocalAddress`] from a string that is neither an IP address nor a network
+/// interface name.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("the text is neither an IP address nor a network interface name; use a value such as 10.20.0.5 or eth0")]
 #[doc(alias = "InvalidBindAddress")]
 pub struct NoPlace;
 
-/// No address of this host, or of the named interface, lies in the subnets.
+/// The error returned when this host, or the requested network interface, has no address in the cluster's subnets.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 #[doc(alias = "NoMatchingInterface")]
 pub struct NoInterface {
-    /// The subnets.
+    /// The subnets in which an address was required.
     pub nets: Nets,
-    /// The name of the interface that was asked for.
+    /// The name of the requested network interface, if any.
     pub name: Option<String>,
-    /// The addresses that the host's interfaces have, each with the name of its interface.
+    /// The host's actual addresses, as pairs of interface name and address.
     pub found: Vec<(String, IpAddr)>,
     /// Whether the node advertises an address that its host does not have.
     pub(crate) may_be_behind_nat: bool,
@@ -294,12 +315,16 @@ pub(crate) fn is_interface_of_this_host(name: &str) -> bool {
     list_interface_addresses().iter().any(|link| link.name == name)
 }
 
-/// Chooses this host's address in `nets`: 127.0.0.1 for 127.0.0.0/8, otherwise the address of an interface.
+/// Returns this host's address in `nets`: 127.0.0.1 for 127.0.0.0/8, otherwise the address of a network interface.
 ///
-/// It takes the first subnet with an interface that is up, or else the first one with any interface. Within a subnet it
-/// prefers, in this order: any address to loopback, an interface that is up, that has the default route, that has any
-/// route, that is no bridge for containers, and the lowest address. Routes count only on Linux. If `interface` is
-/// given, only its addresses count.
+/// Uses the first subnet with an interface that is up, or else the first subnet with any interface. Within a subnet,
+/// the criteria are, in order of priority: a non-loopback address, an interface that is up, one with the default route,
+/// one with any route, one that is not a container bridge, and the lowest address. Routes are considered only on Linux.
+/// If `interface` is given, only that interface's addresses are considered.
+///
+/// # Errors
+///
+/// Returns [`NoInterface`] if no such address is in `nets`.
 #[doc(alias = "local_ip")]
 pub fn own_address(nets: &Nets, interface: Option<&str>) -> Result<IpAddr, NoInterface> {
     choose_own_address(nets, interface).map(|(ip, _)| ip)

@@ -35,14 +35,17 @@ use crate::util::sync::IgnorePoison as _;
 /// The interval between two lookups while a watch reports no change. They read the token and the cache.
 const KUBERNETES_RESYNC_INTERVAL: Duration = Duration::from_secs(120);
 
-/// Finds the pods of a service, or pods with a label, through the API of Kubernetes.
+/// A discovery strategy that finds a Service's pods, or pods that match a selector, through the Kubernetes API.
 ///
-/// It lists the objects once and then watches them. It lists them again when the watch fails or the token changes;
-/// without a watch, every five seconds. A service that does not exist, or a selector that matches nothing, is an error.
+/// The strategy lists the resources once and then watches them. It lists them again when the watch fails or the token
+/// changes, or every five seconds if watching is disabled. A Service that does not exist, or a selector that matches
+/// nothing, is reported as an error.
 ///
-/// The service account of the pod needs to `list` and `watch` these objects; `examples/kubernetes` has a Helm chart.
-/// Its token is read again for each lookup. The certificate of the API server is always verified, by the cryptography
-/// provider that the program has installed for rustls. If there is none, `ring` is installed.
+/// The pod's service account needs permission to `list` and `watch` the resources; `examples/kubernetes` has a Helm
+/// chart. The service account token is reread for each lookup. The API server's certificate is always verified, using
+/// the rustls crypto provider that the program has installed. If there is no provider, `ring` is installed.
+///
+/// # Examples
 ///
 /// ```
 /// use unisono::Cluster;
@@ -65,7 +68,7 @@ struct KubernetesState {
 }
 
 impl Kubernetes {
-    /// Creates the strategy with this configuration.
+    /// Creates a strategy that finds the pods that `config` selects.
     pub fn new(config: KubernetesConfig) -> Self {
         Self { config: Arc::new(config), state: Mutex::default() }
     }

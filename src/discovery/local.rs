@@ -5,9 +5,12 @@ use std::time::Duration;
 
 use super::{Lookup, LookupResult, StrategyContext};
 
-/// Finds other nodes of this host without broadcast.
+/// A discovery strategy that finds other nodes on this host without broadcast.
 ///
-/// It tries the ports after the cluster port, because a node without a configured port takes the first free one there.
+/// The strategy probes the ports above the cluster port, because a node without a configured port listens on the first
+/// free one of those.
+///
+/// # Examples
 ///
 /// ```
 /// use unisono::discovery::Local;
@@ -21,10 +24,10 @@ pub struct Local {
 }
 
 impl Local {
-    /// The number of ports after the cluster port that are tried. Only other strategies find a node on a later port.
+    /// How many ports above the cluster port are probed. A node on a higher port can only be found by another strategy.
     pub const PORTS: u16 = 32;
 
-    /// Finds the nodes at the ports after this [cluster port](crate::Config::port).
+    /// Creates a strategy that probes the ports above this [cluster port](crate::Config::port).
     pub fn new(cluster_port: u16) -> Self {
         Self { cluster_port }
     }

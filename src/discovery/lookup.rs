@@ -7,69 +7,86 @@ use std::time::Duration;
 
 use super::{MemberEvent, StrategyContext};
 
-/// Why a lookup failed, in words that say what to do about it.
+/// The error of a failed [`Lookup`]. Its message should name the remedy.
 pub type LookupError = Box<dyn Error + Send + Sync>;
 
-/// The answer of a [`Lookup`].
+/// The future returned by [`Lookup::look_up`], which resolves to the discovered addresses.
 pub type LookupResult<'a> = Pin<Box<dyn Future<Output = Result<Vec<SocketAddr>, LookupError>> + Send + 'a>>;
 
-/// Waits until it is worth looking again.
+/// The future returned by [`Lookup::changed`], which completes when the source's addresses may have changed.
 #[doc(alias = "ChangeFuture")]
 pub type Changed<'a> = Pin<Box<dyn Future<Output = ()> + Send + 'a>>;
 
 /// Default timeout of a lookup.
 const DEFAULT_DISCOVERY_LOOKUP_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// A source that can be asked for the addresses of other nodes.
+/// A source of peer addresses that the node polls, such as DNS or a service registry.
 ///
-/// Each lookup is a [`Strategy`](super::Strategy) that asks the source for as long as the node runs. A new node waits
-/// for its first answer, see [`FoundingConfig`](crate::config::FoundingConfig).
+/// Every `Lookup` is a [`Strategy`](super::Strategy) that polls its source for as long as the node runs. Before
+/// bootstrapping a cluster, a new node waits for each lookup's first result; see
+/// [`FoundingConfig`](crate::config::FoundingConfig).
 ///
-/// All lookups have the settings [`every`](Self::every), [`named`](Self::named) and [`log_results`](Self::log_results).
-/// To ask your own function, see [`ask`].
+/// Configure any lookup with [`every`](Self::every), [`named`](Self::named) and [`log_results`](Self::log_results). To
+/// create a lookup from an async function, use [`ask`].
 pub trait Lookup: Send + Sync + 'static {
-    /// The kind of the lookup, as in `dns`. It is also the name, unless another one is set.
+    /// Returns the kind of this lookup, such as `dns`. The kind is also the strategy's name, unless
+    /// [`named`](Self::named) sets another.
     fn kind(&self) -> &str;
 
-    /// The pause between two lookups once the node has found others. It asks every second while it is alone, and
-    /// while a member that this lookup named has departed.
+    /// Returns the polling interval once the node has found other nodes. Default: 5 s.
+    ///
+    /// The node polls every second while it is alone, and while a member that this lookup found is missing.
     fn interval(&self) -> Duration {
         Duration::from_secs(5)
     }
 
-    /// Whether it may find hosts without a port. Then the node's own port must be [fixed](crate::Config::own_port).
+    /// Returns whether this lookup may find hosts without a port. If so, the node's own port must be
+    /// [fixed](crate::Config::own_port), because it is assumed for those hosts. Default: false.
     fn needs_port(&self) -> bool {
         false
     }
 
-    /// Whether each result is logged, at the level `info`.
+    /// Returns whether each lookup result is logged at the `info` level. Default: false.
     fn logs_results(&self) -> bool {
         false
     }
 
-    /// The timeout of one lookup. After that it is cancelled and counts as failed.
+    /// Returns the timeout of one lookup, after which the lookup is cancelled and counts as failed. Default: 15 s.
     fn timeout(&self) -> Duration {
         DEFAULT_DISCOVERY_LOOKUP_TIMEOUT
     }
 
-    /// Looks up the addresses once. Must be cancel safe.
+    /// Queries the source once for the addresses of other nodes.
     ///
-    /// An error is only reported, and the addresses that were found before are tried again.
+    /// # Errors
+    ///
+    /// Return an error if the source cannot be queried. The node only reports the error, and retries the previously
+    /// found addresses.
+    ///
+    /// # Cancel safety
+    ///
+    /// Implementations must be cancel safe: the node drops the future at the [timeout](Self::timeout).
     fn look_up<'a>(&'a self, context: &'a StrategyContext) -> LookupResult<'a>;
 
-    /// Returns when it is worth looking again before the interval is over. For sources that report changes.
+    /// Returns a future that completes when the source has changed, which triggers a lookup before the interval
+    /// elapses. By default, the future never completes.
     ///
-    /// Called after each lookup, and dropped when the next one begins.
+    /// Implement this method for sources that push change notifications.
+    ///
+    /// # Cancel safety
+    ///
+    /// The node calls this method after a lookup, and drops the future when the next lookup starts.
     fn changed(&self) -> Changed<'_> {
         Box::pin(std::future::pending())
     }
 
-    /// Learns what became of an address that it has found. It must not block.
+    /// Called when the node at an address that this lookup found joins, fails to join or leaves. Must not block. By
+    /// default, does nothing.
     fn on_member_event(&self, event: MemberEvent) {
         let _ = event;
     }
 
-    /// Sets the pause between two lookups.
+    /// Sets the polling [interval](Self::interval).
     #[doc(alias = "with_interval")]
     fn every(self, interval: Duration) -> Tuned<Self>
     where
@@ -78,7 +95,7 @@ pub trait Lookup: Send + Sync + 'static {
         Tuned { interval, ..Tuned::new(self) }
     }
 
-    /// Sets a name, to distinguish this lookup from others of its kind.
+    /// Sets the strategy's name in logs and events, to distinguish this lookup from others of the same kind.
     fn named(self, name: impl Into<String>) -> Tuned<Self>
     where
         Self: Sized,
@@ -86,7 +103,7 @@ pub trait Lookup: Send + Sync + 'static {
         Tuned { name: name.into(), ..Tuned::new(self) }
     }
 
-    /// Logs each result.
+    /// Enables logging of each lookup result at the `info` level.
     fn log_results(self) -> Tuned<Self>
     where
         Self: Sized,
@@ -95,7 +112,8 @@ pub trait Lookup: Send + Sync + 'static {
     }
 }
 
-/// A [`Lookup`] with other settings than its own.
+/// A [`Lookup`] with an overridden interval, name or logging setting. Returned by [`Lookup::every`], [`Lookup::named`]
+/// and [`Lookup::log_results`].
 #[derive(Clone, Debug)]
 #[doc(alias = "ConfiguredLookup")]
 pub struct Tuned<L> {
@@ -148,7 +166,9 @@ impl<L: Lookup> Lookup for Tuned<L> {
     }
 }
 
-/// Asks your own function for addresses, every five seconds.
+/// Creates a [`Lookup`] that calls an async function for peer addresses, by default every five seconds.
+///
+/// # Examples
 ///
 /// ```
 /// use std::time::Duration;
@@ -159,7 +179,9 @@ impl<L: Lookup> Lookup for Tuned<L> {
 ///     Ok(vec![([10, 0, 0, 5], 4_871).into()])
 /// }
 ///
-/// let builder = Cluster::builder().discovery(ask("inventory", inventory).every(Duration::from_secs(30)));
+/// let lookup = ask("inventory", inventory).every(Duration::from_secs(30));
+/// assert_eq!((lookup.kind(), lookup.interval().as_secs()), ("inventory", 30));
+/// let builder = Cluster::builder().discovery(lookup);
 /// ```
 #[doc(alias = "from_fn")]
 pub fn ask<F, R, E>(name: impl Into<String>, function: F) -> impl Lookup

@@ -24,27 +24,32 @@ const MAX_FOLLOWED_ADDRESSES: usize = 4_096;
 /// Maximum number of unread events of a reader.
 const MAX_UNREAD_EVENTS: usize = 1_024;
 
-/// What became of an address that a strategy has reported.
+/// A membership change at an address that a discovery strategy has reported.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum MemberEvent {
-    /// A live member has this address. It may have been found by another strategy first.
+    /// A live member has this address. Another strategy may have found the member first.
     Joined(SocketAddr),
-    /// No member has the address 10 s after it was found. This is reported once; the node keeps trying whenever the
-    /// address is found again, so `Joined` may follow.
+    /// No member has this address 10 s after it was discovered. This event is reported once. The node retries whenever
+    /// the address is discovered again, so `Joined` may follow.
     FailedToJoin(SocketAddr),
-    /// The member has left, or is Down. If the address is found again, it counts as new.
+    /// The member at this address has left, or is Down. If the address is discovered again, it counts as new.
     Gone(SocketAddr),
 }
 
-/// The [`MemberEvent`]s of one strategy; from
+/// A receiver of one strategy's [`MemberEvent`]s, returned by
 /// [`StrategyContext::member_events`](super::StrategyContext::member_events).
 #[derive(Debug)]
 pub struct MemberEvents(pub(super) Option<broadcast::Receiver<MemberEvent>>);
 
 impl MemberEvents {
-    /// The next event. Of more than 1,024 unread ones, the oldest are dropped. Without a node, as in
-    /// [`keep_connected`](crate::config::keep_connected), none ever comes. Cancel safe.
+    /// Waits for the next event. If more than 1,024 events are unread, the oldest are dropped.
+    ///
+    /// Never completes if the strategy runs without a node, as in [`keep_connected`](crate::config::keep_connected).
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe: dropping the future loses no event.
     pub async fn next(&mut self) -> MemberEvent {
         while let Some(receiver) = &mut self.0 {
             match receiver.recv().await {

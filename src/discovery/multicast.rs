@@ -20,7 +20,8 @@ use super::{Strategy, StrategyContext, StrategyRun};
 /// The IPv6 group for beacons: transient, and never forwarded (RFC 4291, 2.7). It ends with `unisono` in ASCII.
 pub(super) const MULTICAST_GROUP_V6: Ipv6Addr = Ipv6Addr::new(0xff12, 0, 0, 0, 0x75, 0x6e69, 0x736f, 0x6e6f);
 
-/// Where [`Multicast`] sends its beacons. The defaults for IPv4 are those of libcluster's `Gossip`.
+/// The group, port and interfaces that [`Multicast`] discovery uses. The IPv4 defaults match libcluster's `Gossip`
+/// strategy.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct MulticastConfig {
@@ -56,12 +57,15 @@ impl Default for MulticastConfig {
     }
 }
 
-/// Finds other nodes by beacons over IP multicast, on each interface separately.
+/// A discovery strategy that announces the node with IP multicast beacons, on each network interface separately.
 ///
-/// A node sends a beacon every second while it is alone, faster at first, and every 4.5 to 6 s in a group. Unlike
-/// broadcast, this needs no common subnet, and can pass routers that are configured for it.
+/// A node sends a beacon every second while it is alone (more often at first), and every 4.5 to 6 s once it has peers.
+/// Unlike broadcast, multicast needs no common subnet, and can cross routers that are configured to forward it.
 ///
-/// If the node has a [key](crate::security), its beacons are sealed with it. That is the `secret` of libcluster.
+/// If the node has a [cluster key](crate::security), the key encrypts its beacons, like the `secret` option in
+/// libcluster.
+///
+/// # Examples
 ///
 /// ```
 /// use unisono::Cluster;
@@ -79,7 +83,7 @@ pub struct Multicast {
 }
 
 impl Multicast {
-    /// Creates the strategy with this configuration.
+    /// Creates a multicast strategy with the group, port and interfaces in `config`.
     pub fn new(config: MulticastConfig) -> Self {
         Self {
             config,
@@ -89,20 +93,20 @@ impl Multicast {
         }
     }
 
-    /// The longest pause between two beacons of a group of nodes. Default: 6 s.
+    /// Sets the maximum interval between beacons once the node has peers. Default: 6 s.
     #[must_use]
     #[doc(alias = "with_interval")]
     pub fn every(self, interval: Duration) -> Self {
         Self { interval, ..self }
     }
 
-    /// Sets a name, to distinguish this strategy from others of its kind.
+    /// Sets the strategy's name in logs and events, to distinguish it from other multicast strategies.
     #[must_use]
     pub fn named(self, name: impl Into<String>) -> Self {
         Self { name: name.into(), ..self }
     }
 
-    /// Logs each node from which a beacon arrives.
+    /// Enables logging of each node from which a beacon arrives.
     #[must_use]
     pub fn log_results(self) -> Self {
         Self { logs_results: true, ..self }

@@ -6,23 +6,23 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// Which addresses of a name count.
+/// The DNS record types that DNS discovery queries.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum AddressRecords {
-    /// IPv4 and IPv6.
+    /// A and AAAA records (IPv4 and IPv6).
     #[default]
     #[serde(rename = "a+aaaa")]
     Both,
-    /// IPv4.
+    /// A records (IPv4).
     #[serde(rename = "a")]
     A,
-    /// IPv6.
+    /// AAAA records (IPv6).
     #[serde(rename = "aaaa")]
     Aaaa,
 }
 
-/// Where the strategy `Kubernetes` looks for pods.
+/// Settings for `Kubernetes` discovery: which pods to find, and how to reach the API server.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct KubernetesConfig {
@@ -82,7 +82,7 @@ impl Default for KubernetesConfig {
     }
 }
 
-/// The objects in which the strategy `Kubernetes` finds pods.
+/// The resource type in which `Kubernetes` discovery finds pods.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -96,7 +96,7 @@ pub enum KubernetesSource {
     Endpoints,
 }
 
-/// Which address of a pod the strategy `Kubernetes` uses.
+/// The pod address that `Kubernetes` discovery connects to.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]

@@ -12,10 +12,13 @@ use crate::clouds::http::CloudMetadataClient;
 const RANCHER_METADATA_URL: &str = "http://rancher-metadata";
 const RANCHER_OWN_SERVICE_URL_PATH: &str = "/latest/self/service";
 
-/// Finds the containers of the node's own service through the metadata service of Rancher 1, every five seconds.
+/// A discovery strategy that finds the containers of this node's service by polling the Rancher 1 metadata service
+/// every five seconds.
 ///
-/// All nodes listen at one port: the one given here, or else the node's own, which must then be
-/// [fixed](crate::Config::own_port).
+/// All nodes must listen on the same port: the one set with [`port`](Self::port), or else this node's own port, which
+/// must then be [fixed](crate::Config::own_port).
+///
+/// # Examples
 ///
 /// ```
 /// use unisono::Cluster;
@@ -37,25 +40,25 @@ impl Default for Rancher {
 }
 
 impl Rancher {
-    /// The metadata service of this container.
+    /// Creates a strategy that queries the metadata service at `http://rancher-metadata`.
     pub fn new() -> Self {
         Self { url: RANCHER_METADATA_URL.to_owned(), port: None, timeout: Duration::from_secs(5) }
     }
 
-    /// Uses a metadata service at another address.
+    /// Sets the metadata service's `http://` URL.
     #[must_use]
     #[doc(alias = "with_url")]
     pub fn at(self, url: impl Into<String>) -> Self {
         Self { url: url.into(), ..self }
     }
 
-    /// The port at which all nodes listen. Default: the node's own.
+    /// Sets the port on which all nodes listen. Default: this node's [own port](crate::Config::own_port).
     #[must_use]
     pub fn port(self, port: u16) -> Self {
         Self { port: Some(port), ..self }
     }
 
-    /// How long the metadata service may take for an answer. Default: 5 s.
+    /// Sets the timeout of a metadata request. Default: 5 s.
     #[must_use]
     pub fn timeout(self, timeout: Duration) -> Self {
         Self { timeout, ..self }

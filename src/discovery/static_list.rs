@@ -13,17 +13,19 @@ use super::{Lookup, LookupAnswerState, LookupError, LookupResult, StrategyContex
 /// How long resolved addresses wait for the slower names of the same lookup before they are reported.
 const PARTIAL_DNS_RESULT_DELAY: Duration = Duration::from_millis(5);
 
-/// Tries the same hosts repeatedly: every second while this node is alone or a member among them has departed, and
-/// otherwise every 8 s.
+/// A discovery strategy that repeatedly contacts a fixed list of seed nodes.
 ///
-/// The system's resolver resolves names each time, and all their addresses are used. So the name of a service of Docker
-/// Compose, or of a headless one of Kubernetes, is enough.
+/// The list is tried every second while this node is alone or a listed member is missing, and otherwise every 8 s. The
+/// list need not be complete: one live node is enough to find all others.
 ///
-/// The list need not be complete. One live node is enough to find all others.
+/// The system resolver resolves host names on every attempt, and all resulting addresses are used. So the name of a
+/// Docker Compose service, or of a Kubernetes headless Service, is enough.
 ///
-/// A virtual IP, such as the cluster IP of a Kubernetes service, works if the nodes also reach each other at their
-/// advertised addresses. But a load balancer that sends a node's datagrams back to that node hides the other nodes, so
-/// prefer a name that resolves to all of them.
+/// A virtual IP, such as a Kubernetes Service's cluster IP, works if the nodes can also reach each other at their
+/// advertised addresses. But a load balancer that routes a node's datagrams back to the same node hides the other
+/// nodes, so prefer a name that resolves to all nodes.
+///
+/// # Examples
 ///
 /// ```
 /// use unisono::Cluster;
@@ -40,7 +42,7 @@ pub struct StaticList {
 }
 
 impl StaticList {
-    /// Creates the strategy from a list of nodes. This node may be among them.
+    /// Creates a strategy from a list of seed nodes. The list may include this node.
     pub fn new(targets: impl IntoIterator<Item = Target>) -> Self {
         Self { targets: targets.into_iter().collect() }
     }

@@ -17,36 +17,39 @@ use super::member_events::{FollowedAddresses, MemberEvents};
 use crate::util::sorted_map::SortedMap;
 use crate::util::sync::IgnorePoison as _;
 
-/// A strategy by which a node looks for others, and its last result.
+/// The status and latest result of one discovery strategy, as returned by
+/// [`Cluster::discovery`](crate::Cluster::discovery).
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 #[non_exhaustive]
 pub struct StrategyStatus {
     /// The name of the strategy.
     pub name: String,
-    /// The addresses that it found last, at most [`StrategyStatus::MOST`]. They stay when a lookup fails.
+    /// The addresses that the strategy found most recently, at most [`StrategyStatus::MOST`]. A failed lookup does not
+    /// clear them.
     pub found: Vec<SocketAddr>,
-    /// How long ago that was; `None` if it has found nothing yet.
+    /// The time since `found` was last updated; `None` if the strategy has no result yet.
     pub found_ago: Option<Duration>,
-    /// Why the last lookup failed; `None` if it did not.
+    /// The error message of the latest lookup; `None` if that lookup did not fail.
     pub error: Option<String>,
-    /// How many lookups have failed in a row.
+    /// The number of consecutive failed lookups.
     pub failures: u32,
     /// The time until the next lookup. `None` during a lookup, and for a strategy without a schedule.
     pub next_in: Option<Duration>,
-    /// How many lookups have succeeded since the strategy began.
+    /// The number of successful lookups since the strategy started.
     pub succeeded: u64,
-    /// How many have failed since then.
+    /// The number of failed lookups since the strategy started.
     pub failed: u64,
-    /// How often an address of it has [joined](MemberEvent::Joined) since then.
+    /// How many times a node at a discovered address has [joined](MemberEvent::Joined) since the strategy started.
     pub joined: u64,
-    /// How often one has [failed to join](MemberEvent::FailedToJoin).
+    /// How many times a discovered address has [failed to join](MemberEvent::FailedToJoin) since the strategy started.
     pub failed_to_join: u64,
-    /// How often one has [gone](MemberEvent::Gone).
+    /// How many times a member at a discovered address has [left or gone Down](MemberEvent::Gone) since the strategy
+    /// started.
     pub gone: u64,
 }
 
 impl StrategyStatus {
-    /// Maximum number of addresses that are shown for each strategy.
+    /// The maximum number of addresses in [`found`](Self::found).
     #[doc(alias = "MAX_ADDRESSES")]
     pub const MOST: usize = 256;
 }

@@ -16,22 +16,22 @@ use crate::util::sorted_map::SortedMap;
 use crate::util::sync::IgnorePoison as _;
 use crate::wire;
 
-/// The future of a running strategy. It should never end.
+/// The future returned by [`Strategy::run`]. It should never complete.
 #[doc(alias = "StrategyFuture")]
 pub type StrategyRun<'a> = Pin<Box<dyn Future<Output = ()> + Send + 'a>>;
 
-/// A way to find the addresses of other nodes.
+/// A discovery strategy: a long-running source of other nodes' addresses.
 ///
-/// A strategy yields addresses for as long as the node runs. It never reports that a node is gone: only membership
-/// decides that, so a failed lookup disconnects no member. If `run` returns or panics, the driver logs a warning and
-/// calls it again, after a delay that doubles from 100 ms to 30 s. The strategy keeps its state in `self`.
+/// A strategy reports addresses for as long as the node runs. It never reports that a node is gone: only the membership
+/// protocol decides that, so a failed lookup disconnects no member. If `run` returns or panics, the node logs a warning
+/// and calls `run` again, with exponential backoff from 100 ms to 30 s. Keep the strategy's state in `self`.
 ///
-/// Several strategies can run at once; the node uses the addresses of all. To ask a source at intervals, implement
-/// [`Lookup`](super::Lookup) instead, or pass a function to [`ask`](super::ask).
+/// Several strategies can run concurrently, and the node uses the addresses from all of them. To poll a source at
+/// intervals, implement [`Lookup`](super::Lookup) instead, or pass a function to [`ask`](super::ask).
 ///
-/// # Example
+/// # Examples
 ///
-/// This strategy passes on addresses that the application receives:
+/// This strategy forwards addresses that the application receives:
 ///
 /// ```
 /// use std::net::SocketAddr;
@@ -52,7 +52,7 @@ pub type StrategyRun<'a> = Pin<Box<dyn Future<Output = ()> + Send + 'a>>;
 ///             while let Some(address) = self.news.recv().await {
 ///                 context.found(address).await;
 ///             }
-///             // Nothing more will come, and what ends is started again.
+///             // The channel is closed. Do not return, or the node would restart the strategy.
 ///             std::future::pending().await
 ///         })
 ///     }
@@ -62,10 +62,11 @@ pub type StrategyRun<'a> = Pin<Box<dyn Future<Output = ()> + Send + 'a>>;
 /// let builder = unisono::Cluster::builder().discovery(Registry { news });
 /// ```
 pub trait Strategy: Send + 'static {
-    /// The name of the strategy in logs, events and [`Cluster::discovery`](crate::Cluster::discovery).
+    /// Returns the strategy's name for logs, events and [`Cluster::discovery`](crate::Cluster::discovery).
     fn name(&self) -> &str;
 
-    /// Whether it may find hosts without a port, see [`StrategyContext::port`].
+    /// Returns whether the strategy may find hosts without a port. If so, the node's own port must be fixed; see
+    /// [`StrategyContext::port`]. Default: false.
     fn needs_port(&self) -> bool {
         false
     }
@@ -76,11 +77,16 @@ pub trait Strategy: Send + 'static {
         false
     }
 
-    /// Looks for other nodes, without end. Dropping the future at any await must be harmless.
+    /// Searches for other nodes indefinitely, and reports each address with [`StrategyContext::found`].
+    ///
+    /// # Cancel safety
+    ///
+    /// Implementations must be cancel safe: the node may drop the future at any `await`.
     fn run(&mut self, context: StrategyContext) -> StrategyRun<'_>;
 }
 
-/// The context of a strategy: takes the found addresses, and says whether the node is alone. Cheap to clone.
+/// A discovery [`Strategy`]'s handle to its node: accepts discovered addresses, and reports whether the node is alone.
+/// Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct StrategyContext {
     /// Changes when the node moves to another address.
@@ -96,8 +102,10 @@ pub struct StrategyContext {
 }
 
 impl StrategyContext {
-    /// Creates a context that sends the addresses to `found`, for the node that listens at `own`. `alone` says whether
-    /// the node is alone. The driver creates one for all strategies of a node; tests of a strategy create their own.
+    /// Creates a context for testing a strategy. A running node creates the context for its strategies itself.
+    ///
+    /// `own` is the node's address, `found` receives the discovered addresses, and `alone` reports whether the node is
+    /// alone.
     pub fn new(own: SocketAddr, found: mpsc::Sender<SocketAddr>, alone: watch::Receiver<bool>) -> Self {
         Self {
             own: Arc::new(Mutex::new(own)),
@@ -240,7 +248,7 @@ impl StrategyContext {
         }
     }
 
-    /// The advertised address of this node. If it is found, it is skipped.
+    /// Returns this node's advertised address. [`found`](Self::found) ignores this address.
     #[doc(alias = "advertised_address")]
     pub fn own(&self) -> SocketAddr {
         *self.own.lock().ignore_poison()
@@ -251,15 +259,20 @@ impl StrategyContext {
         *self.own.lock().ignore_poison() = own;
     }
 
-    /// The port of hosts that are found without one: this node's own, if that is [fixed](crate::Config::own_port).
+    /// Returns the port to assume for hosts that are found without one: this node's own port if it is
+    /// [fixed](crate::Config::own_port), otherwise `None`.
     pub fn port(&self) -> Option<u16> {
         self.port
     }
 
-    /// Reports an address at which a member may listen. Waits while the node is busy with earlier ones. An address that
-    /// any strategy has found within the last second is dropped.
+    /// Reports an address at which a member may be listening.
     ///
-    /// Cancel safe: a cancelled call has reported nothing, and the address can be reported again.
+    /// Waits while the node is busy with earlier addresses. An address that any strategy has reported within the last
+    /// second is ignored.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe: a cancelled call has not delivered the address, which can be reported again.
     #[doc(alias = "report_address")]
     pub async fn found(&self, address: SocketAddr) {
         if address == self.own() {
@@ -275,7 +288,8 @@ impl StrategyContext {
         }
     }
 
-    /// What becomes of the addresses that this strategy reports, from now on. Ask for it before you report any.
+    /// Subscribes to future membership changes at the addresses that this strategy reports. Call this method before
+    /// reporting any address.
     pub fn member_events(&self) -> MemberEvents {
         self.status.member_events(self.strategy_id)
     }
@@ -285,19 +299,25 @@ impl StrategyContext {
         self.status.follow_addresses(self.strategy_id).await;
     }
 
-    /// Whether this node is alone: all other known members are Down.
+    /// Returns whether this node is alone, meaning that all other known members are Down.
     #[doc(alias = "is_alone")]
     pub fn alone(&self) -> bool {
         *self.alone.borrow()
     }
 
-    /// Reports when this node becomes alone, and when it no longer is.
+    /// Returns a watch channel whose value is true while this node is [alone](Self::alone).
     pub fn watch_alone(&self) -> watch::Receiver<bool> {
         self.alone.clone()
     }
 
-    /// Waits until it is time to look again: for `alone` while this node is alone, otherwise for `otherwise`. If the
-    /// node becomes alone during the wait, the shorter wait begins at that moment. Cancel safe.
+    /// Sleeps until the next lookup is due: for `alone` while this node is [alone](Self::alone), and for `otherwise` if
+    /// it is not.
+    ///
+    /// If the node becomes alone during the sleep, the `alone` interval starts at that moment.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe. A new call starts the interval from the beginning.
     pub async fn pause(&self, alone: Duration, otherwise: Duration) {
         let mut watch = self.watch_alone();
         loop {

@@ -7,10 +7,12 @@ use std::str::FromStr;
 use super::{LookupAnswerState, LookupError};
 use crate::util::blocking::resolve_host;
 
-/// An address or a host name, with or without a port.
+/// A seed node's IP address or host name, with an optional port.
 ///
-/// Examples: `10.0.0.5:4871`, `fd00::5`, `[fd00::5]:4871`, `app.example`, `app:4871`. Without a port, the node's own
-/// [port](crate::Config::own_port) is used.
+/// Valid forms include `10.0.0.5:4871`, `fd00::5`, `[fd00::5]:4871`, `app.example` and `app:4871`. Without a port, this
+/// node's [own port](crate::Config::own_port) is assumed.
+///
+/// # Examples
 ///
 /// ```
 /// use unisono::discovery::Target;
@@ -32,7 +34,7 @@ enum DiscoveryTargetHost {
     Name(String),
 }
 
-/// Neither an address nor the name of a host.
+/// The error returned when parsing a [`Target`] from a string that is neither a valid peer address nor a host name.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error(
     "{text:?} is neither a valid peer address nor a host name; use a form such as 10.20.0.5:4871, [fd00::5]:4871 or \
@@ -40,7 +42,7 @@ enum DiscoveryTargetHost {
 )]
 #[non_exhaustive]
 pub struct TargetError {
-    /// The text that was given.
+    /// The string that failed to parse.
     pub text: String,
 }
 
@@ -93,7 +95,7 @@ impl Target {
         Self { host: DiscoveryTargetHost::Name(name), port }
     }
 
-    /// Whether the target has a port of its own.
+    /// Returns whether the target specifies a port.
     pub fn has_port(&self) -> bool {
         self.port.is_some()
     }

@@ -15,12 +15,14 @@ use super::crypto::{DerivedKey, HkdfRootKey};
 /// Maximum number of keys of a node.
 pub(super) const MAX_CLUSTER_KEYS: usize = 4;
 
-/// A secret of 32 random bytes that the nodes of a cluster share. Its text is base64, as
-/// `openssl rand -base64 32` prints it.
+/// A cluster key: a secret of 32 random bytes that all nodes of a cluster share. Parses from base64, as printed by
+/// `openssl rand -base64 32`.
 ///
-/// `Debug`, `Display` and `Serialize` give only its [id](Self::id). So a serialized configuration holds no key, and is
-/// refused if it is read again. Its bytes are overwritten when the last clone is dropped, but not the state that the
-/// cryptographic libraries derive from them.
+/// `Debug`, `Display` and `Serialize` output only the key's [id](Self::id). So a serialized configuration contains no
+/// secret, and fails to deserialize. The key's bytes are zeroed when the last clone is dropped, but state that the
+/// cryptographic libraries derive from them is not.
+///
+/// # Examples
 ///
 /// ```
 /// use unisono::security::Key;
@@ -40,60 +42,62 @@ struct KeyMaterial {
     root: HkdfRootKey,
 }
 
-/// The public name of a [`Key`]: eight hexadecimal digits that are derived from it. It is the same on all nodes.
+/// The non-secret identifier of a [`Key`]: eight hexadecimal digits derived from the key, identical on all nodes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct KeyId(pub(super) [u8; 4]);
 
-/// Why a key or a list of keys is refused. The message never contains a key.
+/// The error returned for an invalid cluster key, key id or key list. The message never contains a key.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum KeyError {
-    /// The text is not 32 bytes in base64.
+    /// The string is not 32 bytes in base64.
     #[error(
         "a cluster key must be 32 random bytes in base64, not a passphrase; generate one with \
          `openssl rand -base64 32`"
     )]
     Format,
-    /// The bytes are printable text, or have few different values.
+    /// The key does not look random: its bytes are printable text, or have few distinct values.
     #[error("the bytes of this cluster key are not random; generate a key with `openssl rand -base64 32`")]
     NotRandom,
-    /// The text is not the id of a key.
+    /// The string is not a [`KeyId`], which has eight hexadecimal digits.
     #[error("a key id must be eight hexadecimal digits, as in 0a1b2c3d")]
     IdFormat,
-    /// The list is empty.
+    /// The key list is empty.
     #[error("the key list is empty; provide at least one cluster key")]
     Empty,
-    /// The list has more than four keys.
+    /// The key list has this many keys, but at most four are allowed.
     #[error("{0} cluster keys are too many; keep at most {MAX_CLUSTER_KEYS}")]
     TooMany(usize),
-    /// Two keys of the list have the same id.
+    /// Two keys in the list have this id.
     #[error("two keys have the id {0}; list each key once, and replace one of them if they differ")]
     SameId(KeyId),
-    /// The operating system gave no random bytes.
+    /// The operating system's random number generator failed, with this message.
     #[error("the operating system's random number generator failed: {0}; check that this process is allowed to use it")]
     Entropy(String),
-    /// This build cannot encrypt.
+    /// The crate was built without the `encryption` feature.
     #[error("support for cluster keys is not compiled in; build unisono with the feature `encryption`")]
     NotBuiltIn,
 }
 
 impl Key {
-    /// Draws a new key from the operating system.
+    /// Generates a new key with the operating system's random number generator.
     ///
     /// # Errors
     ///
-    /// [`KeyError::Entropy`], [`KeyError::NotBuiltIn`].
+    /// Returns [`KeyError::Entropy`] if the generator fails, and [`KeyError::NotBuiltIn`] without the `encryption`
+    /// feature.
     pub fn generate() -> Result<Self, KeyError> {
         let mut bytes = Zeroizing::new([0; 32]);
         SysRng.try_fill_bytes(&mut *bytes).map_err(|error| KeyError::Entropy(error.to_string()))?;
         Self::from_bytes(&bytes)
     }
 
-    /// Makes a key of 32 random bytes.
+    /// Creates a key from 32 random bytes.
     ///
     /// # Errors
     ///
-    /// [`KeyError::NotRandom`], for fewer than one in 10¹³ random keys. [`KeyError::NotBuiltIn`].
+    /// Returns [`KeyError::NotRandom`] if the bytes do not look random, which affects fewer than one in 10¹³ truly
+    /// random keys. Returns [`KeyError::NotBuiltIn`] without the `encryption` feature.
     pub fn from_bytes(bytes: &[u8; 32]) -> Result<Self, KeyError> {
         let is_text = bytes.iter().all(|byte| byte.is_ascii_graphic() || byte.is_ascii_whitespace());
         let different = (0..bytes.len()).filter(|at| !bytes[..*at].contains(&bytes[*at])).count();
@@ -105,12 +109,12 @@ impl Key {
         Ok(Self(Arc::new(KeyMaterial { id: KeyId([a, b, c, d]), bytes: Zeroizing::new(*bytes), root })))
     }
 
-    /// Its id, by which events and errors name it.
+    /// Returns the key's non-secret id, which identifies the key in events and errors.
     pub fn id(&self) -> KeyId {
         self.0.id
     }
 
-    /// The secret text of the key, to put it where the nodes get it from. Do not log it.
+    /// Returns the secret key in base64, for storing in a key file or a secret store. Do not log the result.
     pub fn expose_base64(&self) -> String {
         Base64::encode_string(&*self.0.bytes)
     }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::key::{Key, KeyError, KeyId, MAX_CLUSTER_KEYS};
 
-/// Whether a node that has a key also speaks with nodes that have none.
+/// The encryption mode: whether a node with a cluster key also communicates with nodes that have none.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
@@ -25,12 +25,13 @@ pub enum Mode {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Protection {
-    /// It is encrypted and authenticated. This node seals with this key.
+    /// Traffic with the member is encrypted and authenticated. This node encrypts with the key that has this id.
     #[doc(alias = "Encrypted")]
     Sealed(KeyId),
-    /// It is neither encrypted nor authenticated.
+    /// Traffic with the member is neither encrypted nor authenticated.
     Plain,
-    /// There is none: a key is required, and the member is not known to share one.
+    /// No traffic is exchanged with the member: a key is required, and the member is not known to share one with this
+    /// node.
     NoCommonKey,
 }
 

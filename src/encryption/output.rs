@@ -20,67 +20,69 @@ pub enum SealOutput {
     Rekeyed(RekeyReason),
 }
 
-/// Why the traffic of another process is refused.
+/// The reason why traffic from another process failed authentication and was rejected.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 #[doc(alias = "AuthenticationFailure")]
 pub enum NotAuthentic {
-    /// It is sealed with this key, which this node does not hold.
+    /// The traffic is encrypted with the key that has this id, which this node does not hold.
     UnknownKey(KeyId),
-    /// It names a key of this node, and does not open with it. It is forged, or of another cluster with the same key.
+    /// The traffic names one of this node's keys, but fails to decrypt with it. The traffic is forged, or comes from
+    /// another cluster that uses the same key.
     BadTag,
-    /// It is plain, and this node requires a key of that process.
+    /// The traffic is unencrypted, but this node requires the sender to use a key.
     PlainHere,
-    /// It is sealed, and this node has no key.
+    /// The traffic is encrypted, but this node has no cluster key.
     NoKeyHere,
 }
 
-/// Why a node derived new keys for its datagrams.
+/// The reason why a node derived new encryption keys for its datagrams.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum RekeyReason {
-    /// A counter of datagrams reached 2⁶³.
+    /// A datagram counter reached 2⁶³.
     CounterExhausted,
-    /// The node had to remember the last counters of 65,536 former senders.
+    /// The node reached its limit of 65,536 former senders whose last datagram counters it remembers.
     TooManySenders,
-    /// A member has received more datagrams than this node has sent: the machine was restored from a snapshot of its
-    /// memory. Some datagrams were sealed with counters that had been used, which exposes their content.
+    /// A member has received more datagrams than this node has sent, so this machine was restored from a memory
+    /// snapshot. Some datagrams were encrypted with reused counters (nonces), which exposes their content.
     Restored,
-    /// An authentic datagram looked like a replay after a key was removed. A holder of that key may have moved the
-    /// replay windows. At most once for each removal.
+    /// An authentic datagram looked like a replay after a key was removed, so a holder of that key may have advanced
+    /// the replay windows. Occurs at most once per key removal.
     KeyRemoved,
 }
 
-/// Counters of sealed and refused datagrams since the start of a node.
+/// Counters of encrypted and rejected datagrams since the node started.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct SealStats {
-    /// Datagrams that were sealed and sent, without handshakes and introductions.
+    /// The number of datagrams encrypted and sent, excluding handshakes and handshake replies.
     pub sealed: u64,
-    /// Datagrams that were opened and handled.
+    /// The number of datagrams decrypted and processed.
     pub opened: u64,
-    /// Handshake datagrams sent, to find out which process listens at an address and which keys it holds.
+    /// The number of handshake datagrams sent, to learn which process listens at an address and which keys it holds.
     #[doc(alias = "handshakes")]
     pub greetings: u64,
-    /// Introductions sent: answers to handshakes, and news of this node's keys.
+    /// The number of handshake replies and announcements of this node's keys that were sent.
     #[doc(alias = "handshake_replies")]
     pub introductions: u64,
-    /// Datagrams that could not be sent at once, because the receiver had not answered a handshake.
+    /// The number of datagrams that could not be sent immediately, because the recipient had not answered a handshake.
     pub held: u64,
-    /// Datagrams refused for their length, sum or layout.
+    /// The number of datagrams rejected for an invalid length, checksum or layout.
     pub malformed: u64,
-    /// Datagrams refused because this node holds none of their keys.
+    /// The number of datagrams rejected because this node holds none of their keys.
     pub unknown_key: u64,
-    /// Datagrams refused because they did not open.
+    /// The number of datagrams rejected because they failed to decrypt.
     pub bad_tag: u64,
-    /// Datagrams refused because they had arrived before, or were overtaken by more than 2,048.
+    /// The number of datagrams rejected as replays: duplicates, or overtaken by more than 2,048 later datagrams.
     pub replayed: u64,
-    /// Datagrams refused because they were of this node itself, or for another process.
+    /// The number of datagrams rejected because this node itself sent them, or they were addressed to another process.
     pub misdirected: u64,
-    /// Datagrams refused because they were plain.
+    /// The number of datagrams rejected because they were unencrypted.
     pub plain_refused: u64,
-    /// Plain hints received, which say that a datagram of this node was not opened.
+    /// The number of unencrypted hints received, each reporting that a peer could not decrypt a datagram from this
+    /// node.
     pub hints: u64,
 }

@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::error::StorageError;
 
-/// Where a node keeps its durable tables; see [`storage`](crate::storage). In a file, this is the table `[storage]`.
+/// Settings for a node's data directory, which stores its durable tables: the `[storage]` table of a TOML file. See
+/// [`storage`](crate::storage).
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]

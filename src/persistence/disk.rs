@@ -9,31 +9,31 @@ use tokio::sync::{Notify, watch};
 
 use crate::engine::SetAsideReason;
 
-/// The state of a node's data directory; see [`Cluster::storage`](crate::Cluster::storage).
+/// The status of a node's data directory, as returned by [`Cluster::storage`](crate::Cluster::storage).
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct StorageStatus {
-    /// The directory.
+    /// The path of the data directory.
     #[serde(serialize_with = "path_as_text")]
     pub data_dir: PathBuf,
-    /// The length of the data file, in bytes.
+    /// The size of the data file, in bytes.
     pub file_bytes: u64,
-    /// How many changes of rows wait for the next commit.
+    /// The number of row changes waiting for the next disk commit.
     pub backlog: u64,
-    /// For how long the oldest change has been missing on the disk; zero if none is. Time within the
+    /// How long the oldest uncommitted change has been waiting; zero if every change is on disk. Time within the
     /// [commit interval](crate::storage::StorageConfig::commit_interval) does not count.
     pub lag: Duration,
-    /// How many commits have succeeded since the node started.
+    /// The number of successful disk commits since the node started.
     pub commits: u64,
-    /// How many commits have failed since then.
+    /// The number of failed disk commits since the node started.
     pub failures: u64,
-    /// Why the last commit failed; `None` if it succeeded.
+    /// The error message of the latest commit; `None` if that commit succeeded.
     pub error: Option<String>,
-    /// The file that this node has set aside since it started, and the reason.
+    /// The data file that this node has quarantined since it started, if any, and the reason.
     #[serde(serialize_with = "set_aside_as_text")]
     pub set_aside: Option<(PathBuf, SetAsideReason)>,
-    /// The files in the directory that were set aside, also by earlier processes. A file that is deleted or moved
-    /// leaves this list within 5 s.
+    /// All quarantined data files in the directory, including those from earlier runs. A deleted or moved file
+    /// disappears from this list within 5 s.
     #[serde(default, serialize_with = "paths_as_text")]
     pub set_aside_files: Vec<PathBuf>,
 }

@@ -2,49 +2,49 @@
 
 use std::path::PathBuf;
 
-/// Why a node cannot use its data directory. The rows in it are untouched.
+/// The error returned when a node cannot use its data directory. The stored rows are left untouched.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StorageError {
     /// The program was built without the feature `storage`.
     #[error("this program was built without storage support; enable the unisono feature `storage`")]
     NotBuilt,
-    /// Another node uses the directory.
+    /// Another node is using the data directory.
     #[error("{path:?} is in use by another node; stop that node, or give each node its own directory")]
     #[non_exhaustive]
     InUse {
-        /// The directory.
+        /// The path of the data directory.
         path: PathBuf,
     },
-    /// The directory holds the rows of another cluster.
+    /// The data directory belongs to a cluster with a different name.
     #[error("{path:?} belongs to the cluster {cluster:?}; use that cluster name, or another directory")]
     #[non_exhaustive]
     OtherCluster {
-        /// The directory.
+        /// The path of the data directory.
         path: PathBuf,
-        /// The name of that cluster.
+        /// The name of the cluster that the directory belongs to.
         cluster: String,
     },
-    /// A later release has written the directory.
+    /// The data directory was written by a newer release, in a format that this release cannot read.
     #[error("{path:?} has format {format}, but this release only reads formats up to {supported}; run a later release")]
     #[non_exhaustive]
     NewerFormat {
-        /// The directory; or its data file, if a later version of the database redb has written that.
+        /// The path of the data directory, or of its data file if a newer version of the redb database wrote that file.
         path: PathBuf,
-        /// Its format.
+        /// The format version found on disk.
         format: u32,
-        /// The newest format that this release reads.
+        /// The newest format version that this release reads.
         supported: u32,
     },
-    /// The operating system refused to create, read or write a file.
+    /// Creating, reading or writing a file in the data directory failed.
     #[error(
         "{path:?} cannot be used: {why}; choose a directory that this process can write to, on a disk with free space"
     )]
     #[non_exhaustive]
     Io {
-        /// The directory.
+        /// The path of the data directory.
         path: PathBuf,
-        /// What the operating system said.
+        /// The underlying I/O error.
         why: std::io::Error,
     },
 }

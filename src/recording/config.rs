@@ -4,13 +4,15 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-/// The flight recorder: the table `[recorder]` of a file. See [`recorder`](crate::recorder).
+/// Settings for the [flight recorder](crate::recorder): the `[recorder]` table of a TOML file.
 ///
-/// A recording begins with the node, and cannot continue after a gap. A killed process loses about its last 100 ms. On
-/// Unix, only the owner of the file can read it.
+/// A recording starts with the node, and cannot resume once it has stopped. If the process is killed, about the last
+/// 100 ms are lost. On Unix, only the file's owner can read it.
 ///
-/// While a node records, a write waits until the engine has handled its current input, and local tables share one lock
-/// with replicated ones.
+/// While a node is recording, each table write waits until the node has processed its current input, and local tables
+/// share one lock with replicated tables.
+///
+/// # Examples
 ///
 /// ```toml
 /// [recorder]

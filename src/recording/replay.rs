@@ -22,48 +22,49 @@ use crate::time::Now;
 use crate::time::WallTime;
 use crate::util::text::Escaped;
 
-/// The outputs of a step differ from the recorded ones. Either the engine has changed
-/// since, or it depends on more than its inputs.
+/// The error for a replayed step whose outputs differ from the recorded outputs.
+///
+/// Either the node's protocol engine has changed since the recording, or the engine depends on something other than its
+/// inputs.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("step {step} ({record}) produced outputs that differ from the recording: {outputs:?}")]
 #[non_exhaustive]
 pub struct Diverged {
-    /// The number of the step, from 0.
+    /// The zero-based index of the step that diverged.
     pub step: usize,
-    /// The recorded step.
+    /// A description of the recorded step.
     pub record: String,
-    /// The outputs in this replay.
+    /// Descriptions of the outputs that the step produced in this replay.
     pub outputs: Vec<String>,
-    /// The version that wrote the recording and its format, as in `0.1.0 (format 1)`; `None` for a trace of the
-    /// simulator.
+    /// The unisono version and file format of the recording, as in `0.1.0 (format 1)`; `None` for a simulator trace.
     pub recorded_by: Option<String>,
-    /// Number of later steps that were listed but not repeated.
+    /// The number of later steps that were listed but not replayed.
     pub listed: u64,
 }
 
-/// Why a file did not replay to its end.
+/// The error returned when [`replay`] cannot replay a recording to its end.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ReplayError {
-    /// The file cannot be read.
+    /// The recording file cannot be read.
     #[error("the recording cannot be read: {0}; check its path, and run as the same user as the node")]
     Io(#[from] io::Error),
-    /// The file is no recording, or one in the format of a later version.
+    /// The file is not a recording, or uses the format of a newer version.
     #[error(
         "the file is not a recording that this version can read: it begins with {first_line:?}; use the version that \
          recorded it"
     )]
     NotARecording {
-        /// The beginning of the file. That of a recording names its version.
+        /// The start of the file's first line. In a recording, that line names the version that wrote it.
         first_line: String,
     },
-    /// A record cannot be decoded.
+    /// The recording is corrupt: a record cannot be decoded.
     #[error("the recording is damaged after {steps} steps; copy the file again")]
     Damaged {
-        /// Number of steps that were repeated.
+        /// The number of steps replayed before the corrupt record.
         steps: u64,
     },
-    /// The first step that differs. The steps after it were listed only.
+    /// A step's outputs differed from the recording. Later steps were listed but not replayed.
     #[error(
         "{0}; version {version} recorded the file, and either this engine behaves differently or the file was changed; \
          the {listed} later steps were listed but not replayed; to replay them, use an unchanged file and the build \
@@ -72,57 +73,61 @@ pub enum ReplayError {
         listed = .0.listed
     )]
     Diverged(Diverged),
-    /// The file has [hashed values](crate::config::RecorderConfig::hash_values). Its steps were listed only.
+    /// The recording has [hashed values](crate::config::RecorderConfig::hash_values), so its steps were listed but not
+    /// replayed.
     #[error("{steps} steps were listed but not replayed, because values are hashed; record without hash_values")]
     Hashed {
-        /// Number of steps.
+        /// The number of steps listed.
         steps: u64,
     },
 }
 
-/// One step of a [`replay`]: the start, an input of the engine, or a write of the application.
+/// One step of a [`replay`]: the node's startup, an input such as a datagram, or an application write.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 #[non_exhaustive]
 pub struct ReplayedStep {
-    /// Its number, from 0.
+    /// The zero-based index of the step.
     pub number: u64,
-    /// The time of day on the node.
+    /// When the step happened, according to the recorded node's wall clock.
     #[serde(rename = "at_ms")]
     pub at: WallTime,
-    /// What happened, for people. Shows the first 64 bytes of keys and values.
+    /// A human-readable description of the step. Shows the first 64 bytes of keys and values.
     pub what: String,
-    /// What the engine did because of it, for people.
+    /// Human-readable descriptions of what the node did in response to the step.
     pub outputs: Vec<String>,
-    /// An earlier step [diverged](Diverged), so this one was not repeated and has no outputs.
+    /// Whether an earlier step [diverged](Diverged). If so, this step was not replayed and has no outputs.
     pub after_divergence: bool,
 }
 
-/// A [`replay`] in which each step gave the same outputs as in the recorded run.
+/// The summary of a successful [`replay`], in which every step produced the same outputs as in the recorded run.
 #[doc(alias = "ReplaySummary")]
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
 #[non_exhaustive]
 pub struct Replayed {
-    /// The node; `None` if the file ends before the first step.
+    /// The name of the recorded node; `None` if the file ends before the first step.
     pub node: Option<NodeId>,
-    /// Number of steps.
+    /// The number of steps replayed.
     pub steps: u64,
-    /// A hash of what all steps brought about: outputs, deadlines and digests of the store.
+    /// A hash of the effects of all steps: outputs, timer deadlines and digests of the stored data.
     pub trace_hash: u64,
-    /// Why the recording ended; `None` if the file is cut: the process was killed, it still runs, or its disk failed.
+    /// Why recording stopped; `None` if the file is truncated, because the process was killed or is still running, or
+    /// its disk failed.
     pub end: Option<RecordingEnd>,
 }
 
-/// Repeats a recorded run, and calls `each` after every step, also after one that differs.
+/// Replays a recorded run, and calls `each` after every step, including a step that diverges from the recording.
 ///
-/// It reads the recordings of all earlier versions. After the first step that differs, the remaining steps are only
-/// listed: `each` gets them without outputs, up to the end of the file or a damaged record.
+/// Recordings from all earlier versions can be read. After the first diverging step, the remaining steps are only
+/// listed: `each` receives them without outputs, up to the end of the file or a corrupt record. A truncated file is
+/// replayed as far as it goes.
 ///
-/// This blocks. It uses no network and no code of the application, and as much memory as the node did. A file that is
-/// cut replays up to the cut. See [`recorder`](crate::recorder) for an example.
+/// This function blocks the calling thread. It uses neither the network nor application code, and needs as much memory
+/// as the node did. See [`recorder`](crate::recorder) for an example.
 ///
 /// # Errors
 ///
-/// [`ReplayError`]; [`ReplayError::Diverged`] names the first step that differs.
+/// Returns [`ReplayError::Diverged`] with the first step whose outputs differ. Returns another [`ReplayError`] if the
+/// file is unreadable, corrupt, not a supported recording, or has hashed values.
 pub fn replay(path: impl AsRef<Path>, mut each: impl FnMut(&ReplayedStep)) -> Result<Replayed, ReplayError> {
     replay_from_reader(BufReader::new(File::open(path)?), &mut each)
 }
@@ -241,7 +246,7 @@ impl ReplayState {
     }
 }
 
-/// One line, and one more for each output.
+/// Formats the step as one line, followed by one line per output.
 impl fmt::Display for ReplayedStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:>7} {} {}", self.number, format_wall_time(self.at.as_millis()), Escaped(&self.what))?;

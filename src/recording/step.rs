@@ -46,20 +46,20 @@ pub(super) enum RecordedStep {
     End(RecordingEnd),
 }
 
-/// Why a recording ended. The file replays up to there in each case.
+/// The reason why a recording stopped. In every case, the file can be replayed up to that point.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum RecordingEnd {
-    /// The node ended, or [`Cluster::stop_recording`](crate::Cluster::stop_recording) was called.
+    /// The node stopped, or [`Cluster::stop_recording`](crate::Cluster::stop_recording) was called.
     Stopped,
-    /// The engine panicked in the last step.
+    /// The node's protocol engine panicked in the last recorded step.
     Panicked,
     /// The file reached [`max_bytes`](crate::config::RecorderConfig::max_bytes).
     SizeLimit,
-    /// More than 16 MiB waited for the disk.
+    /// The disk was too slow: more than 16 MiB was waiting to be written.
     Backlog,
-    /// The file could not be written, for this reason.
+    /// Writing the recording file failed, with this error message.
     Failed(String),
 }
 

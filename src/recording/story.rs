@@ -9,36 +9,39 @@ use crate::id::NodeId;
 use crate::time::WallTime;
 use crate::util::text::Escaped;
 
-/// The last 2,048 events and commands of a node, from [`Cluster::story`](crate::Cluster::story). It holds no
-/// values of rows, and only the keys that an operator has changed through an inspector that shows rows.
+/// A node's event log: its last 2,048 events and commands, as returned by [`Cluster::story`](crate::Cluster::story).
+///
+/// The log contains no row values. It contains only those row keys that an operator has changed through an inspector
+/// that shows rows.
 #[doc(alias = "EventLog")]
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Story {
-    /// The node.
+    /// The name of the node whose events these are.
     pub node: NodeId,
-    /// What happened, oldest first.
+    /// The log entries, oldest first.
     pub entries: Vec<StoryEntry>,
-    /// Number of earlier entries that were dropped.
+    /// The number of older entries that were dropped from the log.
     #[serde(default)]
     pub dropped: u64,
 }
 
-/// One line of a [`Story`]. The texts are for people, and are cut after 256 bytes.
+/// One entry in a node's event log ([`Story`]). Its strings are human-readable, and truncated to 256 bytes.
 #[doc(alias = "EventLogEntry")]
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct StoryEntry {
-    /// The time of day on the node.
+    /// When the event happened, according to the node's wall clock.
     #[serde(rename = "at_ms")]
     pub at: WallTime,
-    /// What happened.
+    /// A description of the event or command.
     pub what: String,
-    /// Why, if the node knows. A cause that begins with "after" is only the last change before it.
+    /// The event's cause, if known. A cause that begins with "after" only names the most recent change before the
+    /// event.
     pub cause: Option<String>,
 }
 
-/// A heading, and one line for each entry.
+/// Formats the log as a heading, followed by one line per entry.
 impl fmt::Display for Story {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "the story of {}", Escaped(&self.node))?;

@@ -29,22 +29,22 @@ const RECORDING_FLUSH_THRESHOLD_BYTES: usize = 256 << 10;
 /// The bytes of the size limit that are reserved for the end record.
 const RECORDING_TRAILER_BYTES: u64 = 32;
 
-/// The state of a recording, from [`Cluster::recording`](crate::Cluster::recording).
+/// The status of a node's flight recording, as returned by [`Cluster::recording`](crate::Cluster::recording).
 #[doc(alias = "RecordingStatus")]
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Recording {
-    /// The file.
+    /// The path of the recording file.
     pub path: PathBuf,
-    /// Number of steps, including those that wait for the disk.
+    /// The number of recorded steps, including those not yet written to disk.
     pub steps: u64,
-    /// The size of the file in bytes, once these steps are written.
+    /// The size of the file in bytes, once all recorded steps are written.
     pub bytes: u64,
-    /// A hash of what all these steps brought about. A replay of them gives the same.
+    /// A hash of the effects of all recorded steps. Replaying the steps yields the same hash.
     pub trace_hash: u64,
-    /// Why the recording ended; `None` while it goes on.
+    /// Why recording stopped; `None` while the node is still recording.
     pub end: Option<RecordingEnd>,
-    /// Whether the file is closed: nothing more is written to it.
+    /// Whether the file is closed, so that nothing more will be written to it.
     pub closed: bool,
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-/// How many durations fell into each of 18 buckets from 100 µs to 30 s and beyond, and their sum.
+/// A histogram of durations, with their sum. Its 18 fixed buckets have upper bounds from 100 µs to 30 s, and infinity.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize)]
 pub struct Histogram {
     counts: [u64; HISTOGRAM_BUCKET_BOUNDS_US.len() + 1],
@@ -31,7 +31,7 @@ impl Histogram {
         self.sum = self.sum.saturating_add(other.sum);
     }
 
-    /// The upper bound of each bucket in seconds, and its own count. The last bound is infinite.
+    /// Returns each bucket's upper bound in seconds and its count, which is not cumulative. The last bound is infinite.
     pub fn buckets(&self) -> impl Iterator<Item = (f64, u64)> + use<> {
         HISTOGRAM_BUCKET_BOUNDS_US
             .into_iter()
@@ -40,12 +40,12 @@ impl Histogram {
             .zip(self.counts)
     }
 
-    /// The number of durations.
+    /// Returns the number of recorded durations.
     pub fn count(&self) -> u64 {
         self.counts.iter().sum()
     }
 
-    /// Their sum.
+    /// Returns the sum of all recorded durations.
     pub fn sum(&self) -> Duration {
         self.sum
     }

@@ -1,4 +1,4 @@
-//! [`WallTime`]: a time of day in the public interface.
+//! [`WallTime`]: a wall-clock timestamp in the public interface.
 
 use std::fmt;
 use std::ops::{Add, AddAssign, Sub, SubAssign};
@@ -9,10 +9,12 @@ use serde::{Deserialize, Serialize};
 use super::MAX_ACCEPTED_PEER_TIME_MS;
 use super::span::saturating_millis;
 
-/// A time of day, with a resolution of one millisecond.
+/// A wall-clock timestamp: a point in time, in milliseconds since the Unix epoch.
 ///
-/// It prints as in RFC 3339, in UTC. Its serde form is the number of milliseconds since the Unix epoch. A time after
-/// the year 2200 can only come from a faulty node; it prints and converts as the end of that year.
+/// It displays in RFC 3339 format, in UTC, and serializes as the number of milliseconds. A timestamp after the year
+/// 2200 can only come from a faulty node; it displays, and converts to `SystemTime`, as the end of that year.
+///
+/// # Examples
 ///
 /// ```
 /// use std::time::{Duration, SystemTime};
@@ -29,23 +31,23 @@ use super::span::saturating_millis;
 pub struct WallTime(u64);
 
 impl WallTime {
-    /// The time `millis` milliseconds after the Unix epoch.
+    /// Returns the timestamp `millis` milliseconds after the Unix epoch.
     pub const fn from_millis(millis: u64) -> Self {
         Self(millis)
     }
 
-    /// Milliseconds since the Unix epoch.
+    /// Returns the number of milliseconds since the Unix epoch.
     pub const fn as_millis(self) -> u64 {
         self.0
     }
 
-    /// How much later this time is than `earlier`; zero if it is not later.
+    /// Returns the time elapsed from `earlier` to this timestamp, or zero if `earlier` is later.
     pub const fn since(self, earlier: Self) -> Duration {
         Duration::from_millis(self.0.saturating_sub(earlier.0))
     }
 }
 
-/// Counts whole milliseconds, and saturates.
+/// Adds the duration's whole milliseconds, saturating on overflow.
 impl Add<Duration> for WallTime {
     type Output = Self;
 
@@ -54,7 +56,7 @@ impl Add<Duration> for WallTime {
     }
 }
 
-/// Counts whole milliseconds, and stops at the Unix epoch.
+/// Subtracts the duration's whole milliseconds, saturating at the Unix epoch.
 impl Sub<Duration> for WallTime {
     type Output = Self;
 

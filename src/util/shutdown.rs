@@ -4,15 +4,30 @@ use std::future::poll_fn;
 use std::io;
 use std::task::Poll;
 
-/// A future for "this process was asked to stop" (feature `shutdown`, a default).
+/// Returns a future that completes when the process is asked to shut down. Requires the default feature `shutdown`.
 ///
-/// On Unix these are SIGTERM and SIGINT, which Ctrl-C sends. On Windows they are Ctrl-C, Ctrl-Break, the closing of the
-/// console and the shutdown of the system. **Windows ends the process 5 s after these last two**, whatever it does; a
-/// service has 20 s at a shutdown. A leave that takes longer is a crash, so use
-/// [`leave_within`](crate::Cluster::leave_within) there.
+/// On Unix, the future completes on SIGTERM or SIGINT (Ctrl-C). On Windows, it completes on Ctrl-C, Ctrl-Break, console
+/// close or system shutdown. **Windows terminates the process 5 s after a console close or system shutdown**; a service
+/// gets 20 s at system shutdown. A graceful shutdown that takes longer becomes a crash, so use
+/// [`leave_within`](crate::Cluster::leave_within) on Windows.
 ///
-/// It listens from this call on, so call it first: a request during the start is then not lost. **From then on, these
-/// signals no longer end the process**; on Unix, also after the future is dropped. The library calls this nowhere.
+/// The signal handlers are installed by this call, so call it first, and a signal during startup is not lost. **From
+/// then on, these signals no longer terminate the process**; on Unix, not even after the future is dropped. The library
+/// never calls this function itself.
+///
+/// # Errors
+///
+/// Returns an error if the operating system fails to install a signal handler.
+///
+/// # Panics
+///
+/// Panics if called outside a tokio runtime with I/O enabled.
+///
+/// # Cancel safety
+///
+/// The future is cancel safe: a signal that arrives while the future is not being polled completes it on the next poll.
+///
+/// # Examples
 ///
 /// ```no_run
 /// # async fn f() -> Result<(), Box<dyn std::error::Error>> {
@@ -20,18 +35,12 @@ use std::task::Poll;
 /// let cluster = unisono::Cluster::builder().start().await?;
 /// let ended = tokio::select! {
 ///     () = stop => Ok(()),
-///     ended = cluster.wait_ended() => ended, // `Ok` after a drain; an error if the node has ended by itself
+///     ended = cluster.wait_ended() => ended, // `Ok` after a drain; an error if the node stopped on its own
 /// };
 /// cluster.leave().await?;
 /// Ok(ended?)
 /// # }
 /// ```
-///
-/// # Errors
-/// If the system refuses a handler.
-///
-/// # Panics
-/// Outside a tokio runtime with IO.
 #[doc(alias("ctrl_c", "sigterm"))]
 pub fn shutdown_signal() -> io::Result<impl Future<Output = ()> + Send + Unpin + 'static> {
     let mut listeners = listen()?;

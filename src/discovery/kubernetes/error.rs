@@ -2,37 +2,37 @@
 
 use std::time::Duration;
 
-/// Why the API server returned no pods.
+/// The error reported when [`Kubernetes`](crate::discovery::Kubernetes) discovery cannot list any pods.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum KubernetesError {
-    /// The configuration does not say which pods are meant.
+    /// The configuration selects no pods: it needs a `service`, `selector` or `field_selector`.
     #[error(
         "Kubernetes discovery has no pod selection; set `selector` or `field_selector`, or set `service` if the \
          source is endpoints or endpoint slices"
     )]
     AnyPod,
-    /// The process runs in no cluster, and no API server is configured.
+    /// The process is not running in a Kubernetes cluster, and `api_server` is not set.
     #[error(
         "KUBERNETES_SERVICE_HOST is not set, so this is not a Kubernetes pod; set `api_server`, or use another \
          discovery strategy"
     )]
     Outside,
-    /// The token would be sent unencrypted.
+    /// The `api_server` URL does not use HTTPS, so the service account token would be sent unencrypted.
     #[error(
         "api_server: {url:?} does not begin with https://, which would expose the service account token; use an \
          https:// URL"
     )]
     Plain {
-        /// The configured URL.
+        /// The configured `api_server` URL.
         url: String,
     },
-    /// A file of the service account cannot be read.
+    /// A service account file, such as the token, cannot be read.
     #[error("{path}: {why}; mount the service account (automountServiceAccountToken), or set `service_account`")]
     ServiceAccount {
-        /// The path of the file.
+        /// The path of the unreadable file.
         path: String,
-        /// The system's error.
+        /// The operating system's error.
         why: std::io::Error,
     },
     /// The API server denies access to this service account.
@@ -42,52 +42,54 @@ pub enum KubernetesError {
         rule = rbac_rule(.what)
     )]
     Forbidden {
-        /// The status of the answer: 403.
+        /// The HTTP status code: 403.
         code: u16,
-        /// The message of the API server.
+        /// The API server's error message.
         message: String,
-        /// The resource that the role must name.
+        /// The resource that the service account's RBAC role must grant access to.
         what: &'static str,
     },
-    /// The API server did not answer in time.
+    /// The API server did not respond within this timeout.
     #[error("the API server did not respond within {0:?}; check the network, or raise `timeout`")]
     Slow(Duration),
-    /// The API server cannot be asked, or returned another error.
+    /// The API server is unreachable, or returned an error that no other variant covers.
     #[error(
         "the request to the API server failed: {0}; check that `api_server` and the service account belong to the \
          same Kubernetes cluster"
     )]
     Failed(String),
-    /// The API server does not accept the token of the service account.
+    /// The API server rejected the service account token (HTTP 401).
     #[error(
         "the API server refuses (401): the token in {path} has expired, was revoked, or is for another cluster; \
          mount the token as a projected volume, which Kubernetes renews, and not with `subPath`"
     )]
     #[non_exhaustive]
     Unauthorized {
-        /// The path of the token.
+        /// The path of the token file.
         path: String,
     },
-    /// The service does not exist, or has no selector. Like a name without a DNS record, this counts as an answer.
+    /// The Service does not exist, or has no selector. When a node decides whether to bootstrap a cluster, this counts
+    /// as an empty result, not as a failed lookup.
     #[error(
         "there is no service {service:?} with a selector in the namespace {namespace:?}; create it, or correct \
          `service` or `namespace`"
     )]
     #[non_exhaustive]
     NoService {
-        /// The configured name.
+        /// The configured Service name.
         service: String,
         /// The namespace that was searched.
         namespace: String,
     },
-    /// No object matches the selectors. Like a name without a DNS record, this counts as an answer.
+    /// No resource matches the selectors. When a node decides whether to bootstrap a cluster, this counts as an empty
+    /// result, not as a failed lookup.
     #[error(
         "no {what} in the namespace {namespace:?} match {selectors:?}; correct the selector (it is matched against \
          {what}), or set `source` or `namespace`"
     )]
     #[non_exhaustive]
     NoMatch {
-        /// The resource that was searched.
+        /// The resource type that was searched.
         what: &'static str,
         /// The label selector and the field selector.
         selectors: String,

@@ -12,24 +12,26 @@ use std::sync::{Arc, OnceLock};
 
 use super::ordered_watch::{WatchReceiver, WatchSender};
 
-/// Why a node does not run any more.
+/// The reason why a node has stopped.
 ///
-/// Returned by [`Cluster::ended`](crate::Cluster::ended), and part of the errors of writes and waits.
+/// Returned by [`Cluster::ended`](crate::Cluster::ended), and included in the errors of writes and waits on a stopped
+/// node.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[non_exhaustive]
 #[doc(alias = "ShutdownReason")]
 pub enum Ended {
-    /// It [left](crate::Cluster::leave) the cluster, or is about to.
+    /// The node has [left](crate::Cluster::leave) the cluster, or is leaving.
     Left,
-    /// All handles to it were dropped.
+    /// All handles to the node were dropped.
     Stopped,
-    /// Another process has its name, see [`Event::NameTaken`](crate::Event::NameTaken).
+    /// Another process is using the node's name; see [`Event::NameTaken`](crate::Event::NameTaken).
     NameTaken,
-    /// The tokio runtime on which it ran was shut down.
+    /// The tokio runtime on which the node ran was shut down.
     Runtime,
-    /// Its event loop panicked. The log has the message; please report it.
+    /// The node's event loop panicked. This is a bug: please report it, with the panic message from the log.
     Panicked,
-    /// A live member has its data directory, see [`Event::DirectoryCopied`](crate::Event::DirectoryCopied).
+    /// The node's data directory is a copy of a live member's directory; see
+    /// [`Event::DirectoryCopied`](crate::Event::DirectoryCopied).
     DirectoryCopied,
 }
 

@@ -21,16 +21,30 @@ use crate::util::text::Escaped;
 /// Maximum number of concurrent connection attempts. An attempt that hangs does not delay the others.
 const MAX_CONCURRENT_CONNECTS: usize = 32;
 
-/// Connections of another protocol, opened to the addresses that discovery finds. See [`keep_connected`].
+/// A connector for your own protocol, which [`keep_connected`] calls for each discovered address.
 #[doc(alias = "connector")]
 pub trait Plumbing: Send + Sync + 'static {
-    /// The addresses that are connected now. An address that is found again and is not among them is connected again.
+    /// Returns the addresses that are currently connected. A rediscovered address that is not in this list is
+    /// reconnected.
+    ///
+    /// # Cancel safety
+    ///
+    /// The future is dropped if [`keep_connected`] is cancelled.
     fn connected(&self) -> impl Future<Output = Vec<SocketAddr>> + Send;
 
-    /// Connects to the process at an address. The implementation sets its own timeout.
+    /// Connects to the process at `address`. The implementation must apply its own timeout.
+    ///
+    /// # Errors
+    ///
+    /// Return an error if the connection fails. The error is passed to [`tried`](Self::tried), and the address is
+    /// retried when it is discovered again.
+    ///
+    /// # Cancel safety
+    ///
+    /// The attempt is aborted at its current `await` if [`keep_connected`] is cancelled.
     fn connect(&self, address: SocketAddr) -> impl Future<Output = Result<(), LookupError>> + Send;
 
-    /// Called with the outcome of each attempt. By default, the outcome is logged.
+    /// Called with the duration and outcome of each connection attempt. By default, logs the outcome.
     #[doc(alias = "on_connect_result")]
     fn tried(&self, address: SocketAddr, took: Duration, outcome: Result<(), LookupError>) {
         match outcome {
@@ -40,17 +54,22 @@ pub trait Plumbing: Send + Sync + 'static {
     }
 }
 
-/// Connects another protocol to all addresses that the strategies find, without a node. It never ends.
+/// Runs discovery strategies without a node, and connects your own protocol to every address that they find. Never
+/// returns.
 ///
-/// A lookup that fails disconnects nothing. An address that is no longer found is not disconnected either.
+/// Nothing is disconnected when a lookup fails, or when an address is no longer found.
 ///
-/// `name` is the name of the mesh. Strategies that send calls on the network receive only calls with the same name.
-/// Give another protocol a name of its own; otherwise it connects to the ports of nodes.
+/// `name` identifies the mesh: strategies that send beacons, such as multicast, accept only beacons with the same name.
+/// Use a name that differs from your cluster's, or your protocol will connect to the ports of unisono nodes.
 ///
-/// `own` is the address where this process listens. It is skipped, and its port is used for hosts that are found
-/// without one.
+/// `own` is the address on which this process listens. That address is skipped, and its port is assumed for hosts that
+/// are found without one.
 ///
-/// Cancel safe: dropping the future ends the strategies and the attempts that are under way.
+/// # Cancel safety
+///
+/// This function is cancel safe: dropping the future stops the strategies and aborts pending connection attempts.
+///
+/// # Examples
 ///
 /// ```no_run
 /// use std::net::SocketAddr;
