@@ -2,7 +2,6 @@
 
 mod routes;
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
@@ -179,24 +178,19 @@ impl NoInterface {
 impl fmt::Display for NoInterface {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(name) = self.unknown_interface() {
-            let names: BTreeSet<_> = self.found.iter().map(|(name, _)| name.as_str()).collect();
-            return write!(
-                f,
-                "no network interface named {} on this host has an address; set `bind` to an IP address, not a host \
-                 name, or to one of these interfaces: {}",
-                Escaped(name),
-                Escaped(Vec::from_iter(names).join(", "))
-            );
-        }
-        match &self.name {
-            None => write!(f, "no network interface on this host has an address in {}", self.nets)?,
-            Some(name) => {
-                let name = Escaped(name);
-                write!(f, "no network interface named {name} on this host has an address in {}", self.nets)?;
+            write!(f, "no network interface named {} on this host has an address; ", Escaped(name))?;
+            f.write_str("`bind` takes an IP address or an interface, not a host name, so set it to one of these")?;
+        } else {
+            match &self.name {
+                None => f.write_str("no network interface")?,
+                Some(name) => write!(f, "no network interface named {}", Escaped(name))?,
             }
+            write!(f, " on this host has an address in {}; ", self.nets)?;
+            if self.may_be_behind_nat {
+                f.write_str("behind NAT set `bind` to \"0.0.0.0\", or else ")?;
+            }
+            f.write_str("set `net` to a subnet that contains one of these addresses")?;
         }
-        f.write_str(if self.may_be_behind_nat { "; behind NAT set `bind` to \"0.0.0.0\", or else " } else { "; " })?;
-        f.write_str("set `net` to a subnet that contains one of these addresses")?;
         for (index, (name, address)) in self.found.iter().enumerate() {
             write!(f, "{} {address} ({name})", if index == 0 { ":" } else { "," })?;
         }

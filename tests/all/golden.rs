@@ -36,8 +36,8 @@ const FILE_HEADER: &str = "\
 
 const MISMATCH_ADVICE: &str = "\
 Nodes with the old bytes and nodes with the new ones do not understand each other. If a version was released with the
-old bytes, the new ones are another version of the protocol: raise PROTOCOL_MAX in src/wire/versions.rs, see \"Release\"
-in CONTRIBUTING.md. If nothing was released yet, the version stays. Then accept the new bytes:
+old bytes, the new ones are another version of the protocol: raise MAX_PROTOCOL_VERSION in src/wire/versions.rs, see
+\"Release\" in CONTRIBUTING.md. If nothing was released yet, the version stays. Then accept the new bytes:
 UNISONO_ACCEPT=1 cargo test --all-features golden";
 
 /// A message with fixed content.
