@@ -96,7 +96,7 @@ async fn a_node_is_cordoned_and_uncordoned() {
         assert_output(server.at(), command, 0, answer).await;
         assert_eq!(json(server.at(), "members").await[1]["cordoned"], gauge == 1);
         assert_output(server.at(), "members", 0, if gauge == 1 { "alive, cordoned" } else { "alive" }).await;
-        assert!(larry.metrics().await.unwrap().to_string().contains(&format!("unisono_cordoned {gauge}")));
+        assert!(larry.metrics().await.unwrap().into_text().contains(&format!("unisono_cordoned {gauge}")));
     }
 }
 
