@@ -25,6 +25,7 @@ mod harness;
 mod keys;
 #[cfg(feature = "kubernetes")]
 mod kubernetes;
+mod live_keys;
 mod parking_load;
 #[cfg(feature = "inspector")]
 mod parking_web;

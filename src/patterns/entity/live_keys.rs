@@ -12,7 +12,7 @@ use crate::cluster::messaging::{MessageError, MessageKey};
 use crate::cluster::role::HandlerContext;
 use crate::engine::Status;
 use crate::id::NodeId;
-use crate::roles::{ShardName, first_shard_role_name};
+use crate::roles::{ClaimState, ShardName, first_shard_role_name};
 
 /// The handler that each node with an entity type has.
 pub(crate) const LIVE_KEYS_HANDLER: &str = "unisono:live-keys";
@@ -44,12 +44,13 @@ pub(crate) async fn list_live_keys(query: LiveKeysQuery, context: HandlerContext
     page
 }
 
-/// The nodes that run a shard of an entity type.
+/// The nodes that run a shard of an entity type. A shard that is still starting already answers its own node.
 pub(crate) fn hosts_of_type<'a>(status: &'a Status, entity: &str) -> BTreeSet<&'a NodeId> {
     let mut hosts = BTreeSet::new();
     for role in &status.roles {
         if ShardName::parse(&role.spec.name).is_some_and(|shard| shard.entity == entity) {
-            hosts.extend(role.running().map(|host| &host.node));
+            let answering = role.hosts.iter().filter(|host| host.is_running() || host.state == ClaimState::Starting);
+            hosts.extend(answering.map(|host| &host.node));
         }
     }
     hosts
