@@ -21,13 +21,14 @@ fn commands(text: &str) -> Vec<String> {
         }
         found.extend(["`unisono ", "$(unisono "].into_iter().flat_map(|start| line.split(start).skip(1)));
     }
-    let until_end = |command: &str| command.split(['`', ')', '#', '|', '>', '<', ';', '…']).next().unwrap().to_owned();
-    found.into_iter().map(until_end).collect()
+    let ends = ['`', ')', '#', '|', '>', '<', ';', '…', '\\'];
+    found.into_iter().map(|command| command.split(ends).next().unwrap().to_owned()).collect()
 }
 
 /// A sentence may leave arguments out, or name them by placeholders.
 fn is_unknown(command: &str) -> bool {
-    let parsed = arguments::CliArguments::try_parse_from(["unisono"].into_iter().chain(command.split_whitespace()));
+    let words = shlex::Shlex::new(command);
+    let parsed = arguments::CliArguments::try_parse_from(["unisono".to_owned()].into_iter().chain(words));
     parsed.is_err_and(|error| matches!(error.kind(), ErrorKind::InvalidSubcommand | ErrorKind::UnknownArgument))
 }
 

@@ -228,6 +228,7 @@ fn a_row_that_expired_too_early_on_one_replica_stays_and_returns() {
 }
 
 mod large_tables {
+    use std::collections::BTreeSet;
     use std::sync::OnceLock;
     use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -236,9 +237,23 @@ mod large_tables {
     use crate::store::state::write_lock::ROWS_PER_HOLD;
     use crate::store::{RowKey, thread_holds_store_lock};
     use crate::time::TimeGap;
-    use crate::values::{ReplicaShareIndex, SortedView};
 
     const ROWS: usize = 2 * ROWS_PER_HOLD + 100;
+
+    /// The keys of a table. It calls its function for each row that is written, as a sorted view does.
+    struct KeyView<F>(F, Mutex<BTreeSet<RowKey>>);
+
+    impl<F: Fn() + Send + Sync> ChangeSink for KeyView<F> {
+        fn on_change(&self, change: &RowChange) -> bool {
+            if change.new.is_some() {
+                self.0();
+                self.1.lock().unwrap().insert(change.key.clone());
+            } else {
+                self.1.lock().unwrap().remove(&change.key);
+            }
+            true
+        }
+    }
 
     fn put(store: &Store, now: Now, number: usize, ttl: Option<Duration>) {
         store.put_in_table(now, &store.table(&cars_table()), &number.to_be_bytes(), b"in", ttl).unwrap();
@@ -254,8 +269,6 @@ mod large_tables {
     #[test]
     fn rows_expire_and_their_tombstones_are_collected_in_batches() {
         let store = full_store();
-        let counters = Arc::new(ReplicaShareIndex::new(<crate::Counter as crate::values::TableValue>::SHARES.unwrap()));
-        store.watch_with_existing_rows(&store.table(&cars_table()), counters);
         assert_eq!(store.reindex_expiries(), 0, "the timeline is the same as at the start");
         assert_eq!([(); 3].map(|()| store.expire(at_ms(200))), [ROWS_PER_HOLD, ROWS_PER_HOLD, 100]);
         store.report(at_ms(300));
@@ -290,7 +303,7 @@ mod large_tables {
         let table = store.table(&cars_table());
         let (calls, builder) = (AtomicUsize::new(0), OnceLock::new());
         let writer = Arc::clone(&store);
-        let sort_key = move |key: &RowKey, _: &crate::crdt::Value| {
+        let on_row = move || {
             assert!(thread_holds_store_lock(), "a write from here must fail");
             let is_builder = *builder.get_or_init(|| std::thread::current().id()) == std::thread::current().id();
             // During the snapshot, and then while the buffer is sent.
@@ -303,13 +316,12 @@ mod large_tables {
                 };
                 std::thread::scope(|scope| scope.spawn(write).join().unwrap());
             }
-            Some(key.to_vec())
         };
-        let view = Arc::new(SortedView::new(table.batch_lock(), sort_key));
+        let view = Arc::new(KeyView(on_row, Mutex::default()));
         store.watch_with_existing_rows(&table, Arc::clone(&view) as _);
         put(&store, at_ms(2), usize::MAX, None);
         assert!(table.len() > ROWS + 150);
-        assert_eq!(view.distinct_sort_keys(), Vec::from_iter(table.snapshot().iter().map(|(key, _)| key.to_vec())));
+        assert_eq!(*view.1.lock().unwrap(), table.snapshot().iter().map(|(key, _)| key).collect());
         assert_eq!(table.watcher_count(), 1);
     }
 
@@ -320,17 +332,16 @@ mod large_tables {
         let table = store.table(&cars_table());
         let (calls, writer) = (Arc::new(AtomicUsize::new(0)), Arc::clone(&store));
         let counter = Arc::clone(&calls);
-        let sort_key = move |key: &RowKey, _: &crate::crdt::Value| {
+        let on_row = move || {
             let call = counter.fetch_add(1, Ordering::Relaxed);
             if call < 2 * ROWS && writer.core.try_lock().is_ok() {
                 let write = || (0..10).for_each(|number| put(&writer, at_ms(1), ROWS + 10 * call + number, None));
                 std::thread::scope(|scope| scope.spawn(write).join().unwrap());
             }
-            Some(key.to_vec())
         };
-        let view = Arc::new(SortedView::new(table.batch_lock(), sort_key));
+        let view = Arc::new(KeyView(on_row, Mutex::default()));
         store.watch_with_existing_rows(&table, Arc::clone(&view) as _);
         assert!(calls.load(Ordering::Relaxed) <= ROWS + ROWS / 4 + 10);
-        assert_eq!(view.distinct_sort_keys().len(), table.len());
+        assert_eq!(view.1.lock().unwrap().len(), table.len());
     }
 }

@@ -5,7 +5,7 @@ use std::{fmt, iter, slice};
 use crate::crdt::{RowKey, Value};
 
 type ShareRow = (RowKey, Value);
-type Iter<'a> = iter::Map<slice::Iter<'a, ShareRow>, fn(&'a ShareRow) -> (&'a RowKey, &'a Value)>;
+type ShareRowIter<'a> = iter::Map<slice::Iter<'a, ShareRow>, fn(&'a ShareRow) -> (&'a RowKey, &'a Value)>;
 
 /// The rows of one key, in order.
 #[derive(Clone)]
@@ -46,7 +46,7 @@ impl ReplicaShareRows {
     }
 
     /// The rows in the order of their keys.
-    pub fn iter(&self) -> Iter<'_> {
+    pub fn iter(&self) -> ShareRowIter<'_> {
         self.as_slice().iter().map(|(key, value)| (key, value))
     }
 
@@ -137,9 +137,9 @@ impl fmt::Debug for ReplicaShareRows {
 
 impl<'a> IntoIterator for &'a ReplicaShareRows {
     type Item = (&'a RowKey, &'a Value);
-    type IntoIter = Iter<'a>;
+    type IntoIter = ShareRowIter<'a>;
 
-    fn into_iter(self) -> Iter<'a> {
+    fn into_iter(self) -> ShareRowIter<'a> {
         self.iter()
     }
 }
