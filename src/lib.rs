@@ -14,9 +14,9 @@
 //!       larry                     gary                      harry
 //!   ┌────────────────┐       ┌────────────────┐        ┌────────────────┐
 //!   │ your program   │       │ your program   │        │ your program   │
-//!   │ gate-1  gate-2 │       │ gate-3         │        │ gate-4         │   roles: each on a given number of nodes
+//!   │ gate-1  gate-2 │       │ gate-3         │        │ gate-4         │   roles
 //!   ├────────────────┤       ├────────────────┤        ├────────────────┤
-//!   │ cars: 417 rows │◀─────▶│ cars: 417 rows │◀──────▶│ cars: 417 rows │   tables: a full copy on every node
+//!   │ cars: 417 rows │◀─────▶│ cars: 417 rows │◀──────▶│ cars: 417 rows │   tables, in full
 //!   └────────────────┘       └────────────────┘        └────────────────┘
 //! ```
 //!
@@ -46,7 +46,7 @@
 //!
 //! // Maps each car's plate to its gate. `Lww` is last-writer-wins.
 //! let cars = cluster.table::<String, Lww<u32>>("cars")?;
-//! cars.insert("ABC 123", &1)?; // visible locally at once, and on the other nodes within milliseconds
+//! cars.insert("ABC 123", &1)?; // visible here at once, elsewhere within milliseconds
 //! assert_eq!(cars.get("ABC 123"), Some(1));
 //!
 //! cluster.converged().await?; // the nodes agree, and the gate is running

@@ -242,7 +242,7 @@ pub enum ConfigError {
         /// The number of configured labels.
         count: usize,
     },
-    /// The name of a registered role kind is empty or too long.
+    /// The name of a registered [role kind](crate::Builder::role_kind) is empty or too long.
     #[error(
         "role_kind: the kind {kind:?} is {} bytes long; use a name of 1 to {} bytes",
         kind.len(), RoleSpec::MAX_NAME
@@ -251,7 +251,7 @@ pub enum ConfigError {
         /// The invalid name of the role kind.
         kind: String,
     },
-    /// A role kind was registered twice.
+    /// A [role kind](crate::Builder::role_kind) was registered twice.
     #[error(
         "role_kind: the kind {kind:?} is registered twice; register each kind once (several roles can share a kind)"
     )]

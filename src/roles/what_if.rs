@@ -66,7 +66,7 @@ pub struct NewNode {
 }
 
 impl NewNode {
-    /// Creates an idle hypothetical node that has registered these role kinds.
+    /// Creates an idle hypothetical node that has registered these [role kinds](crate::Builder::role_kind).
     pub fn new(node: NodeId, kinds: impl IntoIterator<Item = impl Into<String>>) -> Self {
         let kinds = kinds.into_iter().map(Into::into).collect();
         Self { node, kinds, labels: BTreeMap::new(), load: 0 }

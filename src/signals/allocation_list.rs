@@ -40,9 +40,10 @@ pub struct NodeLoad {
 }
 
 impl NodeLoad {
-    /// Computes a member's load from its published load signals (`row`, in encoded form) and its number of roles.
+    /// Computes a member's load score from its number of roles and the measurements that it publishes, such as CPU use.
     ///
-    /// If `row` fails to deserialize, the member gets the maximum score, because it may be very busy.
+    /// `row` holds the serialized measurements, or is `None` if the member has published none. If `row` fails to
+    /// deserialize, the member counts as fully loaded, because it may be very busy.
     pub fn new(node: NodeId, replica: ReplicaId, address: SocketAddr, row: Option<&[u8]>, roles: u32) -> Self {
         let told = row.map_or(Some(Vec::new()), publish::decode_load_row);
         let unclear = told.is_none();

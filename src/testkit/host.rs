@@ -114,7 +114,8 @@ impl NodeOptions {
         self
     }
 
-    /// Declares a role, and lets this node run the role's kind. Replaces an earlier spec with the same role name.
+    /// Declares a role, and lets this node host all roles of the same [role kind](crate::Builder::role_kind). Replaces
+    /// an earlier spec with the same role name.
     #[must_use]
     pub fn role(mut self, spec: RoleSpec) -> Self {
         self.engine.kinds.insert(spec.kind.clone());

@@ -110,10 +110,10 @@ impl Cluster {
 impl Cluster {
     /// Cordons this node, so that new work goes to other nodes. Use it while the node warms up or awaits maintenance.
     ///
-    /// The node keeps its roles, but gets new roles, shards and [allocations](crate::load) only if no other node can
-    /// take them. Calls to its role instances, its job workers, and roles that run on every node are unaffected. To
-    /// move its roles away, call [`leave`](Self::leave). Role placement respects a cordon once all members in the view
-    /// run release 0.1.6 or later.
+    /// The node keeps its roles, but gets new roles, entity shards and [load-balanced requests](crate::load) only if no
+    /// other node can take them. Calls to its role instances, its job workers, and roles that run on every node are
+    /// unaffected. To move its roles away, call [`leave`](Self::leave). Role placement respects a cordon once all
+    /// members in the view run release 0.1.6 or later.
     ///
     /// Other members learn of the cordon shortly after this returns. A cordon does not survive a restart; to start
     /// cordoned, use [`Builder::cordoned`](crate::Builder::cordoned).

@@ -138,9 +138,9 @@ impl Cluster {
         &self.node.node
     }
 
-    /// Returns this node's replica id: a random identifier for this run of the node, which is never reused.
+    /// Returns this node's replica id: a random identifier for this run of the node.
     ///
-    /// The id changes only if another process uses the same one; see
+    /// While the node runs, the id changes only if another process has the same one, as after cloning a running VM; see
     /// [`Event::ReplicaChanged`](crate::Event::ReplicaChanged).
     pub fn replica(&self) -> ReplicaId {
         self.node.replica()
@@ -210,8 +210,8 @@ impl Cluster {
         self.status().members.clone()
     }
 
-    /// Returns the names of the active nodes, in sorted order: the members in the view whose application is not
-    /// [stalled](Member::stalled).
+    /// Returns the names of the active nodes, in sorted order: the members in the view, except those whose async
+    /// runtime has been [unresponsive](Member::stalled) for several seconds.
     ///
     /// The list includes this node once it is ready, and is empty after this node has [stopped](Self::ended).
     ///

@@ -60,8 +60,9 @@ impl Cluster {
     /// [`Config::leave_timeout`](crate::Config::leave_timeout) limits the other steps. After half of the timeout, roles
     /// that have not moved yet are asked to stop. Once the last task has stopped, the other half is for handing over
     /// the rows. So leaving takes at most the sum of the grace periods of this node's servers, queues and roles, the
-    /// leave timeout, and one second. Add two seconds if a [topic](crate::topic) subscriber does not respond. If the
-    /// process has less time than that, use [`Cluster::leave_within`].
+    /// leave timeout, and one second. Add two seconds if a [topic](crate::topic) subscriber does not respond, and
+    /// another leave timeout if the data directory's disk hangs. If the process has less time than that, use
+    /// [`Cluster::leave_within`].
     ///
     /// With up to 16 roles in the cluster, the node reacts immediately to each task that stops, so no replacement
     /// instance has to wait. With more roles, the node works in batches, and each handover step may wait for the next

@@ -67,7 +67,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     /// # Errors
     ///
     /// Returns a [`WriteError`] if a removal is rejected, for example because the node is not ready or has stopped.
-    /// Rows removed before the error stay removed.
+    /// The batch is not rolled back: rows removed before the error stay removed.
     ///
     /// # Examples
     ///

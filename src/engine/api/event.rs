@@ -108,8 +108,8 @@ pub enum Event {
     Ready,
     /// This node is flapping: it was repeatedly declared Down and rejoined, so it temporarily accepts no roles.
     ///
-    /// The node's running roles move to other members, but it still accepts roles that no other member can run. Check
-    /// what kept the node from responding.
+    /// The node's running roles move to other members. It can still write, and accepts roles that no other member can
+    /// run. Check what kept the node from responding.
     #[doc(alias = "flapping")]
     Unready {
         /// How long the node accepts no roles.
@@ -203,7 +203,7 @@ pub enum Event {
     RoleUnplaced {
         /// The role name.
         role: String,
-        /// The role kind.
+        /// The [role kind](crate::Builder::role_kind).
         kind: String,
         /// Why the role cannot be placed.
         why: Unplaced,
@@ -742,8 +742,8 @@ pub enum Event {
         /// A lower bound on how long the rows have differed.
         lasted: Duration,
     },
-    /// Two nodes both initialized a server's table with [`created`](crate::DistrServer#when-the-table-is-new) while
-    /// they were disconnected, and the two copies have now merged.
+    /// Two disconnected nodes each ran the one-time initializer of a server's table,
+    /// [`DistrServer::created`](crate::DistrServer#when-the-table-is-new), and the two copies have now merged.
     #[non_exhaustive]
     TableCreatedTwice {
         /// The name of the table.

@@ -159,7 +159,7 @@ impl std::fmt::Display for Unsaved {
     }
 }
 
-/// An engine's reply to an application request ([`Command`](crate::engine::Command)).
+/// The reply of a node's protocol state machine to an application request ([`Command`](crate::engine::Command)).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub enum Reply {

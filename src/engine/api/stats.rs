@@ -74,8 +74,8 @@ pub struct EngineStats {
     /// Messages that arrived too late: digests overtaken by a newer digest, replies to expired pings, and frames on
     /// closed TCP connections.
     pub late: u64,
-    /// Rows that were dropped because their author is not a member: the author was forgotten, or was not admitted in
-    /// time.
+    /// Received rows that were dropped because the node that wrote them is not a member: it was removed from the
+    /// cluster, or did not finish joining in time.
     pub rows_of_unknown: u64,
     /// Pushed rows (by UDP or TCP) that were rejected because they would have created another table while this node
     /// holds 128 or more unused tables. If a member holds such a row, anti-entropy repair delivers it.

@@ -182,8 +182,8 @@ pub struct RoleStatus {
     /// Whether the effective spec came from a configuration or from a change at run time.
     #[serde(default)]
     pub origin: RoleOrigin,
-    /// The number of members in the view that could host the role: they registered its kind and have its required
-    /// labels. If `candidates` is below `wanted`, the role lacks instances until more eligible nodes join.
+    /// The number of members in the view that could host the role: they registered its task function and have
+    /// its required labels. If `candidates` is below `wanted`, the role lacks instances until more eligible nodes join.
     #[serde(default)]
     pub candidates: usize,
     /// The number of instances that should run: the spec's count, or 0 if the role's partition policy blocks it on this
@@ -230,9 +230,10 @@ impl RoleStatus {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Unplaced {
-    /// No member of the view has registered the role's kind.
+    /// No member of the view has registered the role's task function, as with
+    /// [`Builder::role_kind`](crate::Builder::role_kind).
     NoKind,
-    /// Some members have registered the role's kind, but none of them has the labels that the role requires.
+    /// Some members have registered the role's task function, but none of them has the labels that the role requires.
     NoLabels,
     /// Every eligible member has given up on the role after too many failures. The members retry after their exclusion
     /// period.
@@ -283,7 +284,7 @@ pub struct RoleHost {
     pub started: InstanceId,
     /// The instance's current fencing token.
     pub token: FencingToken,
-    /// The instance's lifecycle state: `starting`, `running`, `yielding`, `draining`, `stopped`, `failed` or `backoff`.
+    /// The instance's lifecycle state, such as starting, running, stopping, or waiting to restart.
     pub state: ClaimState,
 }
 

@@ -20,7 +20,7 @@ pub(super) type CandidateIndex = usize;
 #[non_exhaustive]
 #[doc(alias = "Ineligibility")]
 pub enum Obstacle {
-    /// The node has not registered the role kind.
+    /// The node has not registered the role's task function.
     Kind,
     /// The node is leaving the cluster.
     Leaves,

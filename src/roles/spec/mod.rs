@@ -211,8 +211,8 @@ impl RoleSpec {
         self
     }
 
-    /// Runs one instance on each node that has registered the role kind and has the required labels, instead of a fixed
-    /// count. See [A role on every node](crate::role#a-role-on-every-node).
+    /// Runs one instance on each node that has registered the role's task function and has the required labels, instead
+    /// of a fixed count. See [A role on every node](crate::role#a-role-on-every-node).
     ///
     /// In TOML and in `UNISONO_ROLES`, write `count = "all"`.
     ///

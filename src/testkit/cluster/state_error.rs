@@ -11,7 +11,8 @@ use crate::util::text::Escaped;
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StateError {
-    /// A task has panicked, role instances are missing, or a [strict](super::Convergence::strict) check has failed.
+    /// A task has panicked, role instances are missing, or an optional health check that
+    /// [`Convergence::strict`](super::Convergence::strict) enables has failed.
     #[error("the application is broken:{}\nif the test expects that, add `.allow_failure(NAME)`", lines(problems))]
     #[non_exhaustive]
     Broken {

@@ -47,7 +47,7 @@ pub enum TraceStep {
     Sample(f64),
     /// The node's process exited.
     End,
-    /// The application wrote a row with an empty value.
+    /// The simulation wrote a row that has only a key, optionally with a TTL.
     PutFor {
         /// The table's name.
         table: TableName,
