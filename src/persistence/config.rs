@@ -21,13 +21,15 @@ pub struct StorageConfig {
     /// on such file systems, and the process logs one warning. Without a directory fsync, a power failure may lose a
     /// newly created or renamed file.
     pub data_dir: Option<PathBuf>,
-    /// Whether to use the data directory even if it is [stale](crate::storage#stale-disks). Default: false.
+    /// Whether to use the data directory even if it is [stale](crate::storage#stale-disks): the cluster ran for ten
+    /// days without it. Default: false.
     ///
     /// With a stale directory, removed rows may reappear and counters may double-count.
     pub adopt_stale: bool,
-    /// Whether to discard the data directory's record of the other members' addresses and disks. Default: false.
+    /// Whether to discard the data directory's record of the other members' addresses and disks, so that a copy of the
+    /// directory can run in isolation. Default: false.
     ///
-    /// To run a copy of a data directory in isolation, set `detach`, configure no peers, and disable broadcast.
+    /// For isolation, also configure no peers, and disable broadcast.
     pub detach: bool,
     /// The minimum interval between disk commits of application writes, 0 to 1 s. Default: 0.
     ///

@@ -28,12 +28,13 @@ pub struct RecorderConfig {
     /// The file size in bytes at which recording stops; the node keeps running. Values below 1,024 are raised to 1,024.
     /// Default: 1 GiB.
     pub max_bytes: u64,
-    /// Whether to record only hashes of row keys and values, and only the sizes of datagrams and frames. **A hashed
-    /// recording can be listed, but not replayed.** Default: false.
+    /// Whether to record only hashes of row keys and values, and only the sizes of datagrams and frames. **The steps of
+    /// a hashed recording can be listed, but not replayed.** Default: false.
     ///
     /// Names, addresses, role specs and error messages stay readable in a hashed recording.
     pub hash_values: bool,
-    /// The directory for [event log](crate::recorder::Story) dumps. Default: the system's temporary directory.
+    /// The directory to which the node dumps its [log of recent events](crate::recorder::Story), on request or after a
+    /// panic. Default: the system's temporary directory.
     pub story_dir: Option<PathBuf>,
 }
 

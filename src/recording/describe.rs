@@ -46,7 +46,7 @@ pub(crate) fn describe_engine_input(input: &Input) -> String {
     }
 }
 
-/// Returns a human-readable, one-line description of each engine output.
+/// Returns a human-readable, one-line description of each action that a node's protocol state machine has requested.
 #[cfg_attr(not(feature = "testkit"), allow(unreachable_pub, reason = "the testkit exports it"))]
 pub fn in_words(outputs: &[Output]) -> Vec<String> {
     let word = |output: &Output| match output {

@@ -24,7 +24,7 @@ use crate::util::text::Escaped;
 
 /// The error for a replayed step whose outputs differ from the recorded outputs.
 ///
-/// Either the node's protocol engine has changed since the recording, or the engine depends on something other than its
+/// Either unisono's protocol code has changed since the recording, or that code depends on something other than its
 /// inputs.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("step {step} ({record}) produced outputs that differ from the recording: {outputs:?}")]
@@ -38,7 +38,7 @@ pub struct Diverged {
     pub outputs: Vec<String>,
     /// The unisono version and file format of the recording, as in `0.1.0 (format 1)`; `None` for a simulator trace.
     pub recorded_by: Option<String>,
-    /// The number of later steps that were listed but not replayed.
+    /// The number of later steps that [`replay`] passed to its callback without executing them.
     pub listed: u64,
 }
 
@@ -64,7 +64,7 @@ pub enum ReplayError {
         /// The number of steps replayed before the corrupt record.
         steps: u64,
     },
-    /// A step's outputs differed from the recording. Later steps were listed but not replayed.
+    /// A step's outputs differed from the recording. Later steps were passed to the callback, but not executed.
     #[error(
         "{0}; version {version} recorded the file, and either this engine behaves differently or the file was changed; \
          the {listed} later steps were listed but not replayed; to replay them, use an unchanged file and the build \
@@ -73,8 +73,8 @@ pub enum ReplayError {
         listed = .0.listed
     )]
     Diverged(Diverged),
-    /// The recording has [hashed values](crate::config::RecorderConfig::hash_values), so its steps were listed but not
-    /// replayed.
+    /// The recording has [hashed values](crate::config::RecorderConfig::hash_values), so its steps were passed to the
+    /// callback, but not executed.
     #[error("{steps} steps were listed but not replayed, because values are hashed; record without hash_values")]
     Hashed {
         /// The number of steps listed.
@@ -108,7 +108,8 @@ pub struct Replayed {
     pub node: Option<NodeId>,
     /// The number of steps replayed.
     pub steps: u64,
-    /// A hash of the effects of all steps: outputs, timer deadlines and digests of the stored data.
+    /// A hash of the effects of all steps, for comparing runs. It covers outputs, timer deadlines and digests of the
+    /// stored data.
     pub trace_hash: u64,
     /// Why recording stopped; `None` if the file is truncated, because the process was killed or is still running, or
     /// its disk failed.

@@ -53,7 +53,7 @@ pub(super) enum RecordedStep {
 pub enum RecordingEnd {
     /// The node stopped, or [`Cluster::stop_recording`](crate::Cluster::stop_recording) was called.
     Stopped,
-    /// The node's protocol engine panicked in the last recorded step.
+    /// The node's protocol state machine panicked in the last recorded step.
     Panicked,
     /// The file reached [`max_bytes`](crate::config::RecorderConfig::max_bytes).
     SizeLimit,

@@ -36,8 +36,8 @@ pub struct StoryEntry {
     pub at: WallTime,
     /// A description of the event or command.
     pub what: String,
-    /// The event's cause, if known. A cause that begins with "after" only names the most recent change before the
-    /// event.
+    /// The event's cause, if known. A cause that begins with "after" is a guess: it names the latest change to the
+    /// cluster before the event.
     pub cause: Option<String>,
 }
 

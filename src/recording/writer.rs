@@ -36,7 +36,8 @@ const RECORDING_TRAILER_BYTES: u64 = 32;
 pub struct Recording {
     /// The path of the recording file.
     pub path: PathBuf,
-    /// The number of recorded steps, including those not yet written to disk.
+    /// The number of recorded steps (such as received datagrams and application writes), including those not yet
+    /// written to disk.
     pub steps: u64,
     /// The size of the file in bytes, once all recorded steps are written.
     pub bytes: u64,

@@ -64,7 +64,7 @@ impl Engine {
         self.system.role_rows().effective_rows().map(|(role, rank, _)| (role, rank))
     }
 
-    /// Returns the engine's protocol counters since startup.
+    /// Returns the counters of this node's protocol activity since startup.
     pub fn stats(&self) -> EngineStats {
         let store = self.cx.store.stats();
         EngineStats {

@@ -84,8 +84,8 @@ pub enum Check {
     OtherCluster,
     /// The clock skew between two nodes exceeds 500 ms plus half the round-trip time.
     Clock,
-    /// This host has no address in the subnets of [`net`](crate::Config::net), or has such an address on several
-    /// network interfaces.
+    /// This host has no address in the subnets that the [`net`](crate::Config::net) setting lists, or has such an
+    /// address on several network interfaces.
     Subnet,
     /// A node cannot be reached at its advertised address.
     Advertise,
@@ -96,8 +96,8 @@ pub enum Check {
     DiscoveryStale,
     /// The Kubernetes API server rejects the service account, or the service account token is missing.
     Rbac,
-    /// The AWS instance metadata service responds, but returns no IMDSv2 token. This check runs only after
-    /// `Cluster::leave_when_taken` has been awaited.
+    /// The AWS instance metadata service responds, but returns no IMDSv2 token, so preemption notices are missed; the
+    /// hop limit may be too low. This check runs only after `Cluster::leave_when_taken` has been awaited.
     HopLimit,
     /// This node has a cluster key, but still accepts or exchanges unencrypted traffic.
     PlainTraffic,
@@ -115,13 +115,15 @@ pub enum Check {
     DiskFails,
     /// A change has been waiting for more than a second to be written to disk.
     DiskLags,
-    /// The data directory contains a quarantined data file, which was damaged or stale.
+    /// The data directory contains a data file that the node quarantined, because the file was damaged or
+    /// [too far out of date](crate::storage#stale-disks).
     DataSetAside,
     /// This node holds durable tables, but has no data directory.
     NoDataDir,
-    /// A member's application is stalled: its async runtime is blocked.
+    /// A member's application has not responded for several seconds: its async runtime is blocked.
     Stalled,
-    /// This node is flapping: it was repeatedly marked Down, so it temporarily accepts no roles.
+    /// This node is flapping: it was repeatedly marked Down, so it temporarily accepts only roles that no other member
+    /// can run.
     Unready,
     /// This node bootstrapped its own cluster before discovery completed, so it may have missed an existing one.
     Unconfirmed,
@@ -135,15 +137,16 @@ pub enum Check {
     RoleStartSlow,
     /// A role has had too few or too many instances for at least 10 s.
     RoleCount,
-    /// The members that this node can reach are not a majority, because evicted nodes still count as voters.
+    /// The members that this node can reach are not a majority, because nodes that were removed from the member list
+    /// (evicted) still count towards the total.
     EvictedStillCount,
     /// The cluster uses a different role spec, shard count or `balance` setting than this node's configuration
     /// specifies.
     SettingDiffers,
     /// A live member uses different types for a table than this node does.
     ///
-    /// Rows that are hidden because they use a different encoding than their table are reported with the severity
-    /// `note`.
+    /// This check also reports, with the severity `note`, rows that are hidden because they were stored with a
+    /// different encoding than the table now uses.
     SchemaDiffers,
     /// A node seen in the last 150 s has no protocol version in common with this node.
     NoCommonProtocol,
@@ -153,7 +156,7 @@ pub enum Check {
     TimerOverdue,
     /// This node has reached its limit of active entities for an entity type.
     EntitiesFull,
-    /// A presence set on this node has used at least 90 % of its quota.
+    /// A presence collection on this node has used at least 90 % of its size quota.
     PresenceFull,
     /// The clocks of most members agree with each other, but differ from cluster time (`Cluster::now`) by more than
     /// 5 s.
@@ -162,20 +165,22 @@ pub enum Check {
     StoredTypesDiffer,
     /// Rows of a durable table fail to deserialize into the types that this node uses.
     UndecodableRows,
-    /// Saved entities have conflicting versions that an operator has yet to review and discard.
+    /// Saved entities have states that lost a conflict, for example after a network partition. An operator has yet to
+    /// review and discard these states.
     KeptVersions,
     /// Entities on this node have been starting for 3 s, or handling a single call for a minute. The finding lists up
     /// to five entity keys.
     EntitiesHang,
-    /// An entity's alarm is failing, or a queue is rejecting a job from the entity's outbox. The finding names one
-    /// entity key.
+    /// A saved entity keeps retrying: its alarm (timer) handler is failing, or a queue is rejecting a job that the
+    /// entity enqueued. The finding names one entity key.
     EntitiesRetry,
     /// Jobs have failed permanently (are dead-lettered), and have not been retried or discarded.
     JobsFailed,
     /// This node failed to deserialize a message from another node in the last five minutes, or cannot deserialize a
     /// presence entry. The finding names the type and both nodes.
     UndecodableMessages,
-    /// The rows use more memory than remains free under the cgroup limit, so the node may be unable to restart.
+    /// The rows use more memory than remains free under the cgroup limit, so the node may be unable to restart: a
+    /// restart briefly needs up to twice the rows' memory.
     MemoryLimit,
     /// After a full-cluster restart, saved entities, jobs or roles are waiting for missing nodes, whose disks may hold
     /// newer state.
@@ -196,11 +201,12 @@ pub enum Check {
     /// After a full-cluster restart, a node rejoined without its previous data directory, so state stored only there is
     /// missing.
     DiskReplaced,
-    /// Some members count as voters although they have no data directory, or are configured as non-voting.
+    /// Some members count towards a majority although they have no data directory, or are configured as non-voting.
     UnwantedVoters,
-    /// A role still runs with a spec that no current member's configuration declares.
+    /// A role still runs with a spec that is no longer in any member's configuration, for example after a rollback.
     RoleUndeclared,
-    /// A role that is spread over zones uses fewer zones than its count and its eligible nodes allow.
+    /// A role that should be spread over zones has several instances in one zone, and none in another zone that has an
+    /// eligible node.
     RoleZones,
 }
 

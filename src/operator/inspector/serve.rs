@@ -183,7 +183,8 @@ impl Inspector {
 
     /// Exposes the keys and values of table rows, and allows [exports](Cluster::export).
     ///
-    /// Rows are shown as JSON if their table is [readable](crate::Table::readable), and as encoded bytes otherwise.
+    /// Rows are shown as JSON if the application has made their table [readable](crate::Table::readable), and as
+    /// encoded bytes otherwise.
     ///
     /// **Even without this option, a token holder can see personal data.** The doctor reports the keys of entities that
     /// hang or fail. Findings, events and the event log quote the errors of your roles, entities and jobs. The names of

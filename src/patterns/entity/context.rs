@@ -13,7 +13,8 @@ use crate::cluster::messaging::{
 };
 use crate::roles::FencingToken;
 
-/// The context of a plain [entity](crate::entity)'s task: its key, its mailbox and its node. `K` is the key type.
+/// The context passed to the task of a plain [entity](crate::entity) (one whose state the library does not save): its
+/// key, its mailbox and its node. `K` is the key type.
 ///
 /// [`EntityRef`](crate::entity::EntityRef) has an example.
 ///
@@ -61,7 +62,8 @@ pub struct EntityContext<K> {
     pub(super) overdraft: Arc<BudgetOverdraft>,
 }
 
-/// The queue of incoming calls and casts of one entity. Created by [`EntityContext::mailbox`].
+/// The queue of one entity's incoming calls and casts (fire-and-forget messages). Created by
+/// [`EntityContext::mailbox`].
 #[non_exhaustive]
 pub struct EntityMailbox<P: RoleProtocol> {
     /// A mailbox is unwind safe. The router behind this is not, but a mailbox only counts dropped casts there.
@@ -93,7 +95,7 @@ impl<K> EntityContext<K> {
         &self.cluster
     }
 
-    /// Returns the mailbox that receives this entity's calls and casts.
+    /// Returns the mailbox that receives this entity's calls and casts (fire-and-forget messages).
     ///
     /// Use one mailbox at a time: if several are waiting for a message, only the last one is woken.
     pub fn mailbox<P: RoleProtocol>(&self) -> EntityMailbox<P> {

@@ -9,7 +9,8 @@ use serde::Serialize;
 use crate::cluster::handle::Cluster;
 use crate::cluster::messaging::{MessageError, MessageKey, RoleProtocol, RoleRef};
 
-/// A handle for calling one plain [entity](crate::entity) from any node. Created by [`Cluster::entity`].
+/// A handle for calling one plain [entity](crate::entity) from any node. A plain entity is one whose state the library
+/// does not save. Created by [`Cluster::entity`].
 ///
 /// Cloning is cheap. The handle keeps neither the entity nor the node alive.
 ///
@@ -45,7 +46,8 @@ pub struct EntityRef<P: RoleProtocol> {
 
 /// # Entities
 impl Cluster {
-    /// Returns a handle for calling the plain [entity](crate::entity) with the given type name and key.
+    /// Returns a handle for calling the plain [entity](crate::entity) with the given type name and key. A plain entity
+    /// is one whose state the library does not save.
     ///
     /// This method does not start the entity, and this node need not have registered the entity type. `P` declares the
     /// call and reply types. [`EntityRef`] has an example.
@@ -133,7 +135,8 @@ impl<P: RoleProtocol> EntityRef<P> {
         self.shard.cast_within(cast, timeout).await
     }
 
-    /// Returns the role name of the entity's shard, for use with [`Cluster::lookup`] and [`Cluster::explain`].
+    /// Returns the name of the role that runs the entity's shard, such as `entity:cart/7`, for use with
+    /// [`Cluster::lookup`] and [`Cluster::explain`].
     ///
     /// Returns `None` if this node did not know the entity type when the handle was created.
     pub fn shard(&self) -> Option<&str> {

@@ -80,8 +80,8 @@ impl EntitySpec {
     /// full-cluster restart; see [`Event::EntityShardsDiffer`](crate::Event::EntityShardsDiffer).
     ///
     /// The cluster's first node decides the shard count, and a key's hash selects its shard. The shards of `cart` are
-    /// the roles `entity:cart/0` to `entity:cart/255`, of the kind `entity:cart`. Do not give other roles such names.
-    /// The cluster balances the number of roles per node, not the number of entities.
+    /// the roles `entity:cart/0` to `entity:cart/255`, of the [role kind](crate::Builder::role_kind) `entity:cart`. Do
+    /// not give other roles such names. The cluster balances the number of roles per node, not the number of entities.
     ///
     /// [`Cluster::roles`](crate::Cluster::roles) and [`Cluster::events`](crate::Cluster::events) show each shard, while
     /// the inspector and the metrics show the entity type as one role. Similar events of a type's shards are logged
@@ -91,8 +91,8 @@ impl EntitySpec {
         self
     }
 
-    /// Sets the idle timeout: how long an entity waits for a call before its mailbox closes and it is passivated.
-    /// Default: two minutes.
+    /// Sets the idle timeout: how long an entity waits for a call before its mailbox closes and it is passivated
+    /// (stopped until its next message). Default: two minutes.
     ///
     /// The actual wait may be up to 25 % longer. [`Duration::MAX`] disables passivation.
     ///
@@ -118,8 +118,8 @@ impl EntitySpec {
     /// An entity is starting until it first polls its mailbox, so this setting limits concurrent loads from a database.
     /// A starting entity should not call an entity of its own type: the callee may be queued behind the caller.
     ///
-    /// A start no longer counts towards the limit after 3 s, so hung entities cannot block the others. Half as many
-    /// [alarms](crate::entity#alarms) as starts may run concurrently.
+    /// A start no longer counts towards the limit after 3 s, so hung entities cannot block the others. The limit for
+    /// concurrently running [alarms](crate::entity#alarms) is half of this setting.
     pub fn max_starting(mut self, entities: usize) -> Self {
         self.max_starting = entities;
         self
@@ -163,8 +163,8 @@ impl EntitySpec {
         self
     }
 
-    /// Forbids a saved entity to acknowledge changes that are not replicated: on a node that sees no other member, the
-    /// entity accepts no calls. With the `Majority` partition policy, the other member must be a voter.
+    /// Makes a saved entity acknowledge a change only if another member has a copy: on a node that sees no other
+    /// member, the entity accepts no calls. With the `Majority` partition policy, the other member must be a voter.
     pub fn require_copy(mut self) -> Self {
         self.requires_copy = true;
         self

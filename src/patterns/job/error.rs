@@ -36,8 +36,8 @@ pub enum JobError {
     /// The job failed to serialize, or its key is too long. The job was not enqueued.
     #[error(transparent)]
     Encoding(#[from] RowError),
-    /// The call to the job's shard owner failed. The operation may still have taken effect, unless
-    /// [`MessageError::is_safe_to_retry`] returns `true`.
+    /// The call to the node that manages the job (its shard owner) failed. The operation may still have taken effect,
+    /// unless [`MessageError::is_safe_to_retry`] returns `true`.
     ///
     /// [`MessageError::NoSuchRole`] means that no node has registered the queue.
     #[error(transparent)]
@@ -48,7 +48,8 @@ pub enum JobError {
     /// The table write that pauses or resumes the queue failed, so the queue is unchanged.
     #[error(transparent)]
     Write(#[from] WriteError),
-    /// The queue was not paused, because a node of an earlier release has registered it and would keep running jobs.
+    /// The queue was not paused, because a node with an older unisono release has registered it and would ignore the
+    /// pause.
     #[error(
         "a node that runs an earlier release has registered the queue {queue:?} and cannot pause it; finish the \
          rolling upgrade first"

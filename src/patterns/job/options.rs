@@ -58,8 +58,8 @@ impl JobOptions {
         self
     }
 
-    /// Delays the job by the given duration. The delay is measured as in
-    /// [`set_alarm`](crate::entity::SavedContext::set_alarm).
+    /// Delays the job by the given duration. As with [`set_alarm`](crate::entity::SavedContext::set_alarm), time during
+    /// a full-cluster shutdown counts towards the delay; clock corrections do not.
     pub fn delay(mut self, delay: Duration) -> Self {
         self.start = JobStart::After(delay);
         self

@@ -79,7 +79,8 @@ pub struct Enqueued {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum CancelOutcome {
-    /// The queue has no such job. The job may have finished, or may still be in a saved entity's outbox and run later.
+    /// The queue has no such job. The job may have finished, or a saved entity may have enqueued it and not yet
+    /// delivered it, so that it runs later.
     NotFound,
     /// The job was waiting or dead-lettered, and has been removed.
     Removed,
@@ -238,7 +239,7 @@ impl<J: Serialize + DeserializeOwned> Jobs<J> {
         call_failed_jobs(&self.cluster, &self.entity, call).await
     }
 
-    /// Returns a job's current state, by asking the job's shard owner.
+    /// Returns a job's current state, by asking the node that manages the job (its shard owner).
     ///
     /// # Errors
     ///

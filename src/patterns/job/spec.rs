@@ -64,7 +64,8 @@ impl QueueSpec {
         self
     }
 
-    /// Sets the number of attempts after which a job is dead-lettered. Default: 20, which takes about eight hours.
+    /// Sets the number of attempts after which a job is dead-lettered. Default: 20, which takes about eight hours with
+    /// the default backoff.
     ///
     /// An attempt is counted before it runs. So with a single attempt, a job whose worker crashes at that moment is
     /// dead-lettered without having run.
@@ -109,7 +110,8 @@ impl QueueSpec {
         self
     }
 
-    /// Restricts the queue's workers and shard owners to nodes that have the given label value.
+    /// Restricts the queue to nodes that have the given label value: only they run its jobs (workers) and manage them
+    /// (shard owners).
     ///
     /// To restrict only the workers, register the handler only on those nodes.
     pub fn only_on(mut self, label: impl Into<String>, value: impl Into<String>) -> Self {
@@ -141,15 +143,15 @@ impl QueueSpec {
         self
     }
 
-    /// Forbids unreplicated changes to jobs: on a node that sees no other member, the queue accepts no calls. See
-    /// [`EntitySpec::require_copy`].
+    /// Acknowledges a change to a job only if another member has a copy: on a node that sees no other member, the queue
+    /// accepts no calls. See [`EntitySpec::require_copy`].
     pub fn require_copy(mut self) -> Self {
         self.entities = self.entities.require_copy();
         self
     }
 
-    /// Acknowledges a change to a job, such as an enqueue, only after it is also on the shard owner's disk. See
-    /// [`EntitySpec::wait_for_disk`].
+    /// Acknowledges a change to a job, such as an enqueue, only after it is also on the disk of the node that manages
+    /// the job (its shard owner). See [`EntitySpec::wait_for_disk`].
     pub fn wait_for_disk(mut self) -> Self {
         self.entities = self.entities.wait_for_disk();
         self

@@ -34,6 +34,7 @@ pub enum JobState {
         /// The number of attempts made.
         attempts: u32,
     },
-    /// The queue has no such job. The job may have finished, or may still be in a saved entity's outbox.
+    /// The queue has no such job. The job may have finished, or a saved entity may have enqueued it and not yet
+    /// delivered it.
     Unknown,
 }

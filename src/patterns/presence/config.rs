@@ -20,7 +20,7 @@ pub struct PresenceConfig {
 }
 
 impl PresenceConfig {
-    /// The maximum length of a presence name, in bytes.
+    /// The maximum length of a presence collection's name: 120 bytes.
     pub const MAX_NAME: usize = MAX_PRESENCE_NAME_BYTES;
 
     /// The maximum length of a serialized group key, in bytes.
@@ -38,7 +38,7 @@ impl PresenceConfig {
     ///
     /// If the member rejoins within this time, watchers see no change. The delay also applies to a killed member,
     /// because only some members learn why another is Down. The entries of a member that has left, restarted or been
-    /// evicted are removed immediately.
+    /// removed from the cluster disappear immediately.
     pub fn linger(mut self, linger: Duration) -> Self {
         self.linger = Some(linger);
         self
@@ -47,9 +47,9 @@ impl PresenceConfig {
     /// Sets the maximum total size of all entries, in bytes. Default: 64 MiB.
     ///
     /// An entry's size is its serialized group and value, plus 16 bytes. The entries of all nodes count, including
-    /// hidden ones. The quota limits only this node's writes: a write over the quota fails with
-    /// [`StoreWriteError::Quota`](crate::error::StoreWriteError::Quota). Concurrent writes can together exceed the
-    /// quota.
+    /// those that are hidden because their node is unreachable. The quota limits only this node's writes: a write over
+    /// the quota fails with [`StoreWriteError::Quota`](crate::error::StoreWriteError::Quota). Concurrent writes can
+    /// together exceed the quota.
     pub fn quota(mut self, bytes: u64) -> Self {
         self.quota = Some(bytes);
         self

@@ -27,10 +27,10 @@ const MAX_ROWS_IN_FIRST_TABLE: usize = 4_096;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct PresenceId {
-    /// The replica id of the process that tracks the entry. [`Cluster::members`](crate::Cluster::members) maps it to a
+    /// The replica id of the process that added the entry. [`Cluster::members`](crate::Cluster::members) maps it to a
     /// node name, but may no longer list a process that has left.
     pub replica: ReplicaId,
-    /// A sequence number that increases with each entry that the process tracks in this collection.
+    /// A sequence number that increases with each entry that the process adds to this collection.
     pub number: u64,
 }
 

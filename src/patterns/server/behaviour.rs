@@ -49,8 +49,8 @@ pub trait DistrServer: Sized + Send + 'static {
     /// This method runs on the node that creates the table, and not at all if the cluster already has the table; see
     /// [When the table is new](#when-the-table-is-new) for the guarantees.
     ///
-    /// If the node crashes, or hangs for the stall timeout, another server takes over. Rows that were already written
-    /// remain.
+    /// If the node crashes, or hangs for [`stall_timeout`](crate::Config::stall_timeout), another server takes over.
+    /// Rows that were already written remain.
     ///
     /// The cluster records that a table was created. Only this record matters, not whether the table has rows:
     ///

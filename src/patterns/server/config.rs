@@ -50,8 +50,8 @@ impl ServerConfig {
         Self { table: table.into(), changes: false, mailbox: 1_024, limits }
     }
 
-    /// Makes the server's table [durable](TableConfig::durable). The table's creation record is stored with its rows,
-    /// so [`created`](super::DistrServer::created) does not run again after a full-cluster restart.
+    /// Makes the server's table [durable](TableConfig::durable). The fact that the table was initialized is stored with
+    /// its rows, so [`created`](super::DistrServer::created) does not run again after a full-cluster restart.
     #[must_use]
     pub fn durable(mut self) -> Self {
         self.table = self.table.durable();
@@ -66,7 +66,8 @@ impl ServerConfig {
         self
     }
 
-    /// Sets how many calls and casts can be queued; further messages are rejected. Default: 1,024.
+    /// Sets how many calls and casts (fire-and-forget messages) can be queued; further messages are rejected. Default:
+    /// 1,024.
     ///
     /// If the mailbox is too large, callers time out before the server reaches their calls. If it is too small, short
     /// bursts are rejected.

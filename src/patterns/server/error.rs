@@ -90,8 +90,8 @@ impl Refusal {
     }
 }
 
-/// An error from sending a cast with [`LocalServer::cast`](super::LocalServer::cast). The server will not receive the
-/// message.
+/// An error from sending a fire-and-forget message with [`LocalServer::cast`](super::LocalServer::cast). The server
+/// will not receive the message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CastError {
@@ -161,7 +161,7 @@ pub enum ServeError {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StopError {
-    /// The server runs as a role, which would restart it, so it was not stopped.
+    /// The server was not stopped, because it runs as a role, and the role would restart it.
     #[error("the server runs as the role {role:?}; it stops only when that role moves or is removed")]
     Role {
         /// The role's name.

@@ -54,7 +54,7 @@ pub struct LocalServer<S: DistrServer> {
 }
 
 impl<S: DistrServer> LocalServer<S> {
-    /// The timeout of [`LocalServer::call`].
+    /// How long [`LocalServer::call`] waits for a reply: 5 s.
     pub const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
     pub(super) fn new(shared: Arc<SharedDistrServerState<S>>) -> Self {

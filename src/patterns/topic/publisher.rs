@@ -204,9 +204,9 @@ impl<T: Serialize> Topic<T> {
     /// The publisher therefore runs at the pace of the slowest subscriber, and loses no messages.
     ///
     /// Each subscriber buffers 1,024 such messages or 1 MiB per publishing node, in addition to its
-    /// [capacity](Subscription::with_capacity). Room is released in steps of a quarter of that buffer. This method does
-    /// not wait for delivery, or for nodes that are Down: [`Sent::refused`](PublishOutcome::refused) counts those
-    /// nodes.
+    /// [capacity](Subscription::with_capacity). As the subscriber reads, publishers regain room in steps of a quarter
+    /// of that buffer. This method does not wait for delivery, or for nodes that are Down:
+    /// [`Sent::refused`](PublishOutcome::refused) counts those nodes.
     ///
     /// **A subscriber that never reads** makes every further `publish_within` on this topic time out, until the
     /// subscriber reads or is dropped, or its node is Down. Such a subscriber affects neither [`Topic::publish`] nor

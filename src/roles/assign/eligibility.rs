@@ -24,8 +24,8 @@ pub enum Obstacle {
     Kind,
     /// The node is leaving the cluster.
     Leaves,
-    /// The node is flapping (it was declared Down too often) and temporarily accepts no roles. Other nodes have
-    /// registered the role kind.
+    /// The node is flapping (it was declared Down too often) and temporarily accepts only roles that no other node can
+    /// run. Other nodes have registered this role's task function.
     #[doc(alias = "flapping")]
     Unready,
     /// The node lacks a label that the role requires, or has a different value for the label.

@@ -21,7 +21,7 @@ pub struct Explanation {
     /// A hash of the inputs to the placement decision, in hexadecimal. Members with the same fingerprint make the same
     /// decision.
     pub fingerprint: String,
-    /// Whether the members have agreed on the decision for long enough to stop and move roles.
+    /// Whether the members have agreed on the placement for long enough that roles may be stopped and moved.
     pub converged: bool,
     /// The names of the members in the view (the active members), sorted.
     pub view: Vec<NodeId>,
@@ -34,12 +34,12 @@ pub struct Explanation {
     pub assigned: usize,
     /// The unsatisfied partition policy, if it keeps the role from running on this side of a network partition.
     pub policy_block: Option<PolicyBlock>,
-    /// A node's fair share of the instances of all roles: ⌈mean⌉, or ⌈1.25 · mean⌉ with [`Balance::Sticky`] and
-    /// [`Balance::Off`].
+    /// A node's fair share of the instances of all roles: the mean number per eligible node, rounded up. With
+    /// [`Balance::Sticky`] and [`Balance::Off`], the mean is first multiplied by 1.25.
     pub cap: usize,
     /// The cluster's effective rebalancing strategy.
     pub balance: Balance,
-    /// Whether membership is stable: no member has joined or left for [`Balance::CALM`]. This is determined only with
+    /// Whether membership is stable: no member has joined or left for [`Balance::CALM`]. This is computed only with
     /// [`Balance::Even`] or [`Balance::Rendezvous`], and only while there is a role to move.
     pub calm: bool,
     /// Whether any role, not necessarily this one, would be rebalanced if membership were stable.
@@ -49,15 +49,16 @@ pub struct Explanation {
     pub candidates: Vec<RankedCandidate>,
 }
 
-/// A role's unsatisfied partition policy, and the voter counts that fail to satisfy it.
+/// Why a role may not run on this side of a network partition: its partition policy needs more voting members than are
+/// active here.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct PolicyBlock {
     /// The role's partition policy.
     pub policy: PartitionPolicy,
-    /// The number of voters in the view (the active members).
+    /// The number of voting members in the view (the active members).
     pub nodes: usize,
-    /// The number of voters in the roster, including those that are Down.
+    /// The number of voting nodes in the cluster, including those that are Down.
     pub roster: usize,
 }
 
@@ -87,7 +88,7 @@ pub struct RankedCandidate {
     pub placement: Option<PlacementReason>,
     /// Why the node must stop hosting the role. `None` if the node keeps the role or does not host it.
     pub removal: Option<RemovalReason>,
-    /// Whether the node gets the role as soon as a role that anti-affinity excludes has left the node.
+    /// Whether the node is waiting to host the role until a conflicting role (anti-affinity) has left the node.
     pub waits: bool,
     /// Why the node is not eligible for the role, or `None` if it is eligible.
     pub obstacle: Option<Obstacle>,
@@ -95,8 +96,8 @@ pub struct RankedCandidate {
     pub claim: Option<ClaimInfo>,
     /// The number of instances, of all roles, that are assigned to the node.
     pub hosted: usize,
-    /// The node's reported load, excluding hosted roles, as a bucket on a logarithmic scale. Each bucket is 25 % above
-    /// the previous one.
+    /// The [load](crate::load) that the node reports, such as CPU usage, excluding hosted roles. The value is a bucket
+    /// on a logarithmic scale: 0 is the lowest, and each bucket is 25 % above the previous one.
     pub load: u8,
     /// How busy the node is, measured in role instances: `hosted` + 1.25^`load` - 1. The least busy node in the zone
     /// with the fewest instances gets the next instance. A load within one bucket of the lowest load counts as the
@@ -105,8 +106,8 @@ pub struct RankedCandidate {
     /// The rendezvous hash of the role name and the node name. Among equally busy nodes, the highest hash gets the next
     /// instance. With [`Balance::Rendezvous`], all nodes count as equally busy.
     pub score: u64,
-    /// The node's value for the role's `spread_over` label. `None` if the role is not spread, or if the node lacks the
-    /// label.
+    /// The node's zone: its value for the label that the role is spread over (`spread_over`). `None` if the role is not
+    /// spread, or if the node lacks the label.
     pub zone: Option<String>,
     /// The number of the role's instances that are assigned to the node's zone. 0 if the role is not spread.
     pub in_zone: usize,

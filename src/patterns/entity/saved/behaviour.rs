@@ -51,10 +51,10 @@ pub trait SavedEntity: Default + Serialize + DeserializeOwned + Send + 'static {
         context: &mut SavedContext<Self>,
     ) -> impl Future<Output = Result<Self::Reply, RoleError>> + Send;
 
-    /// Handles the entity's [alarm](crate::entity#alarms) when it is due, between two calls. The alarm is then cleared,
-    /// unless this method sets it again.
+    /// Handles the entity's [alarm](crate::entity#alarms) (its saved timer) when it is due, between two calls. The
+    /// alarm is then cleared, unless this method sets it again.
     ///
-    /// Once a call has cleared the alarm, this method can run only on a frozen host that had just started it.
+    /// A cleared alarm does not fire, except on a host that froze just after it had started to handle the alarm.
     ///
     /// # Errors
     ///
@@ -95,7 +95,8 @@ pub fn merge_versions<C: CvRDT>(versions: Vec<C>) -> Option<C> {
     Some(merged)
 }
 
-/// The context of a [`SavedEntity`]'s call or alarm: its key, its node, its alarm and its job outbox.
+/// The context passed to a [`SavedEntity`]'s `call` and `alarm` methods. It provides the entity's key and node, sets
+/// its alarm (timer), and enqueues jobs.
 ///
 /// Changes made through the context are saved atomically with the state, and are rolled back if the call fails.
 #[non_exhaustive]
@@ -205,10 +206,10 @@ impl<E: SavedEntity> SavedContext<E> {
         self.replace_alarm(Some(RetryState::new(Due::At(time))));
     }
 
-    /// Cancels the alarm.
+    /// Cancels the alarm: the scheduled run of [`SavedEntity::alarm`].
     ///
-    /// This always causes a save, even if no alarm is set, so that a host that has been replaced cannot acknowledge the
-    /// call.
+    /// This always saves the entity, even if no alarm is set, so that a former host cannot acknowledge the call after a
+    /// failover.
     pub fn clear_alarm(&mut self) {
         self.replace_alarm(None);
     }

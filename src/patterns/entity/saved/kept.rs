@@ -13,8 +13,8 @@ use crate::values::{Encoding, Lww, Named, RowError, decode_key};
 
 const MAX_LISTED_IDS: usize = 100;
 
-/// A conflicting version of a saved entity: a state that lost a conflict, and is stored for review. Returned by
-/// [`Cluster::kept_versions`].
+/// A conflicting version of a saved entity: a state that lost to another, for example after a network partition, and is
+/// stored for review. Returned by [`Cluster::kept_versions`].
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct KeptVersion<K, E> {

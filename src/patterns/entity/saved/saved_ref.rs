@@ -181,7 +181,7 @@ impl<E: SavedEntity> SavedRef<E> {
     /// - After [`Timeout`](MessageError::Timeout), [`Interrupted`](MessageError::Interrupted) or
     ///   [`Gone`](MessageError::Gone), the call has changed the state once or not at all. `Interrupted` means that the
     ///   call was retried and its reply had not been stored. [`AwaitsDisks`](MessageError::AwaitsDisks) is a timeout
-    ///   that names its cause.
+    ///   while the cluster waits for missing nodes after a full-cluster restart.
     /// - After [`Refused`](MessageError::Refused) due to an error of the entity, and after all other errors, the state
     ///   is unchanged.
     ///
@@ -250,8 +250,8 @@ impl<E: SavedEntity> SavedRef<E> {
         self.target.entity.cast(call.into_vec().into())
     }
 
-    /// Returns the role name of the entity's shard, or `None` if this node did not know the entity type when the handle
-    /// was created. See [`EntityRef::shard`].
+    /// Returns the name of the role that runs the entity's shard, or `None` if this node did not know the entity type
+    /// when the handle was created. See [`EntityRef::shard`].
     pub fn shard(&self) -> Option<&str> {
         self.target.entity.shard()
     }
