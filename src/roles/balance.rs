@@ -12,9 +12,9 @@ use serde::{Deserialize, Serialize};
 /// prevents necessary moves: a role always moves if its node leaves, can no longer run it, or hosts a role that
 /// anti-affinity excludes.
 ///
-/// One strategy applies to the whole cluster: the earliest of `Off`, `Sticky`, `Even` and `Rendezvous` that any member
-/// of the view is configured with. So rebalancing stops when the first node restarts with `Off`, and resumes when the
-/// last node has restarted with `Even`. A node whose own setting is overridden reports
+/// One strategy applies to the whole cluster: the first in the order `Off`, `Sticky`, `Even`, `Rendezvous` that any
+/// member of the view is configured with. So rebalancing stops when the first node restarts with `Off`, and resumes
+/// when the last node has restarted with `Even`. A node whose own setting is overridden reports
 /// [`Event::BalanceDiffers`](crate::Event::BalanceDiffers).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -45,13 +45,13 @@ pub enum Balance {
     /// Rendezvous hashing alone places each role, regardless of load.
     ///
     /// A role runs on the first eligible nodes in the [`rendezvous_ranking`](crate::role::rendezvous_ranking) of its
-    /// name, regardless of earlier placements. Spreading over zones takes precedence over the ranking, and a stalled
-    /// node gets no new instance. Roles with `apart_from` can block each other, so their placement also depends on
-    /// earlier placements.
+    /// name, regardless of earlier placements. Spreading over zones takes precedence over the ranking, and a node whose
+    /// application hangs gets no new instance. Roles with anti-affinity (`apart_from`) can block each other, so their
+    /// placement also depends on earlier placements.
     ///
     /// Running roles move under the same conditions as with [`Even`](Self::Even), so the last move can happen over a
-    /// minute after a node joins. Each time that a role returns to a node and fails there again, the node's exclusion
-    /// period doubles, up to an hour.
+    /// minute after a node joins. Each time that a role returns to a node and fails there again, the time for which
+    /// that node may not host the role doubles, up to an hour.
     Rendezvous,
 }
 

@@ -171,17 +171,18 @@ pub enum ClaimState {
     Starting,
     /// The instance's task is running.
     Running,
-    /// The task keeps running until its successor on `to` is running, in a make-before-break handover.
+    /// The role is moving to the node `to`, and this task keeps running until the new instance runs there (a
+    /// make-before-break handover).
     Yielding {
         /// The successor's replica id.
         to: ReplicaId,
     },
-    /// The task has been asked to stop, so that its successor on `to` can start.
+    /// The task has been asked to stop. If the role is moving, the new instance can then start on the node `to`.
     Draining {
         /// The successor's replica id, if there is a successor.
         to: Option<ReplicaId>,
     },
-    /// The task has stopped, and its successor on `to` may start.
+    /// The task has stopped. If the role is moving, the new instance may now start on the node `to`.
     Stopped {
         /// The successor's replica id, if there is a successor.
         to: Option<ReplicaId>,

@@ -78,8 +78,8 @@ impl NewNode {
         self
     }
 
-    /// Sets the node's load, as a bucket on a logarithmic scale: 0 is idle, and each bucket is 25 % above the previous
-    /// one.
+    /// Sets how busy the node is apart from its roles, on a logarithmic scale: 0 is idle, each step is 25 % above the
+    /// previous one, and 10 weighs as much as 8 role instances.
     pub fn load(mut self, load: u8) -> Self {
         self.load = load;
         self
@@ -168,8 +168,8 @@ impl WhatIf {
         self.with_change(WhatIfChange::Count(role.into(), count))
     }
 
-    /// Assumes a different load for a node, as a bucket on a logarithmic scale: 0 is idle, and each bucket is 25 %
-    /// above the previous one.
+    /// Assumes a different load for a node, apart from its roles. The scale is logarithmic: 0 is idle, each step is
+    /// 25 % above the previous one, and 10 weighs as much as 8 role instances.
     pub fn load(self, node: NodeId, load: u8) -> Self {
         self.with_change(WhatIfChange::Load(node, load))
     }

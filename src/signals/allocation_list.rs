@@ -14,7 +14,7 @@ use super::score::{Part, total_load_score};
 use crate::id::{NodeId, ReplicaId};
 use crate::util::text::Escaped;
 
-/// A member's load score and its components, based on the load signals that the member has published.
+/// A member's load score and its components, based on the measurements that the member has published, such as CPU use.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct NodeLoad {
@@ -27,11 +27,12 @@ pub struct NodeLoad {
     /// The node's load score: the sum of the scores of its `parts`. A lower score means less busy. The score is 0 for a
     /// node that has published nothing yet and hosts no role.
     pub score: f64,
-    /// The components of the score: the application's signals, `cpu` and `memory`, sorted by name, followed by `roles`
-    /// if the node hosts any.
+    /// The components of the score: the application's own load metrics, `cpu` and `memory`, sorted by name, followed by
+    /// `roles` if the node hosts any.
     pub parts: Arc<[Part]>,
-    /// Whether the node is [stalled](crate::Member::stalled), [leaving](crate::Member::leaving) or
-    /// [cordoned](crate::Member::is_cordoned). An unavailable node is ranked last, regardless of its score.
+    /// Whether the node should get no new work: its [application hangs](crate::Member::stalled), or the node is
+    /// [leaving](crate::Member::leaving) or [cordoned](crate::Member::is_cordoned). An unavailable node is ranked last,
+    /// regardless of its score.
     #[serde(default)]
     pub unavailable: bool,
     /// Whether only a cordon makes it unavailable. It then comes before stalled and leaving members.
@@ -65,7 +66,8 @@ impl NodeLoad {
         self.tier().cmp(&other.tier()).then(self.score.total_cmp(&other.score))
     }
 
-    /// Returns the score component for the named signal, or `None` if the node's load has no such component.
+    /// Returns the score component for the named load metric, such as `cpu`, or `None` if the node's load has no such
+    /// component.
     pub fn part(&self, name: &str) -> Option<&Part> {
         self.parts.iter().find(|part| &*part.name == name)
     }
@@ -81,7 +83,8 @@ impl fmt::Display for NodeLoad {
     }
 }
 
-/// The cluster's members ranked by load, least busy first. Equally busy members are sorted by name.
+/// The cluster's members ranked by load, least busy first, for choosing where to send work. Equally busy members are
+/// sorted by name.
 ///
 /// Nodes with the same load information compute the same list. `Display` prints a table.
 ///
@@ -112,13 +115,13 @@ impl AllocationList {
         &self[..self.partition_point(|load| load.tier() == self[0].tier())]
     }
 
-    /// Returns the less busy of two different members, which the random number `draw` selects. Returns `None` if the
-    /// list is empty.
+    /// Picks a member for new work: the random number `draw` selects two different members, and the less busy one is
+    /// returned. Returns `None` if the list is empty.
     ///
     /// The known loads are up to a second old. If every caller chose the least busy member until the next update, that
     /// member would become the busiest. With two random choices (Mitzenmacher, "The Power of Two Choices in Randomized
-    /// Load Balancing", 2001), the first of n members gets 2/n of the work, each later one evenly less, and the last
-    /// one nothing, however old the loads are (Mitzenmacher, "How Useful Is Old Information?", 2000).
+    /// Load Balancing", 2001), the least busy of n members gets 2/n of the work, and the shares fall linearly to
+    /// nothing for the busiest, however old the loads are (Mitzenmacher, "How Useful Is Old Information?", 2000).
     ///
     /// A weighted choice would need scores on a common scale, but only the application knows what a score of 3 means
     /// next to one of 0. Two choices only compare which member is busier.

@@ -1,9 +1,10 @@
 //! [`signals!`](crate::signals!): turns a declaration into a struct with typed methods.
 
-/// Declares an application's load signals, as a struct with typed methods that
-/// [`Cluster::signals`](crate::Cluster::signals) returns.
+/// Declares an application's load signals: metrics, such as requests in progress, that show how busy a node is. The
+/// macro defines a struct with typed methods, which [`Cluster::signals`](crate::Cluster::signals) returns.
 ///
-/// Each signal has a kind, a name and a weight, and contributes to its node's load score:
+/// Each signal has a kind (such as `count` or `percent`), a name and a weight, and contributes to its node's load
+/// score:
 ///
 /// | Declared | Methods | Adds to the score |
 /// |---|---|---|

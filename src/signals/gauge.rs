@@ -7,7 +7,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use super::spec::{SignalKind, SignalSpec};
 use crate::util::text::Escaped;
 
-/// Why a sample of a load signal was rejected. The previous sample stays in effect.
+/// Why a new sample of a load signal (a metric of how busy a node is) was rejected. The previous sample stays in
+/// effect.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SampleError {

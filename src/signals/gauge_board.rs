@@ -10,11 +10,12 @@ use crate::util::sorted_map::SortedMap;
 use crate::util::sync::IgnorePoison as _;
 use crate::util::text::Escaped;
 
-/// Why a set of load signals could not be registered. None of the signals was added.
+/// Why a set of load signals (metrics of how busy a node is) could not be registered. None of the signals was added.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SignalsError {
-    /// A signal with the same name is already registered on this node, with a different kind or weight.
+    /// A load metric with the same name is already registered on this node, with a different kind (such as `count` or
+    /// `percent`) or weight.
     #[error(
         "the signal {name} is already declared on this node as {there}, not as {wanted}; rename one of the signals, or \
          make both declarations identical",
@@ -28,7 +29,7 @@ pub enum SignalsError {
         /// The rejected declaration.
         wanted: SignalSpec,
     },
-    /// The node would have more than 256 signals.
+    /// The node would have more than 256 load metrics.
     #[error(
         "{signals} signals on one node are too many; declare at most {}, and combine related signals",
         GaugeBoard::MAX_SIGNALS
@@ -39,9 +40,10 @@ pub enum SignalsError {
     },
 }
 
-/// A set of load signals with typed methods. The [`signals!`](crate::signals!) macro implements this trait.
+/// A set of load signals (metrics of how busy a node is) with typed methods to update them. The
+/// [`signals!`](crate::signals!) macro implements this trait.
 pub trait Signals: Sized {
-    /// The name, kind and weight of each signal, in declaration order.
+    /// The name, kind (such as `count` or `percent`) and weight of each load metric, in declaration order.
     const SPECS: &'static [SignalSpec];
 
     /// Connects the signals to their gauges: `next` returns the gauges of [`Self::SPECS`] in order.

@@ -7,17 +7,17 @@ use serde::{Deserialize, Serialize};
 
 use super::spec::{SignalKind, SignalSpec};
 
-/// One component of a node's load score: a load signal's value and weight.
+/// One component of a node's load score: the value and weight of one metric, such as CPU use.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[doc(alias = "LoadComponent")]
 pub struct Part {
-    /// The name of the signal.
+    /// The name of the metric, such as `cpu`.
     pub name: Arc<str>,
-    /// The signal's kind, which determines how `value` is converted to a score.
+    /// The type of metric, such as a count or a percentage, which determines how `value` is converted to a score.
     pub kind: SignalKind,
-    /// The factor by which the signal's score is multiplied.
+    /// The factor by which the metric's score is multiplied.
     pub weight: f64,
-    /// The signal's sampled value.
+    /// The metric's sampled value.
     pub value: f64,
 }
 
@@ -46,7 +46,7 @@ impl Part {
         Self { name: spec.name().into(), kind: spec.kind(), weight: spec.weight(), value }
     }
 
-    /// Creates the score component for a node that hosts this number of roles. Each role adds 0.1.
+    /// Creates the score component for a node that hosts this number of roles. Each role adds 0.1 to the load score.
     pub fn roles(hosted: u32) -> Self {
         Self::new(&HOSTED_ROLES_SIGNAL, hosted.into())
     }

@@ -4,7 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// The kind of a load signal, which determines how its value contributes to a node's load score.
+/// The type of a load signal (a metric of how busy a node is), which determines how its value contributes to the node's
+/// load score.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]

@@ -124,7 +124,8 @@ impl NodeOptions {
         self
     }
 
-    /// Declares several roles, and lets this node run their kinds. The role names must not have been declared before.
+    /// Declares several roles, and lets this node host all roles of the same [role kinds](crate::Builder::role_kind).
+    /// The role names must not have been declared before.
     #[must_use]
     pub fn roles(mut self, specs: impl IntoIterator<Item = RoleSpec>) -> Self {
         for spec in specs {
@@ -157,14 +158,16 @@ impl NodeOptions {
         self
     }
 
-    /// Sets the maximum number of tombstones that are retained for members that are Down.
+    /// Sets the maximum number of tombstones that are retained for Down members. Above it, the member that has been
+    /// Down longest is evicted, so that the tombstones can be garbage-collected.
     #[must_use]
     pub fn tombstone_quota(mut self, quota: u64) -> Self {
         self.tombstone_quota = quota;
         self
     }
 
-    /// Sets how many processes that have left the cluster are still tracked as the authors of rows.
+    /// Sets for how many processes that have left the cluster a node still remembers which writes they made. The limit
+    /// keeps this replication metadata from growing with every restart.
     #[must_use]
     pub fn departed_authors(mut self, authors: usize) -> Self {
         self.departed_authors = authors;

@@ -55,8 +55,8 @@ pub struct Lww<V, E = Compact>(PhantomData<fn() -> (V, E)>);
 /// change that `watch` returns, sort and deserialize the whole set; `watch_elements` returns single elements.
 ///
 /// An element is stored as one row per node that added it. A few seconds after all members have these rows, they are
-/// compacted into one. After compaction, an addition can lose in one case: an evicted node rejoins, having removed the
-/// remaining row without seeing the others.
+/// compacted into one. After compaction, a concurrent removal can win over an addition in one case: a node that was
+/// evicted from the cluster rejoins, having removed the remaining row without seeing the others.
 ///
 /// # Examples
 ///

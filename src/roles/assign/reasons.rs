@@ -13,9 +13,10 @@ pub enum PlacementReason {
     Incumbent,
     /// The role is being handed over to the node.
     Reserved,
-    /// An instance was unassigned, and the node was the best-ranked eligible node.
+    /// An instance had no node, and this node ranked best among those that can host the role.
     Placed,
-    /// The instance is rebalanced from a node that runs more than its fair share of instances.
+    /// The instance is rebalanced from a node that runs more than its fair share of instances: the mean per node,
+    /// rounded up, or 25 % more with `Balance::Sticky`.
     Shed {
         /// The node that hands over the instance.
         from: NodeId,
@@ -50,16 +51,18 @@ pub enum PlacementReason {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum RemovalReason {
-    /// The role has more instances than wanted, and other instances have priority.
+    /// The role has more instances than wanted, for example after a network partition heals, and this instance is one
+    /// of the surplus.
     TooMany,
-    /// Anti-affinity: a role that must not share a node with this role gets the node, because that role is older or
-    /// this role yields to it.
+    /// Anti-affinity: a role that must not share a node with this role gets the node. Either its instance is older, or
+    /// this role runs on every node and gives up one node so that the other role can run.
     #[doc(alias = "AntiAffinity")]
     Beside {
         /// The name of the conflicting role.
         role: String,
     },
-    /// The node runs more than its fair share of instances.
+    /// The node runs more than its fair share of instances: the mean per node, rounded up, or 25 % more with
+    /// `Balance::Sticky`.
     Shed {
         /// The node that gets the role.
         to: NodeId,

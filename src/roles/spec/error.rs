@@ -17,7 +17,7 @@ pub enum RoleSpecError {
         /// The invalid role name.
         name: String,
     },
-    /// The role kind is empty or longer than [`RoleSpec::MAX_NAME`] bytes.
+    /// The role kind (the name of the role's task function) is empty or longer than [`RoleSpec::MAX_NAME`] bytes.
     #[error(
         "roles.{role}: kind is {bytes} bytes long; use a name of 1 to {} bytes",
         RoleSpec::MAX_NAME, role = Escaped(.role)

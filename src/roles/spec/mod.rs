@@ -19,8 +19,8 @@ pub use options::{Handover, PartitionPolicy, Restarts};
 
 use crate::time::span;
 
-/// The definition of a role, a supervised task that the cluster keeps running: its name, kind, arguments, instance
-/// count and placement rules.
+/// The definition of a role, a supervised task that the cluster keeps running: its name, task function (`kind`),
+/// arguments, instance count and placement rules.
 ///
 /// A node hosts at most one instance of a role. A new instance goes to the least busy node that can host it: the node
 /// with the fewest instances of all roles, where its [load](crate::Cluster::signals) counts as additional instances.
@@ -49,12 +49,13 @@ use crate::time::span;
 pub struct RoleSpec {
     /// The role name: unique within the cluster, 1 to 128 bytes.
     pub name: String,
-    /// The role kind, 1 to 128 bytes: only nodes that registered a factory under this name can host the role. Several
-    /// roles usually share one kind (`gate` for `gate-1` to `gate-4`). Default: the role name.
+    /// The name of the role's task function, 1 to 128 bytes: only nodes that registered a function under this name can
+    /// host the role. Several roles usually share one kind (`gate` for `gate-1` to `gate-4`). Default: the role name.
     #[serde(default)]
     pub kind: String,
-    /// Arguments passed unchanged to the role's factory, at most 16 KiB. In TOML, use any value except a date, such as
-    /// `arguments = { deck = 2 }`, and read it with [`RoleContext::arguments_as`](crate::RoleContext::arguments_as).
+    /// Arguments passed unchanged to the role's task function, at most 16 KiB. In TOML, use any value except a date,
+    /// such as `arguments = { deck = 2 }`, and read it with
+    /// [`RoleContext::arguments_as`](crate::RoleContext::arguments_as).
     #[serde(default, deserialize_with = "arguments::read")]
     pub arguments: String,
     /// The number of instances, at least 1, or `"all"` ([`EVERY_NODE`](Self::EVERY_NODE) in code) for one per node.
@@ -93,7 +94,8 @@ pub struct RoleSpec {
     #[serde(default)]
     pub handover: Handover,
     /// The restart policy for a failed task. Restarts use exponential backoff from `backoff_first` up to `backoff_max`.
-    /// After more than `max_failures` failures within `window`, the node gives up the role for the `exclusion` period.
+    /// After more than `max_failures` failures within `window`, the node stops hosting the role for the duration
+    /// `exclusion`.
     #[serde(default)]
     pub restarts: Restarts,
     /// The role's shutdown grace period: how long its task may take to stop before it is aborted, including when the
@@ -111,7 +113,7 @@ impl RoleSpec {
     /// The maximum number of roles in a cluster. If several nodes together add more, only the first 10,000 by name run.
     /// Three nodes start 10,000 roles in about 3 seconds.
     pub const MAX_ROLES: usize = 10_000;
-    /// The maximum length of a role name or role kind, in bytes.
+    /// The maximum length of a role name or [role kind](crate::Builder::role_kind), in bytes.
     pub const MAX_NAME: usize = 128;
     /// The maximum length of a role's arguments, in bytes.
     pub const MAX_ARGUMENTS: usize = 16 * 1024;
@@ -120,7 +122,8 @@ impl RoleSpec {
     /// The [count](field@Self::count) of a role that runs [on every node](Self::on_every_node).
     pub const EVERY_NODE: u32 = count::EVERY_NODE;
 
-    /// Creates the spec of a singleton role: one instance, whose role kind is the same as its name.
+    /// Creates the spec of a singleton role: one instance, which runs the task function that is registered under the
+    /// same name.
     ///
     /// # Examples
     ///

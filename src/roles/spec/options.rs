@@ -40,16 +40,17 @@ pub enum PartitionPolicy {
     /// Every side of a partition runs the full `count`, so the cluster never has fewer instances than requested.
     #[default]
     Overlap,
-    /// Only the side of a partition that sees more than half of the voters runs the role. Down nodes count
-    /// toward the total until they are evicted: after an hour, or by [`Cluster::forget`](crate::Cluster::forget). On a
-    /// side without a majority, Down nodes keep counting after that hour, until they rejoin or are forgotten; see
-    /// [`guide`](crate::guide#role-guarantees). A joining node that has never answered this side counts for
-    /// only a minute. After a full-cluster restart, [a majority of the
+    /// Only the side of a partition that sees more than half of the voting members runs the role. Down nodes count
+    /// toward the total until they are evicted from the member list: after an hour, or by
+    /// [`Cluster::forget`](crate::Cluster::forget). On a side without a majority, Down nodes keep counting after that
+    /// hour, until they rejoin or you call `forget`; see [`guide`](crate::guide#role-guarantees). A joining node that
+    /// has never answered this side counts for only a minute. After a full-cluster restart, [a majority of the
     /// disks](crate::guide#avoiding-divergent-histories) must also be back.
     ///
-    /// A node asks the role to stop once it has seen at least half of the voters as Down for the `settle` time. Joining
-    /// nodes that are still in their initial sync count toward keeping a role running, but not toward starting one. A
-    /// side that regains the majority stops counting evicted nodes after `evict_after`.
+    /// A node asks the role to stop once it has seen at least half of the voters as Down for the
+    /// [`settle`](crate::config::TimingConfig::settle) time. Joining nodes that are still in their initial sync count
+    /// toward keeping a role running, but not toward starting one. A side that regains the majority stops counting
+    /// evicted nodes after [`evict_after`](crate::config::TimingConfig::evict_after).
     Majority,
     /// Only a side of a partition that sees at least this many voters (1 or more) runs the role. If the quorum is more
     /// than half of all voters, at most one side runs the role; with a lower quorum, several sides may.
@@ -109,7 +110,8 @@ pub struct Restarts {
     #[serde(with = "crate::time::span")]
     pub backoff_max: Duration,
     /// How long a node is excluded from hosting the role after giving up. If every node is excluded, the role does not
-    /// run during this time; with the default `Restarts`, only until `backoff_max` after a node's last failure.
+    /// run during this time. With the default `Restarts`, that outage lasts only until `backoff_max` after a node's
+    /// last failure.
     #[serde(with = "crate::time::span")]
     pub exclusion: Duration,
 }

@@ -16,8 +16,8 @@ use crate::roles::{RoleSpec, worker_kind};
 
 /// # Entities
 impl Builder {
-    /// Registers a type of plain [entities](crate::entity) and declares its shards, so that this node can host them. A
-    /// node that only calls entities need not register their type.
+    /// Registers a type of [entities](crate::entity) whose state is not replicated, and declares its shards, so that
+    /// this node can host them. A node that only calls entities need not register their type.
     ///
     /// `factory` is called when a message arrives for a key that has no running entity, and the returned future runs as
     /// a task. The task should run until its [mailbox](EntityContext::mailbox) closes. If the task returns, fails or

@@ -6,10 +6,11 @@ use super::Builder;
 
 /// # Role startup deadline
 impl Builder {
-    /// Sets how long a role instance may be [starting](crate::RoleContext::starting) on this node: 1 ms to 1 day.
+    /// Sets how long a role instance may take to [start up](crate::RoleContext::starting) on this node before it counts
+    /// as failed: 1 ms to 1 day.
     ///
     /// By default there is no deadline, and a startup that takes 30 s is only [reported](crate::Event::RoleStartSlow).
-    /// A server's startup includes `created` and `init`.
+    /// A server's startup includes its `created` and `init` callbacks.
     ///
     /// At the deadline, the task is dropped at its current `await` and counts as failed, so the role's [restart
     /// policy](crate::role#failures) applies:

@@ -13,8 +13,8 @@ use crate::roles::{Balance, RoleSpec};
 
 /// # Roles
 impl Builder {
-    /// Registers the function that roles of this kind run. This node can then host any role of the kind, whichever node
-    /// declared the role.
+    /// Registers a task function for roles under the name `kind`. This node can then host any role whose spec names
+    /// that kind, whichever node declared the role.
     ///
     /// `factory` is called each time such a role starts on this node, and the returned future runs as a task. The task
     /// must run until [`RoleContext::stopped`] completes. A task that returns earlier, returns an error or panics has
@@ -24,10 +24,10 @@ impl Builder {
     ///
     /// Run blocking code (a synchronous client, a long computation, `std::thread::sleep`) in
     /// [`spawn_blocking`](tokio::task::spawn_blocking). Otherwise it blocks a runtime worker and that worker's other
-    /// tasks, so calls to this node's roles time out. If all workers are blocked for 5 seconds, the node is
-    /// [stalled](crate::Event::Stalled) and new roles avoid it. After [`stall_timeout`](Self::stall_timeout), its roles
-    /// fail over to other nodes. A blocked task cannot be aborted either: after a stop request, it continues until its
-    /// next `await`, with a [fencing token](RoleContext::token) that is stale by then.
+    /// tasks, so calls to this node's roles time out. If all workers are blocked for 5 seconds, the node reports
+    /// [`Stalled`](crate::Event::Stalled), and new roles avoid it. After [`stall_timeout`](Self::stall_timeout), its
+    /// roles fail over to other nodes. A blocked task cannot be aborted either: after a stop request, it continues
+    /// until its next `await`, with a [fencing token](RoleContext::token) that is stale by then.
     ///
     /// # Examples
     ///
@@ -60,8 +60,8 @@ impl Builder {
 
     /// Declares a role that the cluster should keep running.
     ///
-    /// The role runs on nodes that have registered its kind with [`role_kind`](Self::role_kind). All nodes may declare
-    /// the same role; [`Config::roles`](crate::Config::roles) explains which definition wins if they differ.
+    /// The role runs on nodes that have registered its task function with [`role_kind`](Self::role_kind). All nodes may
+    /// declare the same role; [`Config::roles`](crate::Config::roles) explains which definition wins if they differ.
     pub fn role(mut self, spec: RoleSpec) -> Self {
         self.settings.config.roles.push(spec);
         self
@@ -105,7 +105,8 @@ impl Builder {
 
 /// # Servers and handlers
 impl Builder {
-    /// Registers a [`DistrServer`] as a role kind, as [`role_kind`](Self::role_kind) does for plain tasks.
+    /// Registers a [`DistrServer`] under the name `kind`, so that roles can run it, as [`role_kind`](Self::role_kind)
+    /// does for plain tasks.
     ///
     /// `factory` is called each time the role starts, and can read the role's arguments. On the node that runs the
     /// role, [`Cluster::server`](crate::Cluster::server) returns a handle to the server. To call the server from any
@@ -145,7 +146,7 @@ impl Builder {
         self.role_kind(kind, move |context| run_server_as_role(Arc::clone(&factory), None, context))
     }
 
-    /// Registers a [`DistrServer`] as a role kind that any node can call, as in
+    /// Registers a [`DistrServer`] under the name `kind`, so that roles can run it and any node can call it, as in
     /// `cluster.role::<Visits>("visits").call(..)`.
     ///
     /// Otherwise this works like [`server_kind`](Self::server_kind). The server type is its role's

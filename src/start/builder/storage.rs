@@ -28,8 +28,8 @@ impl Builder {
         self
     }
 
-    /// Sets whether to use the data directory even if it is [stale](crate::storage#stale-disks), instead of
-    /// quarantining its data file. Default: false.
+    /// Sets whether to use the data directory even if it is [stale](crate::storage#stale-disks): the cluster ran for
+    /// ten days without it. Default: false, so the node quarantines the data file and resyncs from the other members.
     ///
     /// With a stale directory, removed rows may reappear and counters may double-count. See
     /// [`StorageConfig::adopt_stale`](crate::storage::StorageConfig::adopt_stale).

@@ -31,8 +31,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(13);
 /// Awaiting it returns the [`ConvergedState`] once the nodes see exactly each other and hold equal tables, no role
 /// still has to move, and no role has failed recently: for 10 s, or twice the interval between its failures.
 /// Rebalancing starts only after [`Balance::CALM`](crate::role::Balance::CALM), even on real nodes. The wait takes no
-/// longer than necessary, so first advance time to the point where your task would fail, or a
-/// [dropped role](crate::role#deployments) would stop.
+/// longer than necessary, so first advance time to the point where your task would fail, or a [role that no member
+/// declares any more](crate::role#deployments) would stop.
 ///
 /// # Errors
 ///
@@ -131,27 +131,28 @@ impl Convergence {
     /// Enables [`strict`](Self::strict), and makes the check also fail on these problems, which `strict` only prints:
     ///
     /// - a job whose last attempt failed, even if it will be retried;
-    /// - a timer whose last tick was dropped without `done`, or that is more than one period plus 10 s behind;
+    /// - a timer whose last tick was dropped without a call to `done`, or that is more than one period plus 10 s
+    ///   behind;
     /// - a table that two nodes have opened with different types;
     /// - an entity that failed while it was stopping.
     ///
-    /// The check also fails on any error from the [doctor](Cluster::doctor), which takes about half a second per node.
-    /// Later releases may add checks.
+    /// The check also fails on any error from the [built-in diagnostics](Cluster::doctor), which take about half a
+    /// second per node. Later releases may add checks.
     pub fn pedantic(mut self) -> Self {
         self.strictness = Strictness::Pedantic;
         self
     }
 
-    /// Also waits, within the timeout, until no job is due, running or in an entity's outbox. Does not wait for delayed
-    /// jobs, future retries or paused queues.
+    /// Also waits, within the timeout, until no job is due, running, or still waiting in an entity's outbox to be
+    /// enqueued. Does not wait for delayed jobs, future retries or paused queues.
     #[doc(alias = "drain")]
     pub fn wait_for_jobs(mut self) -> Self {
         self.waits_for_jobs = true;
         self
     }
 
-    /// Tolerates too few eligible nodes for the named role, entity type or queue. Its panics and errors still fail the
-    /// check.
+    /// Tolerates missing instances of the named role, entity type or queue if too few nodes can host it. Its panics and
+    /// errors still fail the check.
     pub fn allow_shortfall(mut self, name: impl Into<String>) -> Self {
         self.health.allowed_shortfalls.insert(name.into());
         self

@@ -18,11 +18,11 @@ use crate::values::decode_key;
 /// Maximum number of rows shown for each table. The others are counted.
 const MAX_DIFFERING_ROWS_SHOWN: usize = 5;
 
-/// A report of how the running nodes differ in their views, fingerprints, roles and table rows. Returned by
-/// [`TestCluster::differences`]; print it with `Display`.
+/// A report of how the running nodes differ in their views, fingerprints (hashes of the inputs to role placement),
+/// roles and table rows. Returned by [`TestCluster::differences`]; print it with `Display`.
 ///
-/// A table's rows are shown as JSON if the table is [readable](crate::Table::readable) on any node. Other rows are
-/// shown as text if their bytes encode a string, and in hexadecimal otherwise.
+/// A table's rows are shown as JSON if any node has called [`Table::readable`](crate::Table::readable) on it. Other
+/// rows are shown as text if their bytes encode a string, and in hexadecimal otherwise.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Differences {
     lines: Vec<String>,

@@ -109,7 +109,8 @@ impl TestCluster {
         setup(self.builder(name)).start().await
     }
 
-    /// Takes and returns the test cluster's own handle to a node.
+    /// Hands the test cluster's own handle to a node over to the caller, to test what happens when all handles are
+    /// dropped.
     ///
     /// From then on, only the application's handles keep the node alive, as in production: dropping the last handle
     /// crashes the node.
@@ -124,7 +125,8 @@ impl TestCluster {
         keep.unwrap_or_else(|| panic!("{name:?} was released before: its handles are yours"))
     }
 
-    /// Pauses a node's protocol engine, as if its thread were starved of CPU: the engine processes no input.
+    /// Pauses a node's membership, replication and role placement, as if the node's thread were starved of CPU: the
+    /// node processes no input.
     ///
     /// The application's tasks on the node keep running, but see no changes. [`TestCluster::freeze`] suspends them too.
     ///
@@ -135,8 +137,8 @@ impl TestCluster {
         self.with_running_node(name, |stage, index| stage.simulation.pause(index));
     }
 
-    /// Freezes a node's whole process, like SIGSTOP or a suspended machine: its protocol engine, disk, roles, entities,
-    /// servers and handlers.
+    /// Freezes a node's whole process, like SIGSTOP or a suspended machine: its cluster protocols, disk, roles,
+    /// entities, servers and handlers.
     ///
     /// Virtual time keeps advancing. Tasks that you started with `tokio::spawn` are not frozen.
     ///

@@ -25,9 +25,9 @@ use crate::values::TableValue;
 ///   [`Balance::Rendezvous`](crate::role::Balance::Rendezvous), since only then is placement the same in every run;
 /// - the rows of the application's replicated tables, and the states of saved entities.
 ///
-/// Showing rows as text requires a table that is [readable](crate::Table::readable) on some node. For any other
-/// non-empty table, `Display` shows a note and the raw bytes, `==` compares the bytes, and `Serialize` fails.
-/// [`rows`](Self::rows) works for all tables.
+/// Showing rows as text requires that some node has called [`Table::readable`](crate::Table::readable) on the table.
+/// For any other non-empty table, `Display` shows a note and the raw bytes, `==` compares the bytes, and `Serialize`
+/// fails. [`rows`](Self::rows) works for all tables.
 #[derive(Clone)]
 pub struct ConvergedState {
     members: Vec<String>,
@@ -118,8 +118,8 @@ impl ConvergedState {
     ///
     /// # Errors
     ///
-    /// Returns [`StateError::Table`] in the same cases as [`rows`](Self::rows), and if the table is not
-    /// [readable](crate::Table::readable).
+    /// Returns [`StateError::Table`] in the same cases as [`rows`](Self::rows), and if no node has called
+    /// [`Table::readable`](crate::Table::readable) on the table.
     pub fn rows_as_text(&self, table: &str) -> Result<Vec<String>, StateError> {
         self.read(table, |rows| Ok(rows.json.as_ref()?.iter().map(|(key, value)| format!("{key} = {value}")).collect()))
     }

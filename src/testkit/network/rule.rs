@@ -156,7 +156,7 @@ impl NetworkRule {
         Self::new(NetworkEffect::Rejection)
     }
 
-    /// Drops only discovery beacons. Models separate broadcast domains.
+    /// Drops only the broadcasts (beacons) by which nodes discover each other. Models separate broadcast domains.
     pub fn no_broadcast() -> Self {
         Self::new(NetworkEffect::NoBroadcast)
     }

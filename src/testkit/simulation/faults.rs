@@ -97,7 +97,7 @@ impl Simulation {
         *options = change(options.clone());
     }
 
-    /// Sets the value of a node's simulated load signal, which shows how busy the node is.
+    /// Sets how busy a node reports itself to be: the value of its simulated load metric.
     ///
     /// # Panics
     ///

@@ -18,7 +18,7 @@ impl Simulation {
         &self.hosts[node.0].events
     }
 
-    /// Returns a node's protocol engine, or `None` if the node is not running.
+    /// Returns the state machine that runs a node's cluster protocols, or `None` if the node is not running.
     pub fn engine(&self, node: NodeIndex) -> Option<&Engine> {
         self.hosts[node.0].engine.as_ref()
     }
@@ -56,8 +56,8 @@ impl Simulation {
         (0..self.hosts.len()).filter(|index| self.hosts[*index].tasks.contains(role)).map(NodeIndex).collect()
     }
 
-    /// Returns the running nodes that were wrongly superseded: according to some node's roster, another process has
-    /// taken over their name.
+    /// Returns the nodes that were declared replaced although they are still running: according to some node's member
+    /// list, another process has taken over their name.
     #[doc(alias = "superseded")]
     pub fn ousted(&self) -> Vec<NodeIndex> {
         let running = || self.hosts.iter().filter_map(|host| host.engine.as_ref());
@@ -117,13 +117,15 @@ impl Simulation {
             && self.can_handshake(one.0, other.0)
     }
 
-    /// Returns whether all running nodes have converged: they see each other as alive, agree, and hold equal tables.
+    /// Returns whether all running nodes have converged: they see each other as alive, agree on the inputs to role
+    /// placement, and hold equal tables.
     pub fn all_converged(&self) -> bool {
         let alive = self.alive();
         self.converged(&alive)
     }
 
-    /// Returns whether the given nodes have converged: they see exactly each other, agree, and hold equal tables.
+    /// Returns whether the given nodes have converged: they see exactly each other, agree on the inputs to role
+    /// placement, and hold equal tables.
     pub fn converged(&self, nodes: &[NodeIndex]) -> bool {
         let ready = |node: &NodeIndex| {
             let fine = |member: &Member| !member.in_view || member.liveness == Liveness::Alive;

@@ -136,7 +136,7 @@ pub struct Simulation {
     voters: Option<voters::VoterLedger>,
 }
 
-/// The number of UDP datagrams sent and their total size in bytes, by kind of datagram. Returned by
+/// The number of UDP datagrams sent and their total size in bytes, by message type, such as `"roster"`. Returned by
 /// [`Simulation::take_account`].
 #[doc(alias = "DatagramCounts")]
 pub type Sent = BTreeMap<String, (u64, u64)>;
@@ -216,7 +216,8 @@ impl Simulation {
         self.recorder.take().map(TraceRecorder::finish)
     }
 
-    /// Starts counting the UDP datagrams that all nodes send, by kind. [`Self::take_account`] returns the counts.
+    /// Starts counting the UDP datagrams that all nodes send, by message type. [`Self::take_account`] returns the
+    /// counts.
     #[doc(alias = "count_datagrams")]
     pub fn account(&mut self) {
         self.datagram_counts = Some(Sent::new());
@@ -294,8 +295,8 @@ impl Simulation {
         Ok(())
     }
 
-    /// Notifies a node's protocol engine that its store has changed. Call this method after you write to a
-    /// [store](Self::store) directly.
+    /// Notifies a node that its store has changed, so that it replicates the change. Call this method after you write
+    /// to a [store](Self::store) directly.
     #[doc(alias = "notify_store_changed")]
     pub fn wrote(&mut self, node: NodeIndex) {
         self.schedule_input(node.0, Duration::ZERO, Input::StoreChanged);

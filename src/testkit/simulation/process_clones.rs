@@ -55,8 +55,8 @@ impl Simulation {
         NodeIndex(index)
     }
 
-    /// Delivers a forged row to the node `to`. The row claims to be written by `author`, and arrives in a datagram from
-    /// the member `by`.
+    /// Delivers a forged row to the node `to`. The row claims to be a write of the node `author`, and arrives in a
+    /// datagram from the member `by`.
     ///
     /// The row's sequence number is that of `author`'s last write, plus `ahead`.
     pub fn forge(

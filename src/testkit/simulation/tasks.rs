@@ -185,8 +185,8 @@ impl Simulation {
         self.hosts.iter().fold((0, 0), |(starts, failures), host| (starts + host.starts, failures + host.failures))
     }
 
-    /// Returns a role whose task was still running when the node reported that it had left without aborting any task.
-    /// Returns `None` if there was no such role.
+    /// Detects a graceful shutdown that finished too early. Returns a role whose task was still running when the node
+    /// reported that it had left without aborting any task, or `None` if there was no such role.
     #[doc(alias = "role_running_at_leave")]
     pub fn cut_off(&self, node: NodeIndex) -> Option<&str> {
         self.hosts[node.0].role_running_at_leave.as_deref()

@@ -28,7 +28,7 @@ use crate::recording::hash_engine_output;
 use crate::store::{Store, TableName};
 use crate::time::{Instant, Now};
 
-/// A recorded action on one simulated node's protocol engine or store.
+/// A recorded action on one simulated node, such as a process start, a protocol input or a table write.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum TraceStep {
@@ -39,11 +39,11 @@ pub enum TraceStep {
         /// The maximum size of a datagram of rows, and the approximate maximum size of a TCP frame, in bytes.
         packing: (usize, usize),
     },
-    /// The node's protocol engine received this input.
+    /// The node's protocol state machine received this input, such as a datagram.
     Input(Input),
     /// The application wrote to the store: table, key, and the value or `None` for a removal.
     Write((TableName, Vec<u8>, Option<Vec<u8>>)),
-    /// The application set its load signal to this value.
+    /// The application reported how busy it is: it set its load metric to this value.
     Sample(f64),
     /// The node's process exited.
     End,
@@ -70,7 +70,7 @@ pub struct TraceEntry {
     pub host: NodeIndex,
     /// The recorded action.
     pub step: TraceStep,
-    /// A hash of all outputs of the protocol engine in this step.
+    /// A hash of all outputs of the node's protocol state machine in this step, which a replay must reproduce.
     pub outputs: u64,
 }
 
@@ -86,8 +86,8 @@ pub struct Trace {
 }
 
 impl Trace {
-    /// Replays the trace on this build's protocol engines. Calls `each` with every record and the outputs that it
-    /// produced.
+    /// Replays the trace on this build's protocol code, to check that it behaves as recorded. Calls `each` with every
+    /// record and the outputs that it produced.
     ///
     /// # Errors
     ///

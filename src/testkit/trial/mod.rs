@@ -119,10 +119,10 @@ pub struct TrialReport {
     /// The number of removed rows that reappeared after one side had garbage-collected their tombstones. This can
     /// happen only if members were evicted from the roster.
     pub resurrected: u64,
-    /// How often the trial compared role placement before and after the loss of one member, with no other change in
-    /// between.
+    /// How often the trial checked that the loss of one member, with no other change, moved no other member's roles
+    /// needlessly.
     pub losses_judged: u64,
-    /// How often the trial compared role placement at two times with no change at all in between.
+    /// How often the trial checked that no role moved without a cause while nothing but the nodes' loads changed.
     pub calm_judged: u64,
     /// The number of simulation steps: inputs, timer expiries and discovery beacons.
     pub steps: u64,

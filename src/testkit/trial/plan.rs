@@ -14,14 +14,15 @@ pub enum Plan {
     /// faults except those that `Evicted` and `Skewed` add.
     #[doc(alias = "AllFaults")]
     Hurt,
-    /// The faults of `Hurt`, and Down members are evicted from the roster so quickly that they may still be alive.
+    /// The faults of `Hurt`, and members that are declared Down are removed from the member list so
+    /// quickly that they may still be alive.
     Evicted,
     /// The faults of `Hurt`, and clocks that jump and are skewed by up to a minute.
     Skewed,
     /// Datagrams are lost, duplicated, delayed and reordered, and processes crash, but every live node stays reachable.
     Lossy,
-    /// The nodes start in two partitioned groups, which write independently before they merge. Members are evicted as
-    /// in `Evicted`.
+    /// The nodes start in two partitioned groups, which write independently before they merge. Down members are removed
+    /// from the member list quickly, as in `Evicted`.
     Islands,
     /// A simulated deployment: an operator restarts and replaces the nodes as the manual describes, without broadcast
     /// discovery. The network has only light packet loss. Discovery lookups are slow, fail or work in only one
