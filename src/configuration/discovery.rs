@@ -75,7 +75,7 @@ pub enum DiscoveryKind {
     },
     /// Finds other nodes on this host without broadcast: [`Local`].
     Local {},
-    /// Finds no other nodes. Use this kind to run a standalone node.
+    /// Finds no other nodes. Use it to run a standalone node. In TOML: `kind = "self"`.
     #[serde(rename = "self")]
     #[doc(alias = "standalone")]
     Itself {},

@@ -155,8 +155,8 @@ pub enum ConfigError {
         /// The parse error, which holds the invalid value.
         why: TargetError,
     },
-    /// A discovery strategy may find hosts without a port, but `own_port`, which is assumed for such hosts, is not
-    /// fixed.
+    /// A discovery strategy may find hosts without a port number. Such hosts are assumed to listen on `own_port`, but
+    /// `own_port` is not set to a fixed port.
     #[error(
         "{field}: {} may yield hosts without a port; set own_port, which is then assumed for all nodes, or add a port \
          to each host",

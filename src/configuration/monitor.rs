@@ -49,11 +49,12 @@ pub struct MonitorConfig {
     /// How many samples are retained, 0 to 10,000,000. Default: 100,000, which is a month and takes 1.6 MB. Memory is
     /// allocated as samples arrive.
     pub history: usize,
-    /// The weight of CPU usage, finite and at least 0. CPU usage adds weight × e^(0.05 × percent) to the node's load.
-    /// Default: 1.
+    /// The weight of CPU usage when the cluster picks the least busy node: finite and at least 0. CPU usage adds weight
+    /// × e^(0.05 × percent) to the node's load. Default: 1.
     #[serde(deserialize_with = "not_nan")]
     pub cpu_weight: f64,
-    /// The weight of memory usage, with the same range and formula as `cpu_weight`. Default: 1.
+    /// The weight of memory usage when the cluster picks the least busy node, with the same range and formula as
+    /// `cpu_weight`. Default: 1.
     #[serde(deserialize_with = "not_nan")]
     pub memory_weight: f64,
 }

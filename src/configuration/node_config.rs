@@ -102,11 +102,11 @@ pub struct Config {
     pub broadcast: bool,
     /// Roles that the cluster should keep running. Default: none.
     ///
-    /// All nodes may list the same roles. A node declares its roles once it is ready, and hosts the roles whose kind it
-    /// has registered. If two specs of a role differ, the higher [`revision`](field@RoleSpec::revision) wins. At equal
-    /// revisions, a runtime [change](crate::Cluster::add_role) or [removal](crate::Cluster::remove_role) wins over a
-    /// configuration; otherwise the latest declaration wins. After a full-cluster restart without any [data
-    /// directory](crate::storage), runtime changes are lost and the configured roles apply.
+    /// All nodes may list the same roles. A node declares its roles once it is ready, and hosts the roles whose task
+    /// function it has registered. If two specs of a role differ, the higher [`revision`](field@RoleSpec::revision)
+    /// wins. At equal revisions, a runtime [change](crate::Cluster::add_role) or [removal](crate::Cluster::remove_role)
+    /// wins over a configuration; otherwise the latest declaration wins. After a full-cluster restart without any
+    /// [data directory](crate::storage), runtime changes are lost and the configured roles apply.
     #[serde(deserialize_with = "role_specs")]
     pub roles: Vec<RoleSpec>,
     /// Whether running roles are rebalanced so that nodes host similar numbers of instances. One value applies to the

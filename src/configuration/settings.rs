@@ -43,7 +43,8 @@ pub struct Settings {
     /// false.
     #[doc(alias = "prune")]
     pub declarative_roles: bool,
-    /// Whether the node starts [cordoned](crate::role#pinned-instances-and-cordoned-nodes). Default: false.
+    /// Whether the node starts [cordoned](crate::role#pinned-instances-and-cordoned-nodes), so that new work goes to
+    /// other nodes. Default: false.
     pub cordoned: bool,
     /// Controls when a node that finds no existing cluster bootstraps a new one.
     pub founding: FoundingConfig,

@@ -44,19 +44,19 @@ pub struct TimingConfig {
     /// unresponsive hosts sooner; each node sends two datagrams per period.
     #[serde(with = "crate::time::span::option")]
     pub probe_period: Option<Duration>,
-    /// How long to wait for a direct probe's ack before requesting indirect probes, 1 ms to 30 days. Default: 50, 70 or
-    /// 800 ms. Use the p99 round-trip time. A shorter timeout causes unnecessary indirect probes; a longer one leaves
-    /// them too little time before `probe_period` ends.
+    /// How long to wait for a direct probe's ack before requesting indirect probes, 1 ms to 30 days. Default: 50 ms
+    /// (`local`), 70 ms (`lan`) or 800 ms (`wan`). Use the p99 round-trip time. A shorter timeout causes unnecessary
+    /// indirect probes; a longer one leaves them too little time before `probe_period` ends.
     #[serde(with = "crate::time::span::option")]
     pub probe_timeout: Option<Duration>,
-    /// How long a suspected member has to refute the suspicion before it is declared Down. Default: 500 ms, 1.4 s or
-    /// 6 s. Range: twice the larger of `probe_period` and `gossip_interval`, to 30 days. A shorter timeout declares
-    /// busy members Down and moves their roles; a longer one delays failover.
+    /// How long a suspected member has to refute the suspicion before it is declared Down. Default: 500 ms (`local`),
+    /// 1.4 s (`lan`) or 6 s (`wan`). Range: twice the larger of `probe_period` and `gossip_interval`, to 30 days. A
+    /// shorter timeout declares busy members Down and moves their roles; a longer one delays failover.
     #[serde(with = "crate::time::span::option")]
     #[doc(alias = "suspicion_timeout")]
     pub suspicion: Option<Duration>,
-    /// How often pending membership updates are gossiped, 1 ms to 30 days. Default: 40, 80 or 300 ms. An update spreads
-    /// in about log(members) rounds.
+    /// How often pending membership updates are gossiped, 1 ms to 30 days. Default: 40 ms (`local`), 80 ms (`lan`) or
+    /// 300 ms (`wan`). An update spreads in about log(members) rounds.
     #[serde(with = "crate::time::span::option")]
     pub gossip_interval: Option<Duration>,
     /// How often this node tries to contact a Down member, to reconnect after a network partition, 1 ms to 30 days.
@@ -73,48 +73,48 @@ pub struct TimingConfig {
     /// How many members are asked to probe an unresponsive member, 1 to 255; also the gossip fanout. Default: 3. With a
     /// value of 1, a single lost datagram causes a false suspicion.
     pub indirect_probes: Option<u8>,
-    /// How many times each membership update is transmitted, 1 to 255. Default: 10, 10 or 15. Use about
-    /// 3 × log2(members).
+    /// How many times each membership update is transmitted, 1 to 255. Default: 10 (`local`, `lan`) or 15 (`wan`). Use
+    /// about 3 × log2(members).
     pub transmissions: Option<u8>,
     /// The minimum time that a new node searches for a cluster before bootstrapping one, 1 ms to 30 days. Default:
-    /// 150 ms, 150 ms or 1 s. The actual delay is random, up to `alone_after_most`, so that one of several
-    /// simultaneously started nodes bootstraps first. A node with seed nodes or discovery strategies [waits
-    /// longer](crate::config::FoundingConfig), and retries each address at this interval.
+    /// 150 ms (`local`, `lan`) or 1 s (`wan`). The actual delay is random, up to `alone_after_most`, so that one of
+    /// several simultaneously started nodes bootstraps first. A node with seed nodes or discovery strategies
+    /// [waits longer](crate::config::FoundingConfig), and retries each address at this interval.
     #[serde(with = "crate::time::span::option")]
     #[doc(alias = "min_bootstrap_delay")]
     pub alone_after_least: Option<Duration>,
     /// The upper bound of the random time that a new node searches for a cluster before bootstrapping one. Default:
-    /// 300 ms, 300 ms or 2 s. Range: `alone_after_least` to 30 days.
+    /// 300 ms (`local`, `lan`) or 2 s (`wan`). Range: `alone_after_least` to 30 days.
     #[serde(with = "crate::time::span::option")]
     #[doc(alias = "max_bootstrap_delay")]
     pub alone_after_most: Option<Duration>,
-    /// How long the members' views must agree before the cluster counts as converged, 1 ms to 30 days. Default: 20, 100
-    /// or 500 ms. `settle` must exceed the time that a datagram takes to reach all members; otherwise roles move based
-    /// on an outdated view. Every role move is delayed by `settle`.
+    /// How long the members' views must agree before the cluster counts as converged, 1 ms to 30 days. Default: 20 ms
+    /// (`local`), 100 ms (`lan`) or 500 ms (`wan`). `settle` must exceed the time that a datagram takes to reach all
+    /// members; otherwise roles move based on an outdated view. Every role move is delayed by `settle`.
     #[serde(with = "crate::time::span::option")]
     pub settle: Option<Duration>,
-    /// How long to wait for the members' views to agree before starting roles that have no running instance anyway.
-    /// Default: 10 s. Range: twice `settle` to 30 days.
+    /// How long to wait for the members' views to agree. After this timeout, roles that have no running instance start
+    /// without agreement. Default: 10 s. Range: twice `settle` to 30 days.
     #[serde(with = "crate::time::span::option")]
     pub agreement_timeout: Option<Duration>,
-    /// The interval between anti-entropy digests while no data changes. Default: 1 s, 1 s or 2 s. Range: `digest_busy`
-    /// to 30 days. Each digest costs two datagrams of about 120 bytes, or 500 bytes while tombstones await garbage
-    /// collection.
+    /// The interval between anti-entropy digests while no data changes. Default: 1 s (`local`, `lan`) or 2 s (`wan`).
+    /// Range: `digest_busy` to 30 days. Each digest costs two datagrams of about 120 bytes, or 500 bytes while
+    /// tombstones await garbage collection.
     #[serde(with = "crate::time::span::option")]
     pub digest_idle: Option<Duration>,
-    /// The interval between anti-entropy digests shortly after a change, 1 ms to 30 days. Default: 50, 100 or 400 ms.
-    /// An otherwise unnoticed lost write is detected after two digests. Under steady application writes, a digest is
-    /// sent only every 600 ms as long as the digests match.
+    /// The interval between anti-entropy digests shortly after a change, 1 ms to 30 days. Default: 50 ms (`local`),
+    /// 100 ms (`lan`) or 400 ms (`wan`). An otherwise unnoticed lost write is detected after two digests. Under steady
+    /// application writes, a digest is sent only every 600 ms as long as the digests match.
     #[serde(with = "crate::time::span::option")]
     pub digest_busy: Option<Duration>,
     /// How long to wait for a missing write (a gap in a node's sequence numbers) before requesting a retransmission,
-    /// 1 ms to 30 days. Default: 50, 50 or 200 ms, or three round trips if that is longer. Anti-entropy repair follows
-    /// after a second `gap_timeout`.
+    /// 1 ms to 30 days. Default: 50 ms (`local`, `lan`) or 200 ms (`wan`), or three round trips if that is longer.
+    /// Anti-entropy repair follows after a second `gap_timeout`.
     #[serde(with = "crate::time::span::option")]
     pub gap_timeout: Option<Duration>,
-    /// How long a member stays Down before it is evicted from the roster. Default: 1 hour. Range: twice `suspicion` to
-    /// 30 days. Tombstones are retained for a Down member until its eviction. A shorter period frees memory sooner, but
-    /// a member that rejoins after eviction may resurrect removed rows.
+    /// How long a member stays Down before it is evicted (removed from the cluster). Default: 1 hour. Range: twice
+    /// `suspicion` to 30 days. Tombstones are retained for a Down member until its eviction. A shorter period frees
+    /// memory sooner, but a member that rejoins after eviction may resurrect removed rows.
     #[serde(with = "crate::time::span::option")]
     pub evict_after: Option<Duration>,
 }

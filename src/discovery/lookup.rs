@@ -29,7 +29,7 @@ const DEFAULT_DISCOVERY_LOOKUP_TIMEOUT: Duration = Duration::from_secs(15);
 /// Configure any lookup with [`every`](Self::every), [`named`](Self::named) and [`log_results`](Self::log_results). To
 /// create a lookup from an async function, use [`ask`].
 pub trait Lookup: Send + Sync + 'static {
-    /// Returns the kind of this lookup, such as `dns`. The kind is also the strategy's name, unless
+    /// Returns a short name for this type of lookup, such as `dns`. It is also the strategy's name, unless
     /// [`named`](Self::named) sets another.
     fn kind(&self) -> &str;
 

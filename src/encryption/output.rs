@@ -42,9 +42,9 @@ pub enum NotAuthentic {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum RekeyReason {
-    /// A datagram counter reached 2⁶³.
+    /// A counter that numbers the encrypted datagrams (the nonce) reached 2⁶³.
     CounterExhausted,
-    /// The node reached its limit of 65,536 former senders whose last datagram counters it remembers.
+    /// Replay protection reached its limit: the node remembers the last datagram counters of 65,536 former senders.
     TooManySenders,
     /// A member has received more datagrams than this node has sent, so this machine was restored from a memory
     /// snapshot. Some datagrams were encrypted with reused counters (nonces), which exposes their content.
@@ -82,7 +82,7 @@ pub struct SealStats {
     pub misdirected: u64,
     /// The number of datagrams rejected because they were unencrypted.
     pub plain_refused: u64,
-    /// The number of unencrypted hints received, each reporting that a peer could not decrypt a datagram from this
-    /// node.
+    /// The number of unencrypted notices received in which a peer reports that it could not decrypt a datagram from
+    /// this node.
     pub hints: u64,
 }

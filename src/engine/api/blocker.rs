@@ -38,7 +38,7 @@ use crate::wire::Versions;
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Blocker {
-    /// The caller's condition did not become true.
+    /// The condition that the caller was waiting for did not become true.
     Condition,
     /// This node is not ready: it does not belong to a cluster yet, and cannot write.
     NotReady {
@@ -92,7 +92,7 @@ pub enum Blocker {
         /// This node's name.
         node: NodeId,
     },
-    /// Too many requests of this kind are already pending on this node.
+    /// The local node did not accept the request in time, because too many requests are already pending.
     TooManyCalls {
         /// This node's name.
         node: NodeId,
@@ -106,12 +106,12 @@ pub enum Blocker {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum NotReady {
-    /// No member has admitted this node yet, and the node has not bootstrapped a cluster.
+    /// No member has accepted this node into its cluster yet, and the node has not bootstrapped a cluster.
     NotAdmitted {
         /// The number of other known nodes that are not Down. This node must be able to reach them by UDP and TCP.
         known: usize,
     },
-    /// A live node already uses this node's name, so the cluster does not admit this node.
+    /// A live node already uses this node's name, so this node cannot join.
     NameTaken {
         /// The contested node name.
         node: NodeId,
@@ -169,7 +169,7 @@ pub enum NotReady {
     /// The cluster was bootstrapped with [`min_nodes`](crate::config::FoundingConfig::min_nodes), and the stored data
     /// of that many live members has not been merged yet.
     MergesDisks {
-        /// The number of members that have joined, including this node.
+        /// The number of voting members that have joined, including this node.
         members: usize,
     },
 }
@@ -249,7 +249,7 @@ pub enum RoleLag {
         /// The node that hosts the instance.
         node: NodeId,
     },
-    /// The fencing token of a stopped instance is about to be discarded.
+    /// The cluster still stores the obsolete fencing token of a stopped instance, and is about to delete it.
     ObsoleteToken {
         /// The obsolete fencing token.
         token: FencingToken,

@@ -23,7 +23,7 @@ pub struct EngineConfig {
     pub identity: membership::Identity,
     /// The node's timeouts and intervals.
     pub timing: Timing,
-    /// The role kinds that this node has registered.
+    /// The names under which this node has registered task functions for roles.
     pub kinds: BTreeSet<String>,
     /// This node's labels, which roles can require.
     #[serde(default)]
@@ -50,7 +50,7 @@ pub struct EngineConfig {
     #[serde(default)]
     #[doc(hidden)]
     pub protocol: Versions,
-    /// The seed for all of the engine's pseudo-random choices.
+    /// The seed for all of the node's pseudo-random choices.
     pub seed: u64,
     /// The protocol features that this node announces. Only tests use anything other than [`Features::OURS`].
     #[serde(default)]
@@ -189,7 +189,7 @@ impl EngineConfig {
     }
 }
 
-/// The timeouts and intervals of a node's engine. Start from a preset, such as [`Timing::lan`].
+/// The timeouts and intervals of a node's protocols. Start from a preset, such as [`Timing::lan`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Timing {
@@ -206,7 +206,8 @@ pub struct Timing {
     /// How long the members must agree before the cluster counts as converged. `settle` must exceed the time that a
     /// datagram takes to reach all members.
     pub settle: Duration,
-    /// How long to wait for the members to agree before starting roles that have no running instance anyway.
+    /// How long to wait for the members to agree. After this timeout, roles that have no running instance start without
+    /// agreement.
     pub agreement_timeout: Duration,
     /// The interval between anti-entropy digests while no data changes. Each digest costs two datagrams of about 120
     /// bytes, or 500 bytes while tombstones await garbage collection.

@@ -76,7 +76,7 @@ pub enum Event {
         /// The node's replica id.
         replica: ReplicaId,
     },
-    /// A member that was reported as Down is in the view again, with the same replica id.
+    /// A member that was reported as Down is in the view again, without having restarted (its replica id is the same).
     Rejoined {
         /// The node's name.
         node: NodeId,
@@ -104,7 +104,8 @@ pub enum Event {
         /// The node's replica id.
         replica: ReplicaId,
     },
-    /// This node is ready, and can write. After [`Event::Unready`], this event means that the node accepts roles again.
+    /// This node has joined or bootstrapped a cluster, and can write. After [`Event::Unready`], this event means that
+    /// the node accepts roles again.
     Ready,
     /// This node is flapping: it was repeatedly declared Down and rejoined, so it temporarily accepts no roles.
     ///
@@ -304,9 +305,10 @@ pub enum Event {
         /// How long the link was broken, as far as this node knows.
         lasted: Duration,
     },
-    /// A member's clock is wrong: the timestamps of its writes are too far ahead of cluster time.
+    /// A member's clock is wrong: the timestamps of its writes are too far ahead of
+    /// [cluster time](crate::Cluster::now).
     ///
-    /// Reported once an hour for each replica.
+    /// Reported once an hour for each replica id (one run of a node).
     #[doc(alias = "clock_skew")]
     ClockAhead {
         /// The replica id of the member whose clock is ahead.
@@ -314,13 +316,13 @@ pub enum Event {
         /// How far the member's timestamps are ahead of cluster time.
         ahead: Duration,
     },
-    /// Two parts of the cluster merged after running separately.
+    /// Two parts of the cluster merged after running separately, for example during a network partition.
     #[doc(alias = "partition_healed")]
     IslandsMerged {
         /// The number of rows that the application had removed on one side, and that reappeared from the other side.
         resurrected: u64,
     },
-    /// A member was evicted, that is, removed from the cluster's roster.
+    /// A member was evicted, that is, removed from the cluster's list of members.
     Evicted {
         /// The replica id of the evicted member.
         replica: ReplicaId,
@@ -349,8 +351,8 @@ pub enum Event {
         /// The time until the machine is reclaimed, if known.
         left: Option<Duration>,
     },
-    /// This node is ready, but may have missed a running cluster: it is [unconfirmed](crate::Status::unconfirmed).
-    /// Reported once.
+    /// This node can write, but is [unconfirmed](crate::Status::unconfirmed): its cluster was bootstrapped before
+    /// discovery finished, so it may have missed a running cluster. Reported once.
     Unconfirmed {
         /// The discovery strategy that has not answered. `None` if all strategies have answered, and this node is still
         /// contacting the discovered nodes.
@@ -358,7 +360,8 @@ pub enum Event {
         /// Why the strategy's last lookup failed. `None` while the first lookup is pending.
         error: Option<String>,
     },
-    /// This node has confirmed its cluster membership, and is no longer [unconfirmed](Event::Unconfirmed).
+    /// This node is no longer [unconfirmed](Event::Unconfirmed): it has stopped suspecting that discovery missed a
+    /// running cluster.
     Confirmed,
     /// This node bootstrapped a cluster alone, after a discovery lookup returned no addresses or reported a nonexistent
     /// name.
@@ -401,7 +404,7 @@ pub enum Event {
         address: SocketAddr,
     },
     /// This node now listens on a different address, because its host lost the old one, or because the node was alone
-    /// and its first network interface is available again. The node keeps all its data.
+    /// and the network interface that it started on is available again. The node keeps all its data.
     AddressChanged {
         /// The old address.
         old: SocketAddr,
@@ -410,13 +413,12 @@ pub enum Event {
     },
     /// Another live node has this node's name, or claims its address. Only the two conflicting nodes report this event.
     ///
-    /// A process that replaces a dead one is not reported. Each conflicting replica is reported once, with at most one
+    /// A process that replaces a dead one is not reported. Each conflicting process is reported once, with at most one
     /// event a minute, however often the other process restarts.
     ///
-    /// The name belongs to the replica that was admitted first. Another replica gets the name only with proof that the
-    /// holder is gone: the holder left, is Down, was replaced by another process at its address, or answered neither
-    /// UDP nor TCP within 500 ms. So a process that freezes for that long loses its name to a process started in its
-    /// place.
+    /// The name belongs to the process that joined first. Another process gets the name only with proof that the holder
+    /// is gone: the holder left, is Down, was replaced by another process at its address, or answered neither UDP nor
+    /// TCP within 500 ms. So a process that freezes for that long loses its name to a process started in its place.
     #[doc(alias = "name_conflict")]
     NameTaken {
         /// The name of the other node.
@@ -426,7 +428,7 @@ pub enum Event {
         /// The address on which the other node listens.
         address: SocketAddr,
         /// Whether this node keeps the name. If false, this node stops its roles and no longer participates in the
-        /// cluster, or is not admitted while the other node is alive. Give this node a unique name and address.
+        /// cluster, or cannot join while the other node is alive. Give this node a unique name and address.
         keeps: bool,
     },
     /// A member uses different types for a table than this node does. Both nodes report this event.
@@ -448,7 +450,7 @@ pub enum Event {
     },
     /// Another node has no protocol version in common with this node.
     ///
-    /// The two nodes cannot communicate, and both report this event. A node also reports it if it was not admitted
+    /// The two nodes cannot communicate, and both report this event. A node also reports it if it could not join
     /// because it has no version in common with some member. Reported once an hour for each address. Upgrade the older
     /// node.
     NoCommonProtocol {
@@ -459,7 +461,7 @@ pub enum Event {
         /// The protocol versions that this node supports.
         ours: Versions,
     },
-    /// This node switched to a new replica id, because another process used the same id.
+    /// This node switched to a new replica id (the id of one run of a node), because another process used the same id.
     ///
     /// This happens if a virtual machine is cloned or restored while the node is running, or if rows were forged in the
     /// node's name. The node keeps its rows, and its role tasks keep running. Writes that other nodes had dropped are
@@ -605,7 +607,7 @@ pub enum Event {
         /// How long the role has been starting.
         lasted: Duration,
     },
-    /// [Cluster time](crate::Cluster::now) jumped on this node.
+    /// [Cluster time](crate::Cluster::now), the clock that the members share, jumped on this node.
     TimeCorrected {
         /// The cluster time before the jump.
         from: WallTime,
@@ -651,14 +653,13 @@ pub enum Event {
         kept: u64,
     },
     /// The planned move of a shard from this node was cancelled, because an entity is handling a long call, or because
-    /// a job is running in a cluster that includes an earlier release.
+    /// a job is running while some members run an earlier unisono release.
     RoleStays {
         /// The name of the shard's role.
         role: String,
     },
-    /// An entity on this node is slow to start: it has not asked for its first call yet. The entity no longer counts
-    /// against [`max_starting`](crate::entity::EntitySpec::max_starting). Reported at most once a second for each
-    /// entity type.
+    /// An entity on this node is slow to start: it has not polled its mailbox yet. The entity no longer counts against
+    /// [`max_starting`](crate::entity::EntitySpec::max_starting). Reported at most once a second for each entity type.
     EntityStartSlow {
         /// The entity type.
         entity: String,
@@ -715,8 +716,8 @@ pub enum Event {
         /// How long the cluster waited without any awaited disk rejoining.
         waited: Duration,
     },
-    /// This node's disk is slow to record that a new member has a disk. The new member saves data anyway, so a restart
-    /// after a power failure at this moment would not wait for that member's disk.
+    /// This node is slow to write a new member to its on-disk list of the disks to wait for after a full-cluster
+    /// restart. The new member saves data anyway, so a restart after a power failure now would not wait for its disk.
     DiskListLags {
         /// How long the new member has waited.
         waited: Duration,
@@ -725,7 +726,8 @@ pub enum Event {
     /// [waits for that disk](crate::entity::EntitySpec::wait_for_disk).
     ///
     /// Members with healthy disks take over the node's shards. Only the affected node emits this event, but every
-    /// member's doctor reports the problem. The node accepts shards again 10 s after its disk recovers.
+    /// member's [doctor](crate::doctor) reports the problem. The node accepts shards again 10 s after its disk
+    /// recovers.
     #[non_exhaustive]
     HostDiskFails {
         /// The node's name.
@@ -734,7 +736,7 @@ pub enum Event {
         entity: String,
     },
     /// Some rows have differed between this node and a live member for at least 30 s, despite anti-entropy repair. The
-    /// doctor reports the problem immediately, and the node emits this event 10 s later.
+    /// [doctor](crate::doctor) reports the problem immediately, and the node emits this event 10 s later.
     #[non_exhaustive]
     TablesDiffer {
         /// The member's name.
@@ -759,14 +761,15 @@ pub enum Event {
     /// After a full-cluster restart, a node rejoined without its previous disk. Data that only that disk holds is
     /// missing.
     ///
-    /// The doctor reports the problem until the disk is back, for at most `evict_after`.
+    /// The [doctor](crate::doctor) reports the problem until the disk is back, for at most `evict_after`.
     #[non_exhaustive]
     DiskReplaced {
         /// The node's name.
         node: NodeId,
     },
-    /// Members without a data directory count as voters, although an entity type or job queue needs a majority and
-    /// waits for the disk. A node with such a type or queue reports this event after 10 s.
+    /// Members without a data directory count towards the majority, so saved state can diverge after a full-cluster
+    /// restart. This affects entity types and job queues that need a majority and use `wait_for_disk`. A node with such
+    /// a type or queue reports this event after 10 s.
     #[non_exhaustive]
     VotersWithoutDisk {
         /// The voters that have no data directory.
@@ -808,9 +811,9 @@ pub enum Event {
         /// How long the node waited for the successor.
         after: Duration,
     },
-    /// This node became ready while its network interface had no carrier (the link was down). The node may
-    /// run duplicates of the real cluster's `Majority` roles; [`min_nodes`](crate::config::FoundingConfig::min_nodes)
-    /// prevents that.
+    /// This node became ready while its network interface had no carrier (the link was down). The node may run
+    /// duplicates of the real cluster's roles that need a majority;
+    /// [`min_nodes`](crate::config::FoundingConfig::min_nodes) prevents that.
     #[non_exhaustive]
     FoundedWithoutCarrier {
         /// The name of the network interface.

@@ -10,13 +10,13 @@ use serde::{Deserialize, Serialize};
 /// three times. If the node has found no other node by then, it waits until 3 s after startup, so that the members of a
 /// running cluster can contact it. After a lookup with an empty result, the node waits for the full
 /// [`wait`](Self::wait) period. A node skips these waits if it has no seed nodes and no discovery strategies, and uses
-/// broadcast, the discovery `self` or the cluster port 0.
+/// broadcast, the standalone discovery `kind = "self"`, or the cluster port 0.
 ///
 /// A node that bootstraps while a lookup is pending or failing is [unconfirmed](crate::Status::unconfirmed).
 ///
-/// In two cases, a node waits longer than [`wait`](Self::wait). The node does not bootstrap while a busy member refuses
-/// it. And the node bootstraps only after 33 s if a member is slow to admit it, and then closes the TCP connection or
-/// misses a probe.
+/// In two cases, a node waits longer than [`wait`](Self::wait). The node does not bootstrap while a member answers that
+/// it is too busy to let the node join. And the node bootstraps only after 33 s if a member is slow to let it join, and
+/// then closes the TCP connection or misses a probe.
 ///
 /// # Examples
 ///

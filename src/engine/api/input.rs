@@ -13,8 +13,8 @@ use crate::roles::{RoleReport, RoleSpec};
 
 /// Identifies one of a node's TCP connections.
 ///
-/// Outgoing connections have even ids, which the engine assigns. Incoming connections have odd ids, which the I/O
-/// driver assigns. Ids are never reused.
+/// Outgoing connections have even ids, which the protocol state machine assigns. Incoming connections have odd ids,
+/// which the I/O driver assigns. Ids are never reused.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub struct StreamId(pub u64);
 
@@ -54,7 +54,7 @@ pub enum Input {
         /// The replica that sent it.
         replica: ReplicaId,
     },
-    /// A discovery strategy found a node of another cluster. The engine emits at most one event per hour for each such
+    /// A discovery strategy found a node of another cluster. The node emits at most one event per hour for each such
     /// cluster.
     #[non_exhaustive]
     ForeignBeacon {
@@ -93,7 +93,7 @@ pub enum Input {
         /// The frame's contents, without the length prefix.
         bytes: Bytes,
     },
-    /// The operating system accepted a frame that the engine sent, so the engine may send another frame.
+    /// The operating system accepted a TCP frame that the node sent, so the node may send another frame.
     Flushed {
         /// The TCP connection.
         stream: StreamId,
@@ -112,7 +112,7 @@ pub enum Input {
     },
     /// The application has written to the node's store since the last input.
     StoreChanged,
-    /// The deadline returned by the engine's `poll_timeout` has been reached.
+    /// The node's next timer is due: the deadline that `poll_timeout` returned has been reached.
     Deadline,
     /// A report about the task of a role.
     #[doc(hidden)]
@@ -163,7 +163,7 @@ pub enum AppHealth {
     Hung,
 }
 
-/// Identifies a request to a node's engine. The reply carries the same id.
+/// Identifies an application request to a node's protocol state machine. The reply carries the same id.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct RequestId(pub u64);

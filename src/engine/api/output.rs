@@ -101,7 +101,8 @@ pub enum Output {
         /// The result of the request.
         reply: Reply,
     },
-    /// The engine has identified the purpose of a TCP connection. The output is repeated when the engine learns more.
+    /// Tells the I/O driver which member a TCP connection's peer claims to be, and whether to accept long frames from
+    /// it. The output is repeated when the node learns more.
     ///
     /// Until this output, the driver accepts only short frames on the connection, and may close an incoming connection
     /// to make room for others.
@@ -116,7 +117,7 @@ pub enum Output {
         long_frames: bool,
     },
     /// Get a random number from the operating system. The driver answers with the input `RandomNumber`; otherwise the
-    /// engine asks again.
+    /// node asks again.
     RequestRandomNumber,
 }
 
@@ -163,10 +164,9 @@ impl std::fmt::Display for Unsaved {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub enum Reply {
-    /// The node has converged.
+    /// The wait for convergence is over: the members agree on the view, the tables and role placement.
     Converged,
-    /// The request is still waiting, for the given reason. The engine sends this reply again whenever the reason
-    /// changes.
+    /// The request is still waiting, for the given reason. The node sends this reply again whenever the reason changes.
     Waiting(Blocker),
     /// The requested members have acknowledged the writes, except for those that went Down or left.
     #[non_exhaustive]
@@ -203,7 +203,7 @@ pub enum Reply {
     /// A copy of the assignment input.
     #[doc(hidden)]
     PlacementInput(Box<crate::roles::OwnedPlacementInput>),
-    /// The other members that are not Down. The encryption layer fills in their cluster keys.
+    /// The cluster key ids of each other member that is not Down. The encryption layer fills in the ids.
     Keys(Vec<crate::engine::MemberKeys>),
     /// The measurements.
     #[doc(hidden)]

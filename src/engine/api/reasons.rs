@@ -34,7 +34,7 @@ impl fmt::Display for StopReason {
     }
 }
 
-/// Why a member was evicted, that is, removed from the cluster's roster.
+/// Why a member was evicted, that is, removed from the cluster's list of members.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -45,14 +45,15 @@ pub enum EvictionReason {
     Left,
     /// Another process is listening on the member's address, so the member's process has exited.
     Replaced,
-    /// An operator called [`Cluster::forget`](crate::Cluster::forget).
+    /// An operator removed the Down member with [`Cluster::forget`](crate::Cluster::forget).
     Forgotten,
     /// The member was Down for longer than [`TimingConfig::evict_after`](crate::config::TimingConfig::evict_after).
     DownTooLong,
-    /// The member was Down, and the tombstones retained for its return exceeded the quota.
+    /// The member was Down, and was evicted early to free memory: too many tombstones were being retained for its
+    /// return.
     Quota,
-    /// The member was Down, and a member with a different name now uses its data directory. In a cluster that includes
-    /// an earlier release, counting the Down member as a voter would have cost the majority.
+    /// The member was Down, and a member with a different name now uses its data directory. Occurs only if some members
+    /// run a release older than 0.1.6, and counting the Down member as a voter would have cost the majority.
     DirectoryMoved,
 }
 

@@ -17,12 +17,12 @@ pub struct EngineStats {
     pub foreign_cluster: u64,
     /// Datagrams and TCP frames received with a protocol version that this node does not support.
     pub other_protocol: u64,
-    /// Messages received from senders that are not in the roster or the failure detector's member list.
+    /// Messages received from senders that are not in the cluster's member list or the failure detector's.
     pub outside_roster: u64,
-    /// Datagrams that the rate limiter dropped, because their sender, or all unverified senders together, sent too
-    /// many.
+    /// Datagrams that the rate limiter dropped, because their sender, or all non-members together, sent too many.
     pub over_rate: u64,
-    /// Datagrams that were not sent to an unverified address, for one of these reasons:
+    /// Datagrams that were not sent to an unverified address (one that has not answered this node), for one of these
+    /// reasons:
     ///
     /// - The datagram was longer than the datagram that triggered it.
     /// - The address is known only from a datagram, and is outside the cluster's subnets.
@@ -40,11 +40,12 @@ pub struct EngineStats {
     pub stream_bytes: u64,
     /// Messages that were not sent because they did not fit in a datagram.
     pub oversized: u64,
-    /// Rows that were rejected because they exceeded a limit, or because their author may not write them.
+    /// Received rows that were rejected because they exceeded a limit, or because the node that wrote them was not
+    /// allowed to.
     pub rows_refused: u64,
     /// Removed rows that reappeared after their tombstones had been garbage collected.
     pub resurrected: u64,
-    /// Batches of rows whose timestamps were too far ahead of cluster time.
+    /// Received batches of rows whose timestamps were too far ahead of [cluster time](crate::Cluster::now).
     pub ahead: u64,
     /// Anti-entropy repair sessions that this node started.
     pub pulls: u64,
@@ -66,7 +67,7 @@ pub struct EngineStats {
     pub relays_refused: u64,
     /// Datagrams that the operating system reported as undeliverable.
     pub unreachable: u64,
-    /// This node's own writes to system tables that its local store rejected.
+    /// This node's own writes to unisono's internal tables that its local store rejected.
     pub own_writes_refused: u64,
     /// Datagrams and TCP connections from or to an unexpected process, and datagrams that this node received from
     /// itself.
@@ -78,21 +79,22 @@ pub struct EngineStats {
     /// cluster, or did not finish joining in time.
     pub rows_of_unknown: u64,
     /// Pushed rows (by UDP or TCP) that were rejected because they would have created another table while this node
-    /// holds 128 or more unused tables. If a member holds such a row, anti-entropy repair delivers it.
+    /// holds 128 or more tables that it does not have open. If a member holds such a row, anti-entropy repair delivers
+    /// it.
     pub tables_refused: u64,
-    /// Pushed rows that were left to anti-entropy repair because their system table, such as the role table, already
-    /// has 65,536 rows.
+    /// Rows pushed by a peer that were left to anti-entropy repair because their internal table, such as the role
+    /// table, already has 65,536 rows.
     pub system_rows_refused: u64,
-    /// Pushed rows that were left to anti-entropy repair because they would have added a gap to the set of known
-    /// writes, which already has 32,768 gaps.
+    /// Rows pushed by a peer that were left to anti-entropy repair because they would have added another gap to the
+    /// sequence numbers of the writes that this node has seen, which already have 32,768 gaps.
     pub gaps_refused: u64,
-    /// Pushed rows that were left to anti-entropy repair because their conflict-resolution rank is centuries ahead, so
-    /// that later writes might be unable to overwrite them.
+    /// Rows pushed by a peer that were left to anti-entropy repair because their conflict-resolution timestamp is
+    /// centuries ahead, so that later writes might be unable to overwrite them.
     pub ranks_refused: u64,
-    /// Datagrams with roster changes that were left to anti-entropy repair, because more than 256 arrived per second,
-    /// or because many admitted replicas have not answered this node.
+    /// Datagrams with member list changes that were left to anti-entropy repair, because more than 256 arrived per
+    /// second, or because many newly added members have not answered this node.
     pub roster_changes_refused: u64,
-    /// Membership records that were dropped because the member list was full.
+    /// SWIM membership updates that were dropped because the member list was full.
     pub records_dropped: u64,
     /// TCP connections that this node rejected after their handshake message.
     pub hellos_refused: u64,

@@ -198,8 +198,8 @@ pub struct RoleStatus {
     /// Why the role cannot be placed on any node, if that is the case.
     #[serde(default)]
     pub unplaced: Option<Unplaced>,
-    /// A suggestion for a misspelled role kind: the most similar registered kind, if there is one and no member has
-    /// registered the role's own kind.
+    /// A suggestion for a misspelled [role kind](crate::Builder::role_kind) (the name of the role's task function): the
+    /// most similar registered kind, if there is one and no member has registered the role's own kind.
     #[doc(alias = "suggested_kind")]
     #[serde(default)]
     pub meant: Option<String>,
@@ -278,7 +278,7 @@ impl fmt::Display for Unplaced {
 pub struct RoleHost {
     /// The name of the node that hosts the instance.
     pub node: NodeId,
-    /// The replica id of the node that hosts the instance.
+    /// The replica id of the node that hosts the instance. The id changes with each restart of the node.
     pub replica: ReplicaId,
     /// The instance's id. A lower id means an older instance.
     pub started: InstanceId,
