@@ -37,9 +37,9 @@ pub struct BackupSummary {
     /// When the backup's snapshot was taken, according to the source cluster's clock.
     #[serde(rename = "at_ms")]
     pub at: WallTime,
-    /// The number of tables that have rows, are durable, or were created by a server.
+    /// The number of tables in the backup. An empty table is included only if it is durable or belongs to a server.
     pub tables: u64,
-    /// The number of stored rows. Each set element counts as one row, and so does each process's share of a counter.
+    /// The number of stored rows. A set has one row per element, and a counter has one per process that added to it.
     pub rows: u64,
     /// The size of the backup, in bytes.
     pub bytes: u64,

@@ -57,8 +57,8 @@ impl Preemption {
     /// Polls every 1 to 2 s.
     ///
     /// Azure announces events up to seven days ahead. The earliest event becomes a notice once it is within the
-    /// [`lead_time`](Self::lead_time), or if it starts early. An event from which the machine has recovered is ignored.
-    /// `Freeze` events are only logged.
+    /// [`lead_time`](Self::lead_time), or if it starts early. An event that has already happened to this machine is
+    /// ignored. `Freeze` events, which pause the machine for a few seconds, are only logged.
     pub fn azure() -> Self {
         Self::new(CloudProvider::Azure(Azure::new()))
     }

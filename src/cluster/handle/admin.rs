@@ -41,7 +41,7 @@ impl Cluster {
         asked.map_err(|_| OperateError::Gone(self.node.context.node_end_reason()))
     }
 
-    /// Returns the status of each of this node's discovery strategies, except broadcast.
+    /// Returns the status of each of this node's discovery strategies, except discovery by UDP broadcast.
     ///
     /// A status has the strategy's latest results, its error, and the time of its next lookup. The list is empty once
     /// the node leaves.
@@ -73,7 +73,8 @@ impl Cluster {
 
     /// Changes this node's protocol timeouts and intervals to those of `preset`, with the overrides in `timing`.
     ///
-    /// Timers that are already running (for a probe, a suspicion or the next digest exchange) keep their old durations.
+    /// Timers that are already running (for a probe, a suspicion or the next anti-entropy round) keep their old
+    /// durations.
     ///
     /// Each node has its own timing, but all nodes should use the same values: when a member is suspected of having
     /// failed, the suspecting node's timeout applies.
@@ -157,12 +158,12 @@ impl Cluster {
     /// Evicts a Down member that is permanently gone, so that the cluster stops retaining tombstones for it.
     ///
     /// Without this call, the cluster evicts the member after [`evict_after`](TimingConfig::evict_after). But even
-    /// after that time, the minority side of a network partition counts the member as a voter for
-    /// [`Majority`](crate::role::PartitionPolicy::Majority), until you call this method. Make sure that the member has
-    /// really stopped: if it is still running behind a partition, both sides may then run the same role.
+    /// after that time, the minority side of a network partition still includes the member when it computes the quorum
+    /// for [`Majority`](crate::role::PartitionPolicy::Majority), until you call this method. Make sure that the member
+    /// has really stopped: if it is still running behind a partition, both sides may then run the same role.
     ///
-    /// This call also stops the [wait for the member's disk](crate::guide#avoiding-divergent-histories), even if this
-    /// node is not ready yet.
+    /// After a full-cluster restart, this call also stops the [wait for the member to rejoin with its
+    /// data](crate::guide#avoiding-divergent-histories), even if this node is not ready yet.
     ///
     /// If the evicted member does rejoin, it loses no data, but removed rows may reappear.
     ///

@@ -164,10 +164,10 @@ impl Cluster {
     ///   same entity. If you dismiss that version, another import adds it again.
     /// - A counter that was removed and recreated before the export loses its counts from before the removal.
     /// - Counter increments are never counted twice. An existing counter is skipped if the backup is at least ten days
-    ///   old, or if both the backup and the table may contain per-node shares that were compacted more than ten days
-    ///   ago.
-    /// - A table that was durable at the export becomes durable. A server's imported table counts as already created,
-    ///   so import before you [serve](Self::serve) it.
+    ///   old, or if both the backup and the table may contain counts of stopped processes that were compacted into one
+    ///   row more than ten days ago.
+    /// - A table that was durable at the export becomes durable. Importing a server's table keeps the server's
+    ///   [`created`](crate::DistrServer::created) callback from running, so import before you [serve](Self::serve) it.
     /// - Quotas and the limit on the number of tables do not apply, just as for rows from other members. A row with a
     ///   timestamp far in the future keeps that timestamp, but does not advance this node's clock; a later write still
     ///   replaces the row.

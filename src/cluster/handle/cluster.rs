@@ -98,8 +98,8 @@ impl Cluster {
     /// Pass a [`TableConfig`] instead of a name to set more options. Every node must use the same key and value types
     /// for a table; see [`Table`].
     ///
-    /// On average, the cost of this call does not depend on the number of tables, with two exceptions. When all 1,024
-    /// table slots are taken, opening a new table scans them for an unused table. And in each second in which tables
+    /// On average, the cost of this call does not depend on the number of tables, with two exceptions. At the limit of
+    /// 1,024 open tables, opening a new table scans them for an unused one to close. And in each second in which tables
     /// were opened or closed, the node announces the types of all its tables, because one row holds them all.
     ///
     /// # Errors
@@ -155,8 +155,8 @@ impl Cluster {
         own.map_or(self.node.address, |own| own.address)
     }
 
-    /// Returns the current cluster time, which timers also use. Use it for times that other nodes compare, such as due
-    /// times.
+    /// Returns the current cluster time: the wall clock that all members share, and that [timers](crate::timer) use.
+    /// Use it for times that other nodes compare, such as due times.
     ///
     /// Connected members agree on the cluster time within about half a second, regardless of their hosts' clocks.
     /// Cluster time jumps, forwards or backwards, when most of those clocks agree on a different time; see

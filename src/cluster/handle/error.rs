@@ -64,7 +64,8 @@ pub enum LeaveError {
     /// The node had already left or stopped.
     #[error("this node has stopped or is shutting down: {0}; no action is needed")]
     Gone(Ended),
-    /// The data directory lacks the last changes. Those changes are lost unless another member holds them.
+    /// The node's last changes could not be written to its data directory. Those changes are lost unless another member
+    /// holds them.
     #[error(
         "the node left the cluster, but its last changes were not written to the data directory: {why}; check the disk"
     )]

@@ -29,7 +29,7 @@ impl Cluster {
     /// Explains why a role is placed on its current nodes.
     ///
     /// The explanation lists every member with the reasons for and against placing the role there. It also has the view
-    /// and the members' claims (their reported role instances) on which the decision is based. Print it with `{}` for a
+    /// and the members' claims (their reported role instances) on which the decision is based. `Display` prints it as a
     /// table. The explanation records the actual placement decision: members whose explanations have the same
     /// fingerprint made the same decision.
     ///
@@ -75,9 +75,9 @@ impl Cluster {
 
     /// Predicts which role instances a change, such as adding a node, would move to another node. Changes nothing.
     ///
-    /// The prediction is exact if nothing else changes meanwhile. It assumes that nodes that gave up on a role stay
-    /// excluded, that recently moved roles may move again, and that membership has been stable long enough for
-    /// rebalancing. So it includes the delayed moves of [`Balance::Even`](crate::role::Balance::Even).
+    /// The prediction is exact if nothing else changes meanwhile. It assumes that nodes excluded from a role after
+    /// repeated failures stay excluded, that recently moved roles may move again, and that membership has been stable
+    /// long enough for rebalancing. So it includes the delayed moves of [`Balance::Even`](crate::role::Balance::Even).
     ///
     /// The moves are computed on a blocking thread of the caller's runtime, for one caller at a time. So a large
     /// prediction does not delay the node.

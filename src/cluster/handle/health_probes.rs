@@ -32,8 +32,10 @@ impl Cluster {
         self.query_engine(ENGINE_REPLY_TIMEOUT, |request| Command::Stats { request }, |_| Some(())).await.is_ok()
     }
 
-    /// Returns `true` if this node has finished its initial sync or bootstrapped a cluster, is not leaving, and is not
-    /// [unconfirmed](crate::Status::unconfirmed). Use it as a readiness probe.
+    /// Returns `true` if this node has finished its initial sync or bootstrapped a cluster, and is not leaving. Use it
+    /// as a readiness probe.
+    ///
+    /// Returns `false` while [incomplete discovery may be hiding an existing cluster](crate::Status::unconfirmed).
     ///
     /// Readiness requires neither other nodes nor convergence, so nodes never wait for each other to become ready.
     #[doc(alias = "readiness_probe")]

@@ -110,7 +110,7 @@ impl Cluster {
     /// Shutdown grace periods are shortened to fit the deadline:
     ///
     /// - Servers get at most a third of the deadline.
-    /// - Jobs stop in time to leave half of the deadline, or twice the node's `stop_grace` if that is less.
+    /// - Jobs stop early enough that half of the deadline remains, or twice the node's `stop_grace` if that is less.
     /// - Roles get the remaining time, except for a quarter of it (at most three seconds), which is reserved for
     ///   handing over rows and notifying the other members.
     ///

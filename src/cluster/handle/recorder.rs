@@ -21,8 +21,8 @@ impl Cluster {
 
     /// Writes the [event log](Cluster::story) to a text file, and returns the file's path. Blocks the calling thread.
     ///
-    /// The file is `unisono-NODE-RUN.story` in [`story_dir`](crate::config::RecorderConfig::story_dir). The previous
-    /// dump is renamed by appending `.1`.
+    /// The file is `unisono-NODE-RUN.story` in [`story_dir`](crate::config::RecorderConfig::story_dir), where `NODE` is
+    /// the node's name and `RUN` is its replica id. The previous dump is renamed by appending `.1`.
     ///
     /// # Errors
     ///
@@ -52,14 +52,14 @@ impl Cluster {
         self.node.event_log.dump_on_panic();
     }
 
-    /// Returns the status of this node's recording for replay, or `None` if the node was started without
-    /// [`Builder::record`](crate::Builder::record).
+    /// Returns the status of the recording from which this node's run can be replayed, or `None` if the node was
+    /// started without [`Builder::record`](crate::Builder::record).
     pub fn recording(&self) -> Option<Recording> {
         self.node.recording_writer.as_ref().map(|recording_writer| recording_writer.status())
     }
 
-    /// Stops this node's recording, waits up to 10 s until the file is [closed](Recording::closed), and returns the
-    /// recording's status.
+    /// Stops recording this node's run for replay, waits up to 10 s until the file is [closed](Recording::closed), and
+    /// returns the recording's status.
     ///
     /// The node keeps running. Returns `None` if the node was started without a recording. See
     /// [`recorder`](crate::recorder) for an example.

@@ -20,8 +20,8 @@ impl Cluster {
     ///
     /// Each row of the backup is written as a new write, with its original expiry time. So it overrides every earlier
     /// write and removal, even one on an offline node. Then the tables' other rows are removed. As with
-    /// [`Table::clear`](crate::Table::clear), keys, elements and shares that this node had not seen when the restore
-    /// started are not removed. Readers see the tables change key by key. Call
+    /// [`Table::clear`](crate::Table::clear), keys, elements and other nodes' contributions to a value that this node
+    /// had not seen when the restore started are not removed. Readers see the tables change key by key. Call
     /// [`wait_replicated`](Self::wait_replicated) or [`wait_durable`](Self::wait_durable) to wait until the result is
     /// replicated or on disk.
     ///

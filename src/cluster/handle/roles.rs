@@ -17,7 +17,8 @@ pub enum AddRoleError {
     /// The role spec is invalid.
     #[error(transparent)]
     Spec(#[from] RoleSpecError),
-    /// The role's effective spec, or its removal, has a higher revision than the requested spec.
+    /// The cluster already has a spec of this role, or a record of its removal, with a higher `revision` than the
+    /// requested spec.
     #[error(
         "the role {role:?} was last set or removed with revision {standing}, which is newer than {revision}; use a \
          revision of at least {standing}"
@@ -144,9 +145,9 @@ impl Cluster {
     ///
     /// Two small costs grow with the number of roles. Each call copies one pointer per role, because
     /// [`Status::roles`](crate::Status::roles) lists all roles. Each batch hashes the placement of all roles on each
-    /// member, because the members compare that hash. A batch also recomputes the placement of all roles if any role is
-    /// [apart from](field@RoleSpec::apart_from) another, or if the nodes are unbalanced enough for a move. Waiting for
-    /// each role to start costs a whole batch each time: to add many roles, add them all and then wait once.
+    /// member, because the members compare that hash. A batch also recomputes the placement of all roles if any role
+    /// has an [anti-affinity rule](field@RoleSpec::apart_from), or if the nodes are unbalanced enough for a move.
+    /// Waiting for each role to start costs a whole batch each time: to add many roles, add them all, then wait once.
     ///
     /// # Errors
     ///
@@ -182,13 +183,13 @@ impl Cluster {
 
     /// Removes a role from the cluster, and asks its instances on all nodes to stop.
     ///
-    /// The result says whether the role existed, and what was effective before this call.
+    /// The result says whether the role existed, and which spec this call removed.
     ///
     /// The removal gets the revision of the removed spec, and follows the precedence rules of [`Cluster::add_role`]. A
     /// node that starts later with the role in its configuration does not recreate the role if the configured revision
     /// is the same or lower; that node reports [`Event::RoleRemoved`](crate::Event::RoleRemoved). A configuration with
-    /// a higher revision recreates the role, and so does `add_role` with the same or a higher revision. After a
-    /// full-cluster restart, the configuration applies.
+    /// a higher revision recreates the role, and so does `add_role` with the same or a higher revision. If no member
+    /// has a data directory, the configuration applies again after a full-cluster restart.
     ///
     /// The cluster remembers the last 1,000 removals. Beyond that, it forgets the oldest, starting with roles that are
     /// in no configuration. A node that then starts with such a role in its configuration recreates the role.

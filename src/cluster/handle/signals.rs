@@ -12,11 +12,12 @@ use crate::signals::{AllocationList, NodeLoad, Signals, SignalsError};
 
 /// # Load balancing
 impl Cluster {
-    /// Registers the custom load signals that [`signals!`](crate::signals!) declared as `S`, and returns a handle for
-    /// setting them.
+    /// Registers custom load metrics (*signals*), such as a queue length, and returns a handle for setting them.
+    /// Declare `S` with [`signals!`](crate::signals!).
     ///
-    /// From this call on, the node publishes the signals' values to the other nodes: at most once a second, and only if
-    /// a component of its load score has changed by more than about 25 %.
+    /// The signals add to this node's load score, so that work goes to less busy nodes. From this call on, the node
+    /// publishes their values to the other nodes: at most once a second, and only if a component of its load score has
+    /// changed by more than about 25 %.
     ///
     /// You can call this method repeatedly, even before the node is ready. All handles of one type share the same
     /// signals, and the signals of several types add up. After the node has stopped, the signals can still be set, but
@@ -26,8 +27,8 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// Returns a [`SignalsError`] if a signal with the same name has a different kind or weight, or if there are too
-    /// many signals. None of the signals of `S` is then registered.
+    /// Returns a [`SignalsError`] if a signal with the same name has a different kind (such as `count` or `percent`) or
+    /// weight, or if there are too many signals. None of the signals of `S` is then registered.
     ///
     /// # Examples
     ///
@@ -45,11 +46,13 @@ impl Cluster {
         self.node.load.board.signals()
     }
 
-    /// Returns the members in the view with their load scores, least busy first; see [`AllocationList`].
+    /// Returns the members in the view ranked by load, least busy first; see [`AllocationList`].
+    ///
+    /// A member's load score combines its CPU and memory usage, its number of roles, and any custom metrics.
     ///
     /// The list is empty while this node is joining, and after it has stopped. It excludes nodes that are Down or have
     /// left. A new node has a score of 0, and comes first until it publishes its load. Scores are one or two seconds
-    /// old. Print the list with `{}` for a table.
+    /// old. `Display` prints the list as a table.
     ///
     /// With more than 128 members, scores are frozen while nodes keep joining, and for up to 10 seconds while the
     /// members disagree.
@@ -62,8 +65,8 @@ impl Cluster {
         self.node.load.members_ranked_by_load(status, &self.node.context.store)
     }
 
-    /// Returns the least busy member, which may be this node. Returns `None` while this node is joining, and after it
-    /// has stopped.
+    /// Chooses a node for new work: the member with the lowest [load score](crate::load), which may be this node.
+    /// Returns `None` while this node is joining, and after it has stopped.
     ///
     /// All callers within the same second get the same node, so this method suits occasional, long-running work. For
     /// requests, use [`Cluster::allocate_least_requests`].
@@ -81,8 +84,8 @@ impl Cluster {
         self.allocation_list().first().cloned()
     }
 
-    /// Returns the less busy of two randomly chosen members (power of two choices). Returns `None` while this node is
-    /// joining, and after it has stopped.
+    /// Chooses a node for new work: the less busy of two randomly chosen members (power of two choices). Returns `None`
+    /// while this node is joining, and after it has stopped.
     ///
     /// Until the load scores change, the least busy of n members gets 2/n of the work, and the busiest gets none. That
     /// suits bursts of work that runs much longer than a second. Short requests would queue up on the least busy
@@ -97,8 +100,8 @@ impl Cluster {
     ///
     /// Hold the returned guard until the request has finished, and call [`Allocation::fail`] if the request failed on
     /// that member. A slow member accumulates more guards, so it gets fewer requests. Load scores and other nodes'
-    /// requests are ignored. An [unavailable](NodeLoad::unavailable) member is chosen only if all members are
-    /// unavailable. See also the [`load`](crate::load) module.
+    /// requests are ignored. An [unavailable](NodeLoad::unavailable) member (unresponsive, leaving or cordoned) is
+    /// chosen only if all members are unavailable. See also the [`load`](crate::load) module.
     ///
     /// # Examples
     ///
@@ -122,8 +125,8 @@ impl Cluster {
 
     /// Returns the latest measurement of this host's CPU and memory usage.
     ///
-    /// Returns `None` during the node's first second, if the monitor is [disabled](crate::config::MonitorConfig),
-    /// without the `monitor` feature, and in a test cluster.
+    /// Returns `None` during the node's first second, if sampling is [disabled](crate::config::MonitorConfig), without
+    /// the `monitor` feature, and in a test cluster.
     pub fn usage(&self) -> Option<Usage> {
         self.node.load.monitor.lock().last
     }

@@ -93,7 +93,7 @@ pub struct ClusterSnapshot {
     /// The state of this node's data directory, if it has one.
     #[serde(default)]
     pub storage: Option<StorageStatus>,
-    /// The rows of the [readable](crate::Table::readable) tables, by table name and ordered by key.
+    /// The rows of the tables that [can be shown as JSON](crate::Table::readable), by table name and ordered by key.
     ///
     /// Only a [snapshot with rows](crate::Cluster::snapshot_with_rows) fills this field. Serialization skips it, so
     /// that the snapshot can be sent in a message.
@@ -131,9 +131,10 @@ pub struct TableSummary {
 pub struct Digests {
     /// A hash of which writes of the current members this node has seen.
     pub context: String,
-    /// A hash of the rows of all ordinary tables.
+    /// A hash of all replicated rows, except the internal ones that `owners` covers.
     pub root: String,
-    /// A hash of the internal rows that only one node may write: each member's declarations and role claims.
+    /// A hash of the internal rows that only one node may write: what each member publishes about itself and its role
+    /// instances.
     pub owners: String,
     /// A hash of which writes of former members this node has seen.
     pub departed: String,
@@ -176,10 +177,10 @@ impl ClusterSnapshot {
         }
     }
 
-    /// Returns a table's rows from [`readable`](Self::readable).
+    /// Returns a table's rows as JSON, from the field [`readable`](Self::readable).
     ///
-    /// **The slice is also empty if the table is not readable**, or if the snapshot was taken without rows. In tests,
-    /// `testkit::ConvergedState::rows` returns an error for rows that it cannot show.
+    /// **The slice is also empty if the table [cannot be shown as JSON](crate::Table::readable)**, or if the snapshot
+    /// was taken without rows. In tests, `testkit::ConvergedState::rows` returns an error for rows that it cannot show.
     pub fn rows(&self, table: &str) -> &[ReadableRow] {
         self.readable.get(table).map_or(&[], Vec::as_slice)
     }

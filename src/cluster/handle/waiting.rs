@@ -16,8 +16,8 @@ impl Cluster {
     /// Waits until this node has joined the cluster and accepts writes: it has finished its initial sync from another
     /// node, or has bootstrapped a new cluster.
     ///
-    /// This method also returns `Ok` on a node that is [unconfirmed](Status::unconfirmed) because a discovery lookup is
-    /// failing. Before you stop another node, wait for [`Cluster::is_ready`].
+    /// This method also returns `Ok` on a node that [may have missed a running cluster](Status::unconfirmed) because a
+    /// discovery lookup is failing. Before you stop another node, wait for [`Cluster::is_ready`].
     ///
     /// When a joining node becomes ready, one other member knows it, and the others learn of it within milliseconds. If
     /// all members must know this node, for example before they [call](Cluster::on_node) it, also await

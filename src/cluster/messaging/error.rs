@@ -167,7 +167,8 @@ pub enum MessageError {
         /// Whether the call was sent to a receiver. If so, it may still execute, as after a [`Timeout`](Self::Timeout).
         is_sent: bool,
     },
-    /// The saved entity or job queue needs a majority of the voters, and too many are missing. Safe to retry.
+    /// The saved entity or job queue has no quorum: it needs a majority of the voting members, and too many are
+    /// missing. Safe to retry.
     #[error(
         "the call was not started within {after:?}, because there is no majority without {}; {AWAITED_DISKS_REMEDY}",
         Escaped(format_node_name_list(.nodes))

@@ -26,9 +26,10 @@ use crate::values::{EncodedBytes, ValueUsage};
 /// [`RoleContext::mailbox`](crate::RoleContext::mailbox), which has an example.
 ///
 /// By default, a mailbox holds up to 1,024 messages, and up to 16 MiB of messages from other nodes. Further messages
-/// are rejected with [`MessageError::Full`](super::MessageError::Full), except that casts from other nodes are dropped
-/// and counted. Casts forwarded by the role's previous instance may fill the mailbox to twice these limits. Messages
-/// that arrive before the task requests its mailbox are queued too.
+/// are rejected with [`MessageError::Full`](super::MessageError::Full), except that casts from other nodes are dropped,
+/// and counted in [`EngineStats::casts_dropped`](crate::member::EngineStats::casts_dropped). Casts forwarded by the
+/// role's previous instance may fill the mailbox to twice these limits. Messages that arrive before the task requests
+/// its mailbox are queued too.
 pub struct Mailbox<P: RoleProtocol> {
     /// A panic leaves nothing half done in the router, and programs may rely on a mailbox being unwind safe.
     router: AssertUnwindSafe<Arc<MessageRouter>>,
@@ -112,7 +113,7 @@ impl<P: RoleProtocol> Mailbox<P> {
 
     /// Waits for the next message. Returns `None` once the role instance is asked to stop.
     ///
-    /// A returned message counts as started, so its sender does not retry it. Calls whose callers have stopped waiting
+    /// Once this method has returned a message, its sender does not retry it. Calls whose callers have stopped waiting
     /// are skipped. When the instance is asked to stop, queued calls go back to their callers, which resend them to the
     /// next instance, and this node forwards the queued casts.
     ///

@@ -10,7 +10,7 @@ use crate::engine::Status;
 use crate::values::ValueUsage;
 use crate::values::codec::message::{MessageEncoding, encode_for_all};
 
-/// Defines the types of a role's calls, replies and casts.
+/// Defines the types of a role's messages: calls, their replies, and casts (fire-and-forget messages).
 ///
 /// Every [`DistrServer`](crate::DistrServer) with serializable message types implements this trait with the types that
 /// it declares. For examples, see [`RoleRef::call`](crate::role::RoleRef::call) and

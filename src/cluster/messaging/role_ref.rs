@@ -30,8 +30,8 @@ use crate::values::codec::message::{DecodeError, MessageEncoding};
 /// Cloning the handle is cheap, and it does not keep the node alive.
 ///
 /// A message goes to the instance on this node, if one is running here. Otherwise messages go round-robin to the
-/// running instances on other nodes; a [stalled](crate::Event::Stalled) instance is chosen only if all are stalled. If
-/// no instance is running, a message goes to an instance that is starting on this node.
+/// running instances on other nodes; a node whose async runtime is [unresponsive](crate::Event::Stalled) is chosen only
+/// if all of them are. If no instance is running, a message goes to an instance that is starting on this node.
 ///
 /// If the direct link to the instance's node is broken while both nodes are running
 /// ([`Event::LinkBroken`](crate::Event::LinkBroken)), the message is relayed through one member that reaches both.
@@ -273,8 +273,9 @@ impl<P: RoleProtocol> RoleRef<P> {
     /// Sends a fire-and-forget message to every running instance of the role, and returns the number of instances it
     /// was sent to.
     ///
-    /// As with [`RoleRef::cast`], delivery is not guaranteed. Every dropped copy is counted, including one that is not
-    /// sent because a queue on this node is full. When an instance stops, its copy is not forwarded, because the other
+    /// As with [`RoleRef::cast`], delivery is not guaranteed. Every dropped copy is counted in
+    /// [`EngineStats::casts_dropped`](crate::member::EngineStats::casts_dropped), including one that is not sent
+    /// because a queue on this node is full. When an instance stops, its copy is not forwarded, because the other
     /// instances have their own.
     ///
     /// # Errors

@@ -152,11 +152,11 @@ impl RoleContext {
 
     /// Returns this instance's current fencing token.
     ///
-    /// The token is greater than the tokens of all stopped instances of the role that the members of a converged view
-    /// know of. Pass it to resources that two instances must not use concurrently, and have those resources reject
-    /// lower tokens. The token may increase while the task runs, so read it once per read-modify-write; see
-    /// [`FencingToken`]. The token of a role [on every node](crate::role#a-role-on-every-node) does not increase when
-    /// another instance stops.
+    /// The token is greater than the tokens of all stopped instances of the role that the members know of, once the
+    /// members agree on the view. Pass it to resources that two instances must not use concurrently, and have those
+    /// resources reject lower tokens. The token may increase while the task runs, so read it once per
+    /// read-modify-write; see [`FencingToken`]. The token of a role [on every node](crate::role#a-role-on-every-node)
+    /// does not increase when another instance stops.
     #[doc(alias = "fencing_token")]
     pub fn token(&self) -> FencingToken {
         self.control.fencing_token()
@@ -258,7 +258,7 @@ impl RoleContext {
     /// task runs. Calls to the role wait until the instance is running. With
     /// [`MakeBeforeBreak`](crate::role::Handover::MakeBeforeBreak), the old instance runs until the guard is dropped.
     ///
-    /// A start that takes 30 s is [reported](crate::Event::RoleStartSlow), and you can set a
+    /// A start that takes 30 s emits [`Event::RoleStartSlow`](crate::Event::RoleStartSlow), and you can set a
     /// [deadline](crate::Builder::role_start_deadline) for it. [Rebalancing](crate::role#placement-and-rebalancing)
     /// waits up to five minutes for a starting instance.
     ///

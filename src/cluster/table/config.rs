@@ -170,8 +170,8 @@ impl TableConfig {
         self
     }
 
-    /// Declares that the table's current types can read durable rows that were written with the types `stored`, for
-    /// example after renaming a type.
+    /// Declares that the table's current types can read the rows on disk that were written with the former types that
+    /// `stored` names, for example after renaming a type.
     ///
     /// The data directory then records the current types, and no type change is reported. Rows are not converted.
     ///

@@ -19,7 +19,7 @@ impl<K: Serialize + DeserializeOwned> Table<K, Counter> {
     ///
     /// # Errors
     ///
-    /// Returns [`WriteError::Overflow`] if this node's share of the counter would overflow an `i64`, or another
+    /// Returns [`WriteError::Overflow`] if the sum of this node's own additions would overflow an `i64`, or another
     /// [`WriteError`] if the write is rejected. The counter is then unchanged.
     ///
     /// # Examples
@@ -54,8 +54,9 @@ impl<K: Serialize + DeserializeOwned> Table<K, Counter> {
     ///
     /// # Errors
     ///
-    /// Returns [`WriteError::ZeroTtl`] if `ttl` is zero, [`WriteError::Overflow`] if this node's share of the counter
-    /// would overflow an `i64`, or another [`WriteError`] if the write is rejected. The counter is then unchanged.
+    /// Returns [`WriteError::ZeroTtl`] if `ttl` is zero, [`WriteError::Overflow`] if the sum of this node's own
+    /// additions would overflow an `i64`, or another [`WriteError`] if the write is rejected. The counter is then
+    /// unchanged.
     ///
     /// # Examples
     ///
@@ -83,7 +84,8 @@ impl<K: Serialize + DeserializeOwned> Table<K, Counter> {
 
     /// Returns the time at which a counter expires, or `None` if the counter does not exist or has no TTL.
     ///
-    /// If the counter expires in steps, returns the earliest expiry time; see [`add_for`](Self::add_for).
+    /// If several nodes created the counter concurrently, their additions may expire at different times. This method
+    /// then returns the earliest; see [`add_for`](Self::add_for).
     pub fn expires_at<Q>(&self, key: &Q) -> Option<SystemTime>
     where
         K: BorrowKey<Q>,

@@ -99,7 +99,8 @@ pub enum WriteError {
     /// This node's share of a counter (the sum of its own additions) would overflow an `i64`.
     #[error("this node's share of the counter would overflow a 64-bit integer; remove the counter to reset it")]
     Overflow,
-    /// The node's store rejected the write for another reason, such as an exceeded quota or a nested write.
+    /// The node's store rejected the write for another reason, such as an exceeded quota or a write inside an `update`
+    /// closure.
     #[error(transparent)]
     Store(store::StoreWriteError),
 }
@@ -116,15 +117,15 @@ pub enum WaitError {
         /// What the wait was still blocked on, such as a lagging member, an unsettled role, or the caller's condition.
         blocker: Blocker,
     },
-    /// Another live node already uses this node's name, so this node was not admitted to the cluster, or was displaced.
+    /// Another live node already uses this node's name, so this node could not join the cluster, or was forced out.
     ///
-    /// A name belongs to the process that was admitted first, ordered by admission timestamp and then by replica id.
-    /// This applies even if the two processes were admitted on different sides of a network partition. Another process
-    /// gets the name only with proof that the first is gone: the first process left, is Down, has been replaced by
-    /// another process at its address, or answered over neither UDP nor TCP within 500 ms.
+    /// A name belongs to the process that joined first, ordered by join timestamp and then by replica id. This applies
+    /// even if the two processes joined on different sides of a network partition. Another process gets the name only
+    /// with proof that the first is gone: the first process left, is Down, has been replaced by another process at its
+    /// address, or answered over neither UDP nor TCP within 500 ms.
     ///
-    /// A node that was not admitted retries once a second, and is admitted once the other node is gone, so pause before
-    /// you call the method again. A displaced node has stopped; start a new one.
+    /// A node that could not join retries once a second, and joins once the other node is gone, so pause before you
+    /// call the method again. A node that was forced out has stopped; start a new one.
     #[error(
         "a live node at {address} already uses the name {node}; stop that node, or give this node a different name",
         node = Escaped(.node)

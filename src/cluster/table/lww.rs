@@ -323,8 +323,8 @@ where
 
     /// Returns the time at which a row expires, or `None` if the row does not exist or has no TTL.
     ///
-    /// The time is on the cluster's clock, which continues from the hosts' system time when the nodes started. If a
-    /// host's system clock has been set since then, use [`Table::expires_in`] to get the remaining time.
+    /// The result is in [cluster time](crate::Cluster::now), which may differ from this host's system clock. To get the
+    /// remaining time, use [`Table::expires_in`].
     ///
     /// # Examples
     ///

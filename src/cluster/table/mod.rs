@@ -232,9 +232,9 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     /// Registers the table's key and value types with the node, so that operators and tests can see its rows as JSON.
     ///
     /// Call this method once on each node. It adds no cost to reads and writes, and exposes nothing by itself: the
-    /// inspector still needs `show_rows` to show rows, and `allow_changes` for `unisono set` and `unisono remove`. In
-    /// tests, it affects [`Cluster::snapshot_with_rows`](crate::Cluster::snapshot_with_rows) and
-    /// `TestCluster::assert_converged`.
+    /// inspector (the node's HTTP server) still needs the setting `show_rows` to show rows, and `allow_changes` for
+    /// `unisono set` and `unisono remove`. In tests, it affects
+    /// [`Cluster::snapshot_with_rows`](crate::Cluster::snapshot_with_rows) and `TestCluster::assert_converged`.
     ///
     /// Some data is readable without this call: the table of a [server](crate::server), on a node that runs the server;
     /// and [`Counter`](crate::Counter) sums and [`Named`](crate::table::Named) values, together with their keys if

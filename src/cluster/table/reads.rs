@@ -78,9 +78,9 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
 
     /// Returns a point-in-time snapshot of the table, which later writes do not change.
     ///
-    /// Taking a snapshot is cheap, regardless of the number of rows. But while a snapshot exists, the first write to
-    /// each sixteenth of the table copies the row references of that part. So the first write after a snapshot takes
-    /// time proportional to the size of the table.
+    /// Taking a snapshot is cheap, regardless of the number of rows. But the table is copy-on-write, in 16 parts: while
+    /// a snapshot exists, the first write to each part copies that part's row references. So the first write after a
+    /// snapshot takes time proportional to the size of the table.
     ///
     /// # Examples
     ///

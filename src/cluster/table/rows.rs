@@ -9,8 +9,8 @@ type BoxedRows<K, V> = Box<dyn DoubleEndedIterator<Item = Result<(K, V), RowErro
 
 /// An iterator over a point-in-time snapshot of a table's keys and values; see [`Table::iter`](super::Table::iter).
 ///
-/// The iterator is double-ended, and deserializes each row on demand. It does not block writers. While it exists, the
-/// first write to each part of the table copies that part.
+/// The iterator is double-ended, and deserializes each row on demand. It does not block writers. The table is
+/// copy-on-write: while the iterator exists, the first write to each part of the table copies that part.
 pub struct Rows<K, V> {
     rows: BoxedRows<K, V>,
     skipped: SkippedRowCounters,

@@ -33,7 +33,7 @@ use crate::util::sync::IgnorePoison as _;
 #[derive(Clone, Copy, PartialEq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Usage {
-    /// The time of the measurement, by this node's clock, as in [`Member::since`](crate::Member::since).
+    /// The time of the measurement, by this host's wall clock.
     #[serde(rename = "at_ms")]
     pub at: WallTime,
     /// CPU usage since the previous measurement. This is the higher of two percentages: the utilization of the cores

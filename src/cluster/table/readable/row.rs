@@ -37,7 +37,8 @@ pub struct ReadableRow {
     /// The time of the last write, on the cluster's clock.
     #[serde(rename = "at_ms")]
     pub written_at: WallTime,
-    /// The time at which the value expires, if it has a TTL. For a value that expires in steps, the earliest such time.
+    /// The time at which the value expires, if it has a TTL. If parts of a counter expire at different times, this is
+    /// the earliest.
     #[serde(rename = "expires_at_ms")]
     pub expires_at: Option<WallTime>,
     /// Whether the table is [durable](crate::TableConfig::durable).
