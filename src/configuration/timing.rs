@@ -10,8 +10,7 @@ use crate::engine::Timing;
 
 /// Overrides for individual timers of the [preset](crate::config::Preset): the `[timing]` table of a TOML file.
 ///
-/// `None` keeps the preset's value. Where a field lists three defaults, they apply to the `local`, `lan` and `wan`
-/// presets, in that order.
+/// `None` keeps the preset's value.
 ///
 /// All nodes of a cluster should use the same timers. The timers are validated against each other when a node starts,
 /// and by [`Settings::check`](crate::config::Settings::check). For example, a suspected member can refute the suspicion

@@ -15,8 +15,7 @@ const HEAD: &str = "# Settings
 
 All TOML keys and their environment variables. [Configuration](../manual/config.md) explains how to load settings. A
 duration is written as `5s` or `1m 30s`. `UNISONO_TIMING`, `UNISONO_ROLES` and `UNISONO_DISCOVERY` take inline TOML,
-such as `UNISONO_TIMING='{ settle = \"1s\" }'`. Where a timing setting lists three defaults, they apply to the `local`,
-`lan` and `wan` presets, in that order.
+such as `UNISONO_TIMING='{ settle = \"1s\" }'`.
 ";
 
 /// The table in a TOML file, and the file and the name of its struct.

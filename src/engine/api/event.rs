@@ -107,13 +107,13 @@ pub enum Event {
     /// This node has joined or bootstrapped a cluster, and can write. After [`Event::Unready`], this event means that
     /// the node accepts roles again.
     Ready,
-    /// This node is flapping: it was repeatedly declared Down and rejoined, so it temporarily accepts no roles.
+    /// This node is flapping: it was repeatedly declared Down and rejoined, so roles temporarily avoid it.
     ///
     /// The node's running roles move to other members. It can still write, and accepts roles that no other member can
     /// run. Check what kept the node from responding.
     #[doc(alias = "flapping")]
     Unready {
-        /// How long the node accepts no roles.
+        /// How long roles avoid the node.
         wait: Duration,
     },
     /// All members of the view have agreed on the members and roles for the

@@ -40,8 +40,8 @@ pub struct EngineStats {
     pub stream_bytes: u64,
     /// Messages that were not sent because they did not fit in a datagram.
     pub oversized: u64,
-    /// Received rows that were rejected because they exceeded a limit, or because the node that wrote them was not
-    /// allowed to.
+    /// Received rows that were rejected because they were invalid or exceeded a limit, or because the node that wrote
+    /// them was not allowed to.
     pub rows_refused: u64,
     /// Removed rows that reappeared after their tombstones had been garbage collected.
     pub resurrected: u64,

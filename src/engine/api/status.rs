@@ -92,8 +92,7 @@ pub struct Member {
     /// `None` until its declaration has arrived.
     #[serde(skip)]
     pub(crate) labels: Uncompared<Option<Arc<BTreeMap<String, String>>>>,
-    /// When the member's `address`, `liveness`, `in_view` or `stalled` last changed. The time is from this node's
-    /// clock, which is set from the host's wall clock at startup.
+    /// When the member's `address`, `liveness`, `in_view` or `stalled` last changed, by this host's wall clock.
     #[serde(default, rename = "since_ms")]
     pub since: WallTime,
 }

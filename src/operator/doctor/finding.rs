@@ -103,7 +103,7 @@ pub enum Check {
     PlainTraffic,
     /// No node responds at a member's address, or at an address that discovery found.
     Unreachable,
-    /// A setting prevents the node from starting.
+    /// A setting prevents the node from starting, or a label has the name of a setting.
     Config,
     /// Some checks have no result, because a node answered too slowly or the cluster has too many members.
     ///
