@@ -23,7 +23,10 @@ fn a_node_names_net_if_all_its_peers_have_the_other_ip_version() {
         hosts.start("bela", net, &[("UNISONO_PEERS", "10.77.0.1:4871,[fd00:77::1]:4871")])?;
         hosts.stage.wait_settled("bela runs", TIMEOUT, &["bela"], 1).await?;
         hosts.start("anna", net, &[("UNISONO_PEERS", "[fd00:77::2]:4871"), ("UNISONO_BROADCAST", "false")])?;
-        hosts.assert_warns("anna", "finds only IPv6 addresses, such as [fd00:77::2]:4871; set `net`").await?;
+        let warning = "finds only IPv6 addresses, such as [fd00:77::2]:4871; set `net`";
+        hosts.logs.poll_until("anna warns", || hosts.logs.contains_text("anna", warning)).await;
+        let findings = hosts.stage.query("anna", "doctor").await?.to_string();
+        assert!(findings.contains("use different IP versions"), "{findings}");
         assert!(!hosts.logs.contains_text("bela", "finds only"));
         Ok(())
     });

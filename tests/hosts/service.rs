@@ -87,7 +87,7 @@ fn the_unit_is_valid_and_runs_a_cluster() {
             service.envs(values("Environment=").filter_map(|it| it.split_once('='))).env("UNISONO_TOKEN", TOKEN);
             let mut keyless = node(&lab, host, arguments.trim());
             keyless.envs(values("Environment=").filter_map(|it| it.split_once('='))).env_remove("UNISONO_KEY_FILE");
-            assert!(output_of(keyless.stderr(Stdio::piped()), 1).await.contains("`require`"));
+            assert!(output_of(keyless.stderr(Stdio::piped()), 1).await.contains("the key list is empty"));
             // A dump of an earlier run lies in the data directory.
             fs::create_dir_all(files.join(name).join("parking-lot")).unwrap();
             fs::write(files.join(name).join("parking-lot/unisono-old-0.story"), "").unwrap();
