@@ -31,7 +31,7 @@ pub enum SampleError {
         /// The signal name.
         signal: &'static str,
     },
-    /// The sample is negative.
+    /// The value that the application reported for a load metric is negative.
     #[error(
         "{signal}: {value} is negative; use 0 or more, since a load signal measures how busy a node is, not its free \
          capacity",

@@ -29,7 +29,8 @@ impl RoleContext {
     /// the pin.
     ///
     /// A pinned instance still stops if its node leaves or fails, if its role is changed or removed, or if a placement
-    /// constraint requires it. The pin has no effect while the task holds the guard from [`starting`](Self::starting).
+    /// constraint requires it. The pin has no effect on an instance that is still starting, that is, while the task
+    /// holds the separate guard that [`RoleContext::starting`] returns.
     ///
     /// # Errors
     ///

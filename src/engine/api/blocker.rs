@@ -187,7 +187,7 @@ pub enum MemberLag {
         /// [`Status::fingerprint`](crate::Status::fingerprint).
         fingerprint: String,
     },
-    /// The member has not reported the state of its tables since the wait started.
+    /// The member has not reported which writes it holds since this node began to wait for convergence.
     Silent,
     /// The member has not reported the state of its tables, because the network link between it and this node is
     /// broken; see [`Event::LinkBroken`](crate::Event::LinkBroken).

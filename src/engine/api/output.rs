@@ -168,7 +168,8 @@ pub enum Reply {
     Converged,
     /// The request is still waiting, for the given reason. The node sends this reply again whenever the reason changes.
     Waiting(Blocker),
-    /// The requested members have acknowledged the writes, except for those that went Down or left.
+    /// The members that a request for replication named have acknowledged this node's earlier writes, except for those
+    /// that went Down or left.
     #[non_exhaustive]
     ReplicateTo {
         /// The members that went Down or left during the wait.

@@ -111,7 +111,10 @@ impl Cluster {
         Ok(versions)
     }
 
-    /// Removes a [conflicting version](Self::kept_versions) of a saved entity on all nodes. Returns whether it existed.
+    /// Deletes, on all nodes, a version of a saved entity that lost a conflict and was kept for inspection.
+    ///
+    /// `entity` is the entity type, and `id` is the version's id from [`kept_versions`](Self::kept_versions). The
+    /// entity's current state is unchanged. Returns whether the version existed.
     ///
     /// # Errors
     ///
