@@ -10,7 +10,7 @@ use super::hosted::HostedEntityTypes;
 use crate::cluster::handle::Cluster;
 use crate::cluster::messaging::{MessageError, MessageKey};
 use crate::cluster::role::HandlerContext;
-use crate::engine::Status;
+use crate::engine::{RoleHost, Status};
 use crate::id::NodeId;
 use crate::roles::{ClaimState, ShardName, first_shard_role_name};
 
@@ -44,12 +44,14 @@ pub(crate) async fn list_live_keys(query: LiveKeysQuery, context: HandlerContext
     page
 }
 
-/// The nodes that run a shard of an entity type. A shard that is still starting already answers its own node.
+/// The nodes that run a shard of an entity type. A shard that is still starting counts only on this node: it already
+/// answers local callers, while another node on which it has not started may hang.
 pub(crate) fn hosts_of_type<'a>(status: &'a Status, entity: &str) -> BTreeSet<&'a NodeId> {
+    let starts_here = |host: &RoleHost| host.state == ClaimState::Starting && host.replica == status.replica;
     let mut hosts = BTreeSet::new();
     for role in &status.roles {
         if ShardName::parse(&role.spec.name).is_some_and(|shard| shard.entity == entity) {
-            let answering = role.hosts.iter().filter(|host| host.is_running() || host.state == ClaimState::Starting);
+            let answering = role.hosts.iter().filter(|host| host.is_running() || starts_here(host));
             hosts.extend(answering.map(|host| &host.node));
         }
     }

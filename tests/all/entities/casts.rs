@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 
 use unisono::Builder;
 use unisono::entity::EntityContext;
-use unisono::role::{Message, RoleProtocol};
+use unisono::role::{ClaimState, Message, RoleProtocol};
 
 use super::*;
 use crate::workloads::{LONG, sample};
@@ -164,5 +164,25 @@ fn live_keys_are_those_of_all_nodes() {
         assert!(matches!(caller.live_keys::<u32>("cart").await, Err(MessageError::NoSuchRole { .. })));
         cluster.advance(15 * SECOND).await;
         assert_eq!(caller.live_keys::<u32>("count").await, Ok(Vec::new()));
+    });
+}
+
+/// The shards that go to a hung node never start, so it has no keys, and cannot say so.
+#[test]
+fn live_keys_do_not_wait_for_a_hung_node_that_runs_no_shard() {
+    TestCluster::run(1, |cluster| async move {
+        let setup = with_logs(&Taken::default());
+        cluster.start("larry", setup.clone()).await.unwrap();
+        let caller = cluster.start("caller", |builder| builder).await.unwrap();
+        cluster.settle().await.unwrap();
+        cluster.start("gary", setup).await.unwrap().wait_ready(10 * SECOND).await.unwrap();
+        cluster.advance(SECOND).await;
+        cluster.hang("gary");
+        cluster.crash("larry");
+        cluster.advance(5 * SECOND).await;
+        let status = caller.status();
+        let hosts = Vec::from_iter(status.roles.iter().flat_map(|role| &role.hosts));
+        assert!(!hosts.is_empty() && hosts.iter().all(|host| host.state == ClaimState::Starting), "{hosts:?}");
+        assert_eq!(caller.live_keys::<u32>("log").await, Ok(Vec::new()));
     });
 }
