@@ -65,7 +65,8 @@ known_anomalies! {
         "evicted member rejoins, or a node rejoins after a full-cluster restart's wait_for_disks timeout | the jobs";
 
     // Tables and disks.
-    DISK_FAILS_IN_LEAVE = "disk-fails-in-leave", LEAVE, "The data directory lacks the last changes.";
+    DISK_FAILS_IN_LEAVE = "disk-fails-in-leave", LEAVE,
+        "The node's last changes could not be written to its data directory. Those changes are lost";
     NO_MEMBER_TAKES_ROWS = "no-member-takes-rows", LEAVE,
         "Some rows that this node wrote reached no other member in time, although there are other members.";
     ROW_WAS_IN_MEMORY = "row-was-in-memory", STORAGE,
