@@ -213,6 +213,8 @@ fn a_wrong_founding_setting_is_named() {
         ("port = 1\n[founding]\nwait = 'soon'", "wait", "line 3"),
         ("[foundng]\nwait = 0", "foundng", "did you mean `founding`"),
         ("declarative_role = true", "declarative_role", "did you mean `declarative_roles`"),
+        ("cordond = true", "cordond", "did you mean `cordoned`"),
+        ("[founding]\ncordoned = true", "cordoned", "is a top-level key"),
         ("founding.min_nodes = 0", "founding.min_nodes", "use a number from 1 to 4096"),
         ("founding.wait = '2days'", "founding.wait", "out of range"),
     ] {
