@@ -153,14 +153,11 @@ mod tests {
 
     use super::*;
 
-    fn top_level_keys(defaults: impl serde::Serialize) -> BTreeSet<String> {
-        serde_json::to_value(defaults).unwrap().as_object().unwrap().keys().cloned().collect()
-    }
-
     /// Without a variable, `Settings::from_toml_str` would refuse the key.
     #[test]
     fn each_field_of_the_settings_has_a_variable() {
-        let fields = &top_level_keys(Settings::default()) - &top_level_keys(Config::default());
+        let config = serde_json::to_value(Config::default()).unwrap();
+        let fields = Settings::top_level_keys().into_iter().filter(|key| config.get(key).is_none()).collect();
         assert_eq!(toml_keys_only_of_settings().map(str::to_owned).collect::<BTreeSet<_>>(), fields);
     }
 }
