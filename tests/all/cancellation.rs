@@ -143,6 +143,41 @@ fn a_leave_returns_under_a_foreign_executor_that_blocks_the_only_thread() {
 }
 
 #[test]
+fn a_second_leave_returns_under_a_foreign_executor_although_the_budget_is_spent() {
+    let (sender, result) = std::sync::mpsc::channel();
+    let application = async move {
+        let node = Cluster::builder().name("test-two-guards").bind("127.0.0.1").port(0).start().await.unwrap();
+        node.leave().await.unwrap();
+        while tokio::task::coop::has_budget_remaining() {
+            tokio::task::coop::consume_budget().await;
+        }
+        sender.send(block_on(node.leave())).unwrap();
+    };
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    std::thread::spawn(move || runtime.block_on(application));
+    assert_eq!(result.recv_timeout(LONG).unwrap(), Err(LeaveError::Gone(Ended::Left)));
+}
+
+/// The node refuses commands while it closes its sockets, and only then answers the first leave.
+#[tokio::test]
+async fn a_leave_during_the_shutdown_does_not_lose_the_result_of_an_earlier_one() {
+    let builder = Cluster::builder().name("test-two-leaves").bind("127.0.0.1").port(0).own_thread(false);
+    let node = builder.start().await.unwrap();
+    let application = async move {
+        assert!(node.leave().now_or_never().is_none());
+        // Unlike `yield_now`, this task takes turns with the node's tasks.
+        let is_refusing = std::future::poll_fn(|context| {
+            context.waker().wake_by_ref();
+            if matches!(node.stats().now_or_never(), Some(Err(_))) { Poll::Ready(()) } else { Poll::Pending }
+        });
+        is_refusing.await;
+        assert_eq!(node.ended(), None);
+        node.leave().await
+    };
+    tokio::spawn(application).await.unwrap().unwrap();
+}
+
+#[test]
 fn a_leave_returns_an_error_at_once_if_the_runtime_of_the_caller_has_shut_down() {
     let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let (running, ended) = (runtime(), runtime().handle().clone());

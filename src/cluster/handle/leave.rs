@@ -8,6 +8,7 @@
 
 use std::time::Duration;
 
+use tokio::task::coop::unconstrained;
 use tokio::time::Instant;
 
 use super::Cluster;
@@ -221,7 +222,9 @@ impl Cluster {
         if let Ok(Some(result)) = tokio::time::timeout(rest, LeaveTask::unclaimed_result(&self.node)).await {
             return result;
         }
-        let drained = if why == Ended::Left { self.node.drain_result.lock().await.clone() } else { None };
+        // Under a foreign `block_on`, nothing refills the cooperative budget.
+        let drained =
+            if why == Ended::Left { unconstrained(self.node.drain_result.lock()).await.clone() } else { None };
         drained.ok_or(LeaveError::Gone(why))
     }
 
@@ -242,7 +245,13 @@ impl Cluster {
         // The engine answers within this time. If it does not, the application must still be able to end.
         let limit = rest.unwrap_or_else(|| timeouts.leave + self.node.max_role_stop_grace() + LEAVE_TIMEOUT_MARGIN);
         let within = rest.map(|rest| rest - MAX_TIME_TO_CLOSE_SOCKETS.min(rest / 8));
+        let asked = Instant::now();
         let left = tokio::time::timeout(limit, self.request_leave(within)).await;
+        if matches!(left, Ok(Err(LeaveError::Gone(_)))) {
+            // The event loop is ending. Stopping it now would drop its last frames, and its reply to another leave.
+            let gone = self.node.context.node_gone_signal();
+            let _ = tokio::time::timeout(limit.saturating_sub(asked.elapsed()), gone.wait_for(|gone| *gone)).await;
+        }
         self.node.stop(Ended::Left);
         let rest = deadline.map_or(timeouts.leave, |deadline| deadline.saturating_sub(began.elapsed()));
         let disk_error = self.await_last_commit(rest).await;
