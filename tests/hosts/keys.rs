@@ -56,19 +56,31 @@ async fn rotate(stage: &mut ProcessHarness, nodes: &[&str], old: &str) -> Result
     Ok(new)
 }
 
-/// Like [`set_keys`]. While a node changes its keys, a car enters at the next one. `cars` counts them.
+#[derive(Default)]
+struct Traffic {
+    cars: usize,
+    /// At 25 % loss and with constant keys, 3 of 20,000 simulated writes take longer than the attendant's 5 s. A round
+    /// has 54 cars, so one of them may try again, once.
+    has_retried_in_round: bool,
+}
+
+/// Like [`set_keys`]. While a node changes its keys, a car enters at the next one.
 async fn set_keys_in_traffic(
     stage: &mut ProcessHarness,
     nodes: &[&str],
     keys: &str,
-    cars: &mut usize,
+    traffic: &mut Traffic,
 ) -> Result<(), Failure> {
     for (node, writer) in nodes.iter().zip(nodes.iter().cycle().skip(1)) {
-        *cars += 1;
-        let enter = format!("enter {} \"CAR {cars}\"", *cars % GATES as usize + 1);
+        traffic.cars += 1;
+        let enter = format!("enter {} \"CAR {}\"", traffic.cars % GATES as usize + 1, traffic.cars);
         stage.send_command(writer, &enter).await?;
         set_keys(stage, &[node], keys).await?;
-        let answer = stage.wait_for_answer(writer, &enter).await?;
+        let mut answer = stage.wait_for_answer(writer, &enter).await?;
+        let has_timed_out = matches!(&answer, Line::Refused { why } if why.contains("have not been acknowledged yet"));
+        if has_timed_out && !std::mem::replace(&mut traffic.has_retried_in_round, true) {
+            answer = stage.query(writer, &enter).await?;
+        }
         assert!(matches!(answer, Line::Done { .. }), "{writer} was told `{enter}` and said: {answer}");
     }
     Ok(())
@@ -158,22 +170,23 @@ fn all_keys_rotate_while_roles_move_and_cars_enter_at_25_percent_loss() {
         let mut key = new_key();
         let mut stage = start_five_with_key(&lab, Some(&key)).await?;
         (1..=5).try_for_each(|host| lab.filter(host, "meta l4proto udp numgen random mod 4 == 0 drop"))?;
-        let (mut left, mut cars) = (BTreeSet::new(), 0);
+        let (mut left, mut traffic) = (BTreeSet::new(), Traffic::default());
         for round in 0..rounds() {
+            traffic.has_retried_in_round = false;
             // The gates of one node move during the first step.
             let (leaver, new) = (next_with_a_gate(&stage, round), new_key());
             let Line::Members { members } = stage.query(leaver, "members").await? else { panic!("no members") };
             left.extend(members.iter().filter(|it| it.in_view && it.node.as_str() == leaver).map(|it| it.replica));
             let (rest, leaving) = (others(leaver), stage.begin_leave(leaver).await?);
-            set_keys_in_traffic(&mut stage, &rest, &format!("require {new} {key}"), &mut cars).await?;
+            set_keys_in_traffic(&mut stage, &rest, &format!("require {new} {key}"), &mut traffic).await?;
             leaving.wait_for_exit().await?;
             start_on(&lab, &mut stage, host_of(leaver), leaver, Some(&new))?;
             stage.wait_settled("all agree again", LONG, &NODES, GATES).await?;
             key = new;
             for _ in 0..5 {
                 let new = new_key();
-                set_keys_in_traffic(&mut stage, &NODES, &format!("require {key} {new}"), &mut cars).await?;
-                set_keys_in_traffic(&mut stage, &NODES, &format!("require {new}"), &mut cars).await?;
+                set_keys_in_traffic(&mut stage, &NODES, &format!("require {key} {new}"), &mut traffic).await?;
+                set_keys_in_traffic(&mut stage, &NODES, &format!("require {new}"), &mut traffic).await?;
                 key = new;
             }
             stage.wait_settled("all agree", LONG, &NODES, GATES).await?;
@@ -184,7 +197,7 @@ fn all_keys_rotate_while_roles_move_and_cars_enter_at_25_percent_loss() {
                 stage.observed()
             );
         }
-        assert_same_cars(&mut stage, cars).await
+        assert_same_cars(&mut stage, traffic.cars).await
     });
 }
 
