@@ -4,7 +4,9 @@
 //! finishes it if the task cannot run, as under `block_on` in a destructor on a single-threaded runtime.
 
 use std::collections::VecDeque;
+use std::future::poll_fn;
 use std::sync::{Arc, Mutex};
+use std::task::Poll;
 
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, WeakShared};
@@ -23,6 +25,33 @@ struct SpawnedLeave {
     task: JoinHandle<LeaveResult>,
     /// Weak, because the future holds the node, which holds [`UnclaimedLeaves`].
     future: WeakShared<BoxFuture<'static, LeaveResult>>,
+    is_task_alive: Arc<Mutex<bool>>,
+}
+
+/// Marks the end of the spawned task, and delays it while the caller polls the future.
+///
+/// A runtime drops its tasks before it shuts down its timers, which panic if they are polled afterwards.
+struct TaskGuard(Arc<Mutex<bool>>);
+
+impl Drop for TaskGuard {
+    fn drop(&mut self) {
+        *self.0.lock().ignore_poison() = false;
+    }
+}
+
+impl SpawnedLeave {
+    /// The task runs on the caller's runtime, because that of the node ends before the leave does.
+    fn spawn(leave: BoxFuture<'static, LeaveResult>) -> Self {
+        let shared = leave.shared();
+        let future = shared.downgrade().expect("the future has not been polled");
+        let is_task_alive = Arc::new(Mutex::new(true));
+        let guard = TaskGuard(Arc::clone(&is_task_alive));
+        let task = tokio::spawn(async move {
+            let _guard = guard;
+            shared.await
+        });
+        Self { task, future, is_task_alive }
+    }
 }
 
 /// The leaves whose callers were dropped.
@@ -38,18 +67,19 @@ pub(super) struct LeaveTask {
 }
 
 impl LeaveTask {
-    /// The task runs on the caller's runtime, because that of the node ends before the leave does.
     pub(super) async fn run(node: &Node, leave: BoxFuture<'static, LeaveResult>) -> LeaveResult {
-        let shared = leave.shared();
-        let future = shared.downgrade().expect("the future has not been polled");
-        let leave = SpawnedLeave { task: tokio::spawn(shared), future };
-        Self { leave: Some(leave), unclaimed: node.extensions.get_or_default() }.join().await
+        Self { leave: Some(SpawnedLeave::spawn(leave)), unclaimed: node.extensions.get_or_default() }.join().await
     }
 
     async fn join(mut self) -> LeaveResult {
-        let SpawnedLeave { task, future } = self.leave.as_mut().expect("only this method takes the result");
+        let SpawnedLeave { task, future, is_task_alive } =
+            self.leave.as_mut().expect("only this method takes the result");
         let joined = async {
-            let Some(future) = future.upgrade() else { return task.await };
+            let Some(mut future) = future.upgrade() else { return task.await };
+            let future = poll_fn(|context| {
+                let is_task_alive = is_task_alive.lock().ignore_poison();
+                if *is_task_alive { future.poll_unpin(context) } else { Poll::Pending }
+            });
             // A runtime that shuts down cancels the task. Its timers and other tasks would never wake the future.
             tokio::select! {
                 biased;
@@ -83,5 +113,37 @@ impl LeaveTask {
 impl Drop for LeaveTask {
     fn drop(&mut self) {
         self.unclaimed.0.lock().ignore_poison().extend(self.leave.take());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+    use std::time::Duration;
+
+    use tokio::runtime::Builder;
+
+    use super::*;
+
+    #[test]
+    #[expect(clippy::disallowed_methods, reason = "another thread must drop the runtime")]
+    fn a_runtime_that_shuts_down_while_the_caller_polls_the_leave_causes_no_panic() {
+        let runtime = Builder::new_current_thread().enable_time().build().unwrap();
+        let handle = runtime.handle().clone();
+        let leave = async move {
+            let (sender, has_shut_down) = mpsc::channel();
+            std::thread::spawn(move || {
+                drop(runtime);
+                sender.send(())
+            });
+            // The shutdown must wait for this poll, so only a fault ends this wait early.
+            assert!(has_shut_down.recv_timeout(Duration::from_millis(100)).is_err());
+            tokio::time::sleep(Duration::from_secs(60)).await;
+            Ok(Unsaved::default())
+        };
+        let result = handle.block_on(async {
+            LeaveTask { leave: Some(SpawnedLeave::spawn(leave.boxed())), unclaimed: Arc::default() }.join().await
+        });
+        assert_eq!(result, Err(LeaveError::Gone(Ended::Runtime)));
     }
 }
