@@ -48,8 +48,8 @@ impl Cluster {
     ///
     /// A destructor may run this method under `futures::executor::block_on`. If that blocks a single-threaded runtime,
     /// none of the runtime's tasks or timers run, so the node must have no work there: it may use only tables. A
-    /// node without [its own thread](crate::Builder::own_thread) has work on the runtime, and hangs if a task blocks
-    /// like this, also on a multi-threaded runtime.
+    /// node without [its own thread](crate::Builder::own_thread) has work on the runtime, and hangs or times out if a
+    /// task blocks like this, also on a multi-threaded runtime.
     ///
     /// A role, server or job should spawn this call instead of awaiting it. Otherwise the shutdown waits for the
     /// calling task until that task's grace period expires.
