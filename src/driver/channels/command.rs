@@ -155,6 +155,8 @@ impl EngineReplyReceiver {
                 self.answer = None;
                 last.ok()
             }
+            // A request that is sent while the event loop ends can stay in the queue, which keeps `answer` open.
+            () = self.dropped.closed() => self.answer.take()?.try_recv().ok(),
         }
     }
 }

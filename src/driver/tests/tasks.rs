@@ -5,7 +5,7 @@ use std::sync::Weak;
 use bytes::Bytes;
 
 use super::*;
-use crate::driver::{Ended, NodeGone};
+use crate::driver::{CommandSender, Ended, NodeGone};
 use crate::driver::{EnqueueError, IncomingMessageHandler};
 use crate::engine::{AppMessage, MessageEvent};
 use crate::engine::{Blocker, Command, Event, Reply, RoleReport, RoleStart};
@@ -212,6 +212,15 @@ async fn commands_are_answered_and_forgotten() {
     let second = node.expect_input("the command", asked).await;
     drop((answered, abandoned));
     assert_eq!(node.expect_input("Forget", forgotten).await, second, "an answered request was forgotten again");
+}
+
+/// A channel keeps a message that is sent while its receiver is being dropped, as long as any sender exists.
+#[tokio::test(start_paused = true)]
+async fn a_command_that_stays_queued_when_the_event_loop_ends_does_not_wait() {
+    let (commander, _queue, pending) = CommandSender::channel();
+    let mut replies = commander.request(|request| Command::AwaitConverged { request }).await.unwrap();
+    drop(pending);
+    assert_eq!(timeout(TIMEOUT, replies.next()).await, Ok(None));
 }
 
 #[tokio::test]
