@@ -177,6 +177,21 @@ async fn a_leave_during_the_shutdown_does_not_lose_the_result_of_an_earlier_one(
     tokio::spawn(application).await.unwrap().unwrap();
 }
 
+#[tokio::test]
+async fn simultaneous_leaves_of_a_single_node_all_succeed_unless_rows_are_lost() {
+    let start = || Cluster::builder().name("test-joined-leaves").bind("127.0.0.1").port(0).own_thread(false).start();
+    let node = start().await.unwrap();
+    node.wait_ready(LONG).await.unwrap();
+    let (first, second) = tokio::join!(node.leave(), node.leave());
+    assert_eq!((first.unwrap().rows, second.unwrap().rows), (0, 0));
+
+    let node = start().await.unwrap();
+    node.wait_ready(LONG).await.unwrap();
+    node.table::<u8, Lww<()>>("rows").unwrap().insert(&1, &()).unwrap();
+    let (first, second) = tokio::join!(node.leave(), node.leave());
+    assert_eq!((first.unwrap().rows, second), (1, Err(LeaveError::Gone(Ended::Left))));
+}
+
 #[test]
 fn a_leave_returns_an_error_at_once_if_the_runtime_of_the_caller_has_shut_down() {
     let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();

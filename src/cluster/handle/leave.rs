@@ -77,8 +77,8 @@ impl Cluster {
     /// there are other members, or tasks had to be aborted, which [`Event::RoleAborted`](crate::Event::RoleAborted)
     /// also reports. The node stops regardless, for all clones of this handle.
     ///
-    /// Of several concurrent callers, one gets the result and the others get [`LeaveError::Gone`]. But during or after
-    /// a successful `unisono drain`, this method returns the result of that drain.
+    /// Of several concurrent callers, one gets the result. The others get [`LeaveError::Gone`], or may succeed too if
+    /// no rows are lost. During or after a successful `unisono drain`, this method returns the result of that drain.
     ///
     /// # Cancel safety
     ///

@@ -107,6 +107,7 @@ impl LeaveState {
         } else {
             Reply::LeftWithUnsaved(unsaved)
         };
+        self.has_left_cleanly = matches!(reply, Reply::Left);
         Some(LeaveStep::Finish { request: leaving.request, reply })
     }
 

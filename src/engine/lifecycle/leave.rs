@@ -47,6 +47,8 @@ pub(in crate::engine) struct LeaveState {
     pub(super) has_searched: bool,
     /// Whether this node is gone because it lost its name or its data directory, and not by a leave.
     has_withdrawn: bool,
+    /// Whether the leave has finished without lost rows or aborted roles. Later requests then succeed too.
+    pub(super) has_left_cleanly: bool,
 }
 
 impl LeaveState {
@@ -68,6 +70,7 @@ impl LeaveState {
                 let reply = Reply::LeftWithUnsaved(find_unreplicated_rows(cx, members, held, false, &[]));
                 return cx.reply_to_command(request, reply);
             }
+            Some(_) if self.has_left_cleanly => return cx.reply_to_command(request, Reply::Left),
             Some(_) => {
                 self.on_leave_request_while_yielding(request);
                 return self.shorten_deadline(cx, timeouts.deadline);
