@@ -77,8 +77,9 @@ impl Cluster {
     /// there are other members, or tasks had to be aborted, which [`Event::RoleAborted`](crate::Event::RoleAborted)
     /// also reports. The node stops regardless, for all clones of this handle.
     ///
-    /// Of several concurrent callers, one gets the result. The others get [`LeaveError::Gone`], or may succeed too if
-    /// no rows are lost. During or after a successful `unisono drain`, this method returns the result of that drain.
+    /// Of several concurrent callers, one gets the result. The others get [`LeaveError::Gone`], or possibly the same
+    /// result if no rows are lost. During or after a successful `unisono drain`, this method returns the result of that
+    /// drain.
     ///
     /// # Cancel safety
     ///
@@ -119,8 +120,8 @@ impl Cluster {
     ///
     /// Tasks that have not stopped in time are aborted, and listed in the error.
     ///
-    /// If another `leave` call is in progress, this call shortens its time limit, and returns [`LeaveError::Gone`] when
-    /// that shutdown has finished.
+    /// If another `leave` call is in progress, this call shortens its time limit, and returns when that shutdown has
+    /// finished. The result is usually [`LeaveError::Gone`]: see `leave` on concurrent callers.
     ///
     /// # Errors
     ///
