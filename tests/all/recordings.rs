@@ -27,7 +27,7 @@ use unisono::testkit::Trace;
 use crate::support::scratch::ScratchDir;
 
 /// The name of each recording, and the version that it names. Release 0.1.1 calls itself 0.1.0.
-const RECORDINGS: [(&str, &str); 7] = [
+const RECORDINGS: [(&str, &str); 8] = [
     ("0.1.0", "0.1.0 (format 1)"),
     ("format-2", "0.1.0 (format 2)"),
     ("0.1.1", "0.1.0 (format 2)"),
@@ -35,6 +35,7 @@ const RECORDINGS: [(&str, &str); 7] = [
     ("0.1.3", "0.1.3 (format 2)"),
     ("0.1.4", "0.1.4 (format 2)"),
     ("0.1.5", "0.1.5 (format 2)"),
+    ("0.1.6", "0.1.6 (format 2)"),
 ];
 
 fn fixture(name: &str, extension: &str) -> PathBuf {
@@ -81,8 +82,8 @@ fn a_recording_of_an_earlier_build_lists_all_its_steps() {
 }
 
 #[test]
-fn a_recording_of_release_0_1_5_replays_to_its_end() {
-    assert_eq!(lists_all_steps(&fixture("0.1.5", "run"), "0.1.5", "0.1.5 (format 2)"), None);
+fn a_recording_of_the_last_release_replays_to_its_end() {
+    assert_eq!(lists_all_steps(&fixture("0.1.6", "run"), "0.1.6", "0.1.6 (format 2)"), None);
 }
 
 #[test]

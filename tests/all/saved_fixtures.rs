@@ -19,7 +19,7 @@ use crate::support::scratch::ScratchDir;
 use crate::workloads::LONG;
 use crate::workloads::jobs::holds_within;
 
-const RELEASES: [&str; 4] = ["0.1.2", "0.1.3", "0.1.4", "0.1.5"];
+const RELEASES: [&str; 5] = ["0.1.2", "0.1.3", "0.1.4", "0.1.5", "0.1.6"];
 /// The beginning of the year 2200.
 const FAR_FUTURE: WallTime = WallTime::from_millis(7_258_118_400_000);
 
