@@ -172,6 +172,14 @@ rules! {
     /// The rule: no role waits for other roles. While the fingerprint keeps changing, a node proposes its steps, and
     /// each member votes on the input of each role alone.
     AllRolesWait = "all-roles-wait";
+    /// No instance moves to make room for one that `apart_from` blocks.
+    NoRoomMade = "no-room-made";
+    /// Events and task starts do not wait for the status that shows them.
+    EventsBeforeStatus = "events-before-status";
+    /// After a partition, a node adopts all evictions of the other side at once.
+    ///
+    /// The rule: a live member readmits itself, and the eviction of a Down one follows the rows that keep it counted.
+    ForeignEvictionsAdopted = "foreign-evictions-adopted";
     /// A saved entity answers before another member holds its version.
     ///
     /// Breaks rule 1 of `src/patterns/entity/saved/DESIGN.md`.

@@ -1,15 +1,11 @@
 //! A rolling upgrade of a released shop to the same source with this library, and a rolling downgrade back. Chat,
 //! presence, carts, the report and the settings must work at each step, and each build must start from the disks of the
-//! other. If the release has no saved entities, two nodes then run this program, whose carts are saved. No node is
-//! killed or paused.
+//! other. No node is killed or paused.
 
 use std::path::Path;
-use std::time::Duration;
 
 use crate::Result;
-use crate::client::get;
 use crate::fleet::NAMES;
-use crate::requests::{add_apple, count_apples};
 use crate::script::Script;
 use crate::shoppers::Shoppers;
 
@@ -38,29 +34,7 @@ pub(crate) async fn run(other: &Path, rebuilt: &Path) -> Result {
         script.fleet.program = program.to_owned();
         script.stop_all(&settings, &counts).await?;
     }
-    // Release 0.1.1 calls itself 0.1.0.
-    if get(script.fleet.nodes()[0].inspector, "/api/state").await?["version"] == "0.1.0" {
-        introduce_saved_carts(&mut script).await?;
-    }
     println!("all checks passed");
-    Ok(())
-}
-
-/// Released nodes cannot confirm a save, so the first upgraded node answers only beside a second one.
-async fn introduce_saved_carts(script: &mut Script) -> Result {
-    script.step("two nodes get saved carts");
-    script.fleet.program = std::env::current_exe()?;
-    script.fleet.stop(NAMES[0]).await?;
-    let first = script.fleet.start(NAMES[0], 0)?;
-    if let Ok(answer) = tokio::time::timeout(Duration::from_secs(2), count_apples(first, "ann")).await {
-        return Err(format!("the first upgraded node answers {answer:?}").into());
-    }
-    script.fleet.stop(NAMES[1]).await?;
-    script.fleet.start(NAMES[1], 0)?;
-    if add_apple(first, "ann").await? != 1 {
-        return Err("the saved cart does not have exactly one apple".into());
-    }
-    script.passed("carts: the first upgraded node waits for the second, then answers while an old node still runs");
     Ok(())
 }
 

@@ -21,10 +21,8 @@ use crate::engine::api::stats::EngineStats;
 use crate::engine::api::status::StatusPublisher;
 use crate::engine::coalescer::ChangeCoalescer;
 use crate::engine::founding::FoundingState;
-use crate::engine::protocol::features::Features;
 use crate::engine::timers::Timers;
 use crate::id::ReplicaId;
-use crate::sabotage::{Rule, is_broken};
 use crate::store::Store;
 use crate::time::Now;
 use crate::wire::{self, Envelope};
@@ -72,9 +70,6 @@ impl Context {
     pub(in crate::engine) fn new(now: Now, mut config: EngineConfig, store: Arc<Store>) -> Self {
         config.add_flags();
         config.withhold_kinds_if_non_voting();
-        if config.features.contains(Features::SHARED_CREATIONS) {
-            store.prefer_shared_creations();
-        }
         Self {
             now,
             own_id: config.identity.replica,
@@ -102,11 +97,6 @@ impl Context {
     /// Whether this node belongs to a cluster, may run roles, and its application may write.
     pub(in crate::engine) fn is_ready(&self) -> bool {
         self.store.is_ready()
-    }
-
-    /// Whether this node acts on a role without waiting for the other roles.
-    pub(in crate::engine) fn uses_per_role_agreement(&self) -> bool {
-        self.config.features.contains(Features::ROLE_AGREEMENT) && !is_broken(Rule::AllRolesWait)
     }
 
     /// Whether this node is leaving or has left.

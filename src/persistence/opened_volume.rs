@@ -90,9 +90,8 @@ impl OpenedVolume {
     pub fn attach(self, owner: Owner, store: Arc<Store>) -> (impl Iterator<Item = DiskInput> + use<>, DiskWriter) {
         let Self { volume, file, rows: [replicated, local], mut summary, commit_interval } = self;
         summary.is_own = file.owner() == Some(&owner);
-        summary.owner = file.owner().map(|owner| owner.node.clone());
         // All copies of a directory of release 0.1.1 get the same id.
-        let inherited = summary.owner.as_ref().map(|node| xxhash_rust::xxh3::xxh3_64(node.as_bytes()));
+        let inherited = file.owner().map(|owner| xxhash_rust::xxh3::xxh3_64(owner.node.as_bytes()));
         let directory = file.directory.or(inherited).unwrap_or(store.replica().0);
         summary.directory = Some(directory);
         let disk = Arc::<Disk>::default();

@@ -35,10 +35,9 @@ pub(crate) fn is_plausible_fencing_token(now: Now, token: FencingToken, started:
 
 /// Whether the instances of a role get higher tokens when another instance ends.
 ///
-/// Tokens of a role on every node fence nothing, and each departure would make all nodes write to all. But a node of
-/// the first release waits for the raise before it counts the cluster as converged.
-pub(crate) fn raises_fencing_tokens(input: &PlacementInput<'_>, role: &str, has_first_release: bool) -> bool {
-    has_first_release || !input.spec(role).is_some_and(super::RoleSpec::is_on_every_node)
+/// Tokens of a role on every node fence nothing, and each departure would make all nodes write to all.
+pub(crate) fn raises_fencing_tokens(input: &PlacementInput<'_>, role: &str) -> bool {
+    !input.spec(role).is_some_and(super::RoleSpec::is_on_every_node)
 }
 
 /// Marks the row of a token that replaces removed lower rows. It is stored instead of the start of the instance.
@@ -224,7 +223,6 @@ mod tests {
             roster: 3,
             balance,
             calm: true,
-            start_wait: crate::roles::StartWait::Bounded,
             makes_room: true,
         };
         given.highest_token_of_ended_instance(&input, outside, &assign_roles(&input), "r").map(|token| token.stamp.0)

@@ -5,27 +5,10 @@
 
 use crate::id::ReplicaId;
 
-/// Which members vote. Each release knows one rule, and the lowest of all nodes applies, Down ones included.
-/// If only the view decided, an old host and two web nodes would be three of five, and two other hosts two of three.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
-pub(crate) enum VotingRule {
-    #[default]
-    AllVote,
-    /// A member votes until its row of features says otherwise.
-    ByFeatures,
-    /// Until that row arrives, its replica id decides.
-    ByFeaturesOrId,
-}
-
-impl VotingRule {
-    /// `is_non_voting` is `None` while the member's row of features has not arrived.
-    pub(crate) fn is_voter(self, member: ReplicaId, is_non_voting: Option<bool>) -> bool {
-        match (self, is_non_voting) {
-            (Self::AllVote, _) | (Self::ByFeatures, None) => true,
-            (_, Some(is_non_voting)) => !is_non_voting,
-            (Self::ByFeaturesOrId, None) => !member.has_non_voter_prefix(),
-        }
-    }
+/// A member votes unless its row of features says otherwise. Until that row arrives, `is_non_voting` is `None`, and its
+/// replica id decides.
+pub(crate) fn is_voter(member: ReplicaId, is_non_voting: Option<bool>) -> bool {
+    !is_non_voting.unwrap_or(member.has_non_voter_prefix())
 }
 
 /// The voters of which a majority needs more than half.
@@ -89,15 +72,11 @@ mod tests {
     }
 
     #[test]
-    fn no_rule_leaves_out_a_voter_and_the_latest_counts_no_non_voter() {
-        let rules = [VotingRule::AllVote, VotingRule::ByFeatures, VotingRule::ByFeaturesOrId];
-        let votes = |member, is_non_voting| rules.map(|rule| rule.is_voter(member, is_non_voting));
+    fn the_row_of_a_member_decides_whether_it_votes_and_until_then_its_id() {
         for prefix in 0..1_u64 << 13 {
             let drawn = ReplicaId((prefix << 51) | 7);
-            assert_eq!(votes(drawn, Some(false)), [true; 3]);
-            assert_eq!(votes(drawn, Some(true)), [true, false, false]);
-            assert_eq!(votes(drawn.marked(false), None), [true; 3]);
-            assert_eq!(votes(drawn.marked(true), None), [true, true, false]);
+            assert!(is_voter(drawn, Some(false)) && !is_voter(drawn, Some(true)));
+            assert!(is_voter(drawn.marked(false), None) && !is_voter(drawn.marked(true), None));
         }
     }
 
@@ -105,7 +84,7 @@ mod tests {
     fn non_voters_keep_the_replica_ids_of_release_0_1_5() {
         let released = ReplicaId(0x7ff3_4567_89ab_cdef);
         assert_eq!(ReplicaId(0x0123_4567_89ab_cdef).marked(true), released);
-        assert!(!VotingRule::ByFeaturesOrId.is_voter(released, None));
+        assert!(!is_voter(released, None));
     }
 
     #[test]

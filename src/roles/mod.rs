@@ -47,7 +47,7 @@ pub(crate) use issued_tokens::{
     ENDED_INSTANCE_MARKER, fencing_token_row_key, is_plausible_fencing_token, parse_fencing_token_row_key,
     raises_fencing_tokens,
 };
-pub(crate) use majority::{Electorate, VotingRule};
+pub(crate) use majority::{Electorate, is_voter};
 pub(crate) use placement_input::claims_for_role;
 pub use placement_input::{Candidate, ClaimWithHolder, PlacementInput};
 #[cfg(feature = "sabotage")]
@@ -61,7 +61,6 @@ pub(crate) use spec::format_role_count;
 pub(crate) use spec::parse_role_count;
 pub use spec::{Handover, PartitionPolicy, Restarts, RoleSpec, RoleSpecError};
 use start_age::StartAge;
-pub use start_age::StartWait;
 pub(crate) use supervisor::FENCING_TOKEN_RETENTION;
 pub use supervisor::{AllowedRoleActions, RoleReport, RoleStart, RoleSupervisor, SupervisorInput, SupervisorOutput};
 pub(crate) use what_if::predict_role_moves;

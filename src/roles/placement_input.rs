@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{AffectedRoles, Balance, Claim, ClaimState, InstanceId, PartitionPolicy, RoleSpec, StartAge, StartWait};
+use super::{AffectedRoles, Balance, Claim, ClaimState, InstanceId, PartitionPolicy, RoleSpec, StartAge};
 use bytes::Bytes;
 use serde::Serialize;
 
@@ -70,9 +70,7 @@ pub struct PlacementInput<'a> {
     pub balance: Balance,
     /// Whether no member has joined or left for [`Balance::CALM`].
     pub calm: bool,
-    /// How moves for balance wait for instances that are starting.
-    pub start_wait: StartWait,
-    /// Whether all members move several instances to make room for one that is kept apart from them.
+    /// Whether instances move to make room for one that is kept apart from them. False only within that search.
     pub makes_room: bool,
 }
 
@@ -182,12 +180,7 @@ impl<'a> PlacementInput<'a> {
     /// The age of this instance's start, if balancing waits for it: it was just moved, or its role has others, which
     /// must stay up meanwhile. Other starts are ignored, so that they cause no new assignment.
     pub(super) fn awaited_start(&self, spec: &RoleSpec, claim: &Claim) -> Option<StartAge> {
-        let age = StartAge::of(claim).filter(|_| claim.pinned || spec.has_fixed_count_above_one())?;
-        match self.start_wait {
-            StartWait::None => None,
-            StartWait::Unbounded => Some(StartAge::Recent),
-            StartWait::Bounded => Some(age),
-        }
+        StartAge::of(claim).filter(|_| claim.pinned || spec.has_fixed_count_above_one())
     }
 
     /// Whether a replica is in the view.

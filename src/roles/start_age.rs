@@ -6,7 +6,6 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use serde::Serialize;
 
 use super::{Claim, ClaimState};
 
@@ -19,18 +18,6 @@ pub(crate) enum StartAge {
     Slow,
     /// Any other instance may move.
     Overdue,
-}
-
-/// How rebalancing waits for starts. Each release knows one rule, and the oldest in the view applies.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize)]
-pub enum StartWait {
-    /// A move counts only until the new instance starts.
-    #[default]
-    None,
-    /// No instance moves while another one of its role is starting.
-    Unbounded,
-    /// That wait ends after a minute for a starting instance, and after five minutes for a running one.
-    Bounded,
 }
 
 impl StartAge {

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     Assignment, Balance, Candidate, Claim, ClaimState, ClaimWithHolder, FencingToken, InstanceId, PlacementInput,
-    RoleSpec, StartWait, assign_roles,
+    RoleSpec, assign_roles,
 };
 use crate::id::{NodeId, ReplicaId};
 use crate::time::Stamp;
@@ -194,7 +194,6 @@ pub struct OwnedPlacementInput {
     roster: usize,
     balance: Balance,
     calm: bool,
-    start_wait: StartWait,
     /// Recordings hash the other fields by position.
     #[serde(skip)]
     makes_room: bool,
@@ -210,13 +209,12 @@ impl OwnedPlacementInput {
             roster: input.roster,
             balance: input.balance,
             calm: input.calm,
-            start_wait: input.start_wait,
             makes_room: input.makes_room,
         }
     }
 
     pub(crate) fn as_input(&self) -> PlacementInput<'_> {
-        let Self { candidates, roles, holdings, roster, balance, calm, start_wait, makes_room } = self;
+        let Self { candidates, roles, holdings, roster, balance, calm, makes_room } = self;
         PlacementInput {
             candidates,
             roles,
@@ -224,7 +222,6 @@ impl OwnedPlacementInput {
             roster: *roster,
             balance: *balance,
             calm: *calm,
-            start_wait: *start_wait,
             makes_room: *makes_room,
         }
     }

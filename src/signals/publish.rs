@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::gauge_board::GaugeBoard;
-use super::score::{Part, fractional_load_bucket, load_bucket, total_load_score};
+use super::score::{Part, fractional_load_bucket, load_bucket};
 use crate::time::Instant;
 use crate::util::sorted_map::SortedMap;
 use crate::wire;
@@ -32,8 +32,6 @@ pub struct LoadPublisher {
     /// The load that was published with them.
     load: u8,
     last_published_at: Option<Instant>,
-    /// Whether CPU and memory count only when they run short. The first member to count so would look idle.
-    pub(crate) allows_headroom: bool,
 }
 
 impl LoadPublisher {
@@ -43,11 +41,7 @@ impl LoadPublisher {
     /// to publish if it differs by more than a bucket.
     pub fn load_to_publish(&self, now: Instant, parts: &[Part], holds: bool) -> Option<u8> {
         let rested = self.last_published_at.is_none_or(|last| now.since(last) >= MIN_LOAD_PUBLISH_INTERVAL);
-        let score = if self.allows_headroom {
-            parts.iter().map(Part::score_beyond_headroom).sum()
-        } else {
-            total_load_score(parts)
-        };
+        let score = parts.iter().map(Part::score_beyond_headroom).sum();
         let load = if holds { self.load } else { load_bucket(score) };
         let far = load.abs_diff(self.load) > 1
             || parts.iter().any(|part| self.bucket_change_since_publish(part) > LOAD_PUBLISH_THRESHOLD_BUCKETS);

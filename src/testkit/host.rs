@@ -190,7 +190,14 @@ impl NodeOptions {
         self
     }
 
-    /// Sets the protocol features of this node, to simulate a node of an earlier release.
+    /// Announces what a node of the last release announces.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn last_release(self) -> Self {
+        self.features(Features::BASELINE).protocol(1, 1)
+    }
+
+    /// Sets the protocol features that this node announces.
     #[doc(hidden)]
     #[must_use]
     pub fn features(mut self, features: Features) -> Self {
@@ -357,8 +364,7 @@ impl SimulatedHost {
         self.end_process();
         self.generation += 1;
         let replica = self.options.next_replica.take().unwrap_or(replica);
-        let is_marked = self.options.features.contains(Features::NON_VOTER_IDS);
-        let replica = if is_marked { replica.marked(self.options.engine.founding.non_voting) } else { replica };
+        let replica = replica.marked(self.options.engine.founding.non_voting);
         let replica = if is_broken(Rule::ReuseId) && self.generation > 1 { self.store.replica() } else { replica };
         self.store = Arc::new(Store::new(StoreConfig::new(replica, seed)));
         let identity =

@@ -148,7 +148,7 @@ impl<'a> PlacementOracle<'a> {
         }
         let room = if running < wanted { self.find_free_node(hosts, spec) } else { None };
         room.map(|node| format!("{running} instances of {:?} run, not {wanted}, and {node:?} could", spec.name))
-            .or_else(|| self.input.makes_room.then(|| self.describe_better_placement(hosts, spec))?)
+            .or_else(|| self.describe_better_placement(hosts, spec))
     }
 
     /// Describes a placement with one more instance of a role, and as many of each other role as now. Only free nodes

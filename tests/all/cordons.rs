@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 
 use unisono::entity::{EntityContext, EntitySpec};
-use unisono::internal::engine::Features;
 use unisono::job::{JobContext, QueueSpec};
 use unisono::role::Balance;
-use unisono::testkit::{NodeOptions, TestCluster};
+use unisono::testkit::{TestCluster};
 use unisono::{Builder, Cluster, Lww, Member, RoleSpec};
 
 use crate::workloads::{MINUTE, SECOND, idle, sample};
@@ -63,26 +62,6 @@ fn a_cordoned_node_keeps_its_roles_until_the_cordon_ends() {
         a.uncordon().await.unwrap();
         cluster.converged_state().pedantic().await.unwrap();
         assert_eq!((roles_on(&a).len(), roles_on(&b).len(), cordoned(&b).len()), (5, 4, 0));
-    });
-}
-
-#[test]
-fn placement_obeys_a_cordon_once_the_released_node_has_left() {
-    TestCluster::run(1, |cluster| async move {
-        cluster.set_engine_options("old", NodeOptions::named("old").features(Features::RELEASE_0_1_5));
-        let [_, old] = cluster.start_all(["a", "old"], set_up).await.unwrap();
-        cluster.settle().await.unwrap();
-        let c = cluster.start("c", |builder| set_up(builder).cordoned(true)).await.unwrap();
-        cluster.converged_state().pedantic().await.unwrap();
-        assert_eq!(roles_on(&c).len(), 3);
-        old.leave().await.unwrap();
-        cluster.converged_state().await.unwrap();
-        let before = roles_on(&c);
-        for number in 0..4 {
-            c.add_role(RoleSpec::new(format!("new-{number}")).kind("gate")).await.unwrap();
-        }
-        cluster.converged_state().pedantic().await.unwrap();
-        assert_eq!(roles_on(&c), before);
     });
 }
 

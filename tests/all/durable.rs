@@ -12,8 +12,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use unisono::config::{Preset, RecorderConfig};
-use unisono::internal::engine::Features;
-use unisono::testkit::{NodeOptions, Skew, TestCluster};
+use unisono::testkit::{Skew, TestCluster};
 use unisono::{Builder, Cluster, Counter, RoleContext, RoleSpec, Table, TableConfig};
 
 use crate::support::scratch::ScratchDir;
@@ -166,22 +165,21 @@ fn tokens_rise_across_a_stop_of_all_also_if_the_clocks_are_set_back() {
 }
 
 #[test]
-fn a_member_without_features_or_disk_shares_a_durable_table() {
+fn a_member_without_a_disk_shares_a_durable_table() {
     TestCluster::run(1, |cluster| async move {
-        cluster.set_engine_options("released", NodeOptions::named("released").features(Features::NONE));
-        let released = cluster.start("released", |builder| builder).await.unwrap();
+        let diskless = cluster.start("diskless", |builder| builder).await.unwrap();
         let plain = |node: &Cluster| node.table::<u32, unisono::Lww<u32>>("settings").unwrap();
         let n1 = start(&cluster, "n1").await;
         settings(&n1).insert(&0, &0).unwrap();
         cluster.assert_converged().await;
-        plain(&released).insert(&1, &1).unwrap();
+        plain(&diskless).insert(&1, &1).unwrap();
         cluster.assert_converged().await;
         flush_and_unplug(&cluster, &["n1"]).await;
-        cluster.unplug("released");
-        let released = restart(&cluster, "released").await;
-        assert!(plain(&released).is_empty());
+        cluster.unplug("diskless");
+        let diskless = restart(&cluster, "diskless").await;
+        assert!(plain(&diskless).is_empty());
         restart(&cluster, "n1").await;
-        assert_eq!([0, 1].map(|key| plain(&released).get(&key)), [Some(0), Some(1)]);
+        assert_eq!([0, 1].map(|key| plain(&diskless).get(&key)), [Some(0), Some(1)]);
     });
 }
 

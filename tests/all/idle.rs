@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use unisono::internal::engine::{Features, Input, Timing};
+use unisono::internal::engine::{Input, Timing};
 use unisono::internal::store::TableName;
 use unisono::testkit::{NetworkRule, NodeOptions, Sent, Simulation, TraceStep};
 
@@ -55,14 +55,6 @@ fn an_idle_node_sends_compact_probes_and_one_digest_a_second() {
     assert!((30..=35).contains(&sent[QUESTIONS].0), "{sent:?}");
     let bytes: u64 = sent.values().map(|(_, bytes)| bytes).sum();
     assert!(bytes <= 30 * 700, "{sent:?}");
-}
-
-#[test]
-fn a_member_without_the_feature_gets_and_sends_full_probes() {
-    let options = |number, node: NodeOptions| if number == 0 { node } else { node.features(Features::NONE) };
-    let mut simulation = idle_cluster(Simulation::new(1), options);
-    let (count, bytes) = sent_within(&mut simulation, 10 * SECOND)[PROBES];
-    assert!(count > 0 && bytes >= count * 130, "{count} probes of {bytes} bytes");
 }
 
 #[test]

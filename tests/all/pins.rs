@@ -4,9 +4,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use tokio::time::{sleep, timeout};
-use unisono::internal::engine::Features;
 use unisono::role::{Handover, RoleResult};
-use unisono::testkit::{NodeOptions, TestCluster};
+use unisono::testkit::{TestCluster};
 use unisono::{Builder, Cluster, RoleContext, RoleSpec};
 
 use crate::workloads::{MINUTE, SECOND, idle};
@@ -41,13 +40,11 @@ fn hosted(node: &Cluster, kind: &str) -> usize {
 
 #[test]
 fn rebalancing_moves_other_roles_and_a_leave_still_moves_pinned_ones() {
-    for features in [Features::OURS, Features::RELEASE_0_1_5] {
         TestCluster::run(1, |cluster| async move {
             let a = cluster.start("a", set_up).await.unwrap();
             cluster.settle().await.unwrap();
             add_roles(&a, "session", 6, 3_600).await;
             add_roles(&a, "idle", 2, 0).await;
-            cluster.set_engine_options("b", NodeOptions::named("b").features(features));
             let b = cluster.start("b", set_up).await.unwrap();
             cluster.converged_state().pedantic().within(30 * SECOND).await.unwrap();
             assert_eq!((hosted(&a, "session"), hosted(&b, "idle")), (6, 2));
@@ -56,7 +53,6 @@ fn rebalancing_moves_other_roles_and_a_leave_still_moves_pinned_ones() {
             cluster.converged_state().pedantic().await.unwrap();
             assert_eq!(hosted(&b, "session"), 6);
         });
-    }
 }
 
 #[test]

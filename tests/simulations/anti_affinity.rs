@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use unisono::internal::engine::Features;
+use unisono::internal::sabotage::{Rule, break_rules};
 use unisono::role::{Balance, Handover, Restarts};
 use unisono::testkit::{Habits, NodeIndex, NodeOptions, Rng, Simulation};
 use unisono::{Event, RoleSpec};
@@ -97,22 +97,6 @@ fn no_role_loses_an_instance_unless_it_runs_on_every_node_and_lists_the_other() 
 }
 
 #[test]
-fn the_search_begins_when_the_last_node_of_release_0_1_5_is_upgraded() {
-    let specs = leader_and_workers("workers");
-    let mut simulation = cluster(0, 4, |node| node.roles(specs.clone()));
-    let old = simulation.running("workers")[0];
-    simulation.reconfigure(old, |node| node.features(Features::RELEASE_0_1_5));
-    simulation.restart(old);
-    simulation.run_for(SETTLES_WITHIN);
-    simulation.kill(simulation.running("leader")[0]);
-    simulation.run_for(SETTLES_WITHIN);
-    assert_eq!((counts(&simulation, &specs), simulation.all_converged()), (vec![0, 3], true));
-    simulation.kill(old);
-    simulation.run_for(SETTLES_WITHIN);
-    assert_eq!((counts(&simulation, &specs), simulation.all_converged()), (vec![1, 1], true));
-}
-
-#[test]
 fn a_role_that_fails_on_one_node_fails_over_once_balance_has_moved_a_blocker_there() {
     let blocker = |name: &str| RoleSpec::new(name).count(2).apart_from("db");
     let specs = [RoleSpec::new("db"), blocker("api"), blocker("cache")];
@@ -170,11 +154,11 @@ fn a_singleton_gets_its_node_back_before_a_yielded_node_is_reclaimed() {
 }
 
 /// How often healthy roles start in ten minutes, while `specs[0]` fails wherever it runs.
-fn starts_beside_a_failing_role(seed: u64, mut specs: Vec<RoleSpec>, balance: Balance, features: Features) -> usize {
+fn starts_beside_a_failing_role(seed: u64, mut specs: Vec<RoleSpec>, balance: Balance) -> usize {
     let mut restarts = Restarts::default();
     (restarts.max_failures, restarts.exclusion) = (1, 30 * SECOND);
     specs[0] = specs[0].clone().restarts(restarts);
-    let mut simulation = cluster(seed, 4, |node| node.roles(specs.clone()).balance(balance).features(features));
+    let mut simulation = cluster(seed, 4, |node| node.roles(specs.clone()).balance(balance));
     let healthy = |simulation: &Simulation| starts_of(simulation, "") - starts_of(simulation, &specs[0].name);
     let before = healthy(&simulation);
     for _ in 0..600 {
@@ -187,17 +171,17 @@ fn starts_beside_a_failing_role(seed: u64, mut specs: Vec<RoleSpec>, balance: Ba
 }
 
 #[test]
-fn a_role_that_fails_everywhere_stops_no_more_others_than_in_release_0_1_5() {
+fn a_role_that_fails_everywhere_stops_no_more_others_than_without_the_search() {
     let small = |number| RoleSpec::new(format!("tiny-{number}")).apart_from("indexer");
     let crowded = [RoleSpec::new("indexer")].into_iter().chain((0..12).map(small)).collect();
     for specs in
         [crowded, indexer_and_singletons(), leader_and_workers("workers").into(), leader_and_workers("crew").into()]
     {
         for (seed, balance) in (0..).zip(MOVING_MODES) {
-            let [now, released] = [Features::OURS, Features::RELEASE_0_1_5]
-                .map(|features| starts_beside_a_failing_role(seed, specs.clone(), balance, features));
-            println!("{} {balance}: {now} starts, {released} in 0.1.5", specs[1].name);
-            assert!(now <= released, "{} {balance}: {now} starts, {released} in 0.1.5", specs[1].name);
+            let with = starts_beside_a_failing_role(seed, specs.clone(), balance);
+            let _broken = break_rules(&[Rule::NoRoomMade]);
+            let without = starts_beside_a_failing_role(seed, specs.clone(), balance);
+            assert!(with <= without, "{} {balance}: {with} starts, {without} without the search", specs[1].name);
         }
     }
 }
@@ -247,7 +231,7 @@ fn run_and_watch(simulation: &mut Simulation, specs: &[RoleSpec], changed: NodeI
 }
 
 /// Nodes crash, leave and return. Returns what the exhaustive oracle says of the first settled state with a fault.
-fn run_history(seed: u64, features: Features) -> Option<String> {
+fn run_history(seed: u64) -> Option<String> {
     let mut rng = Rng::new(seed);
     let mut specs = draw_roles(&mut rng);
     specs.truncate(rng.between(2, 7));
@@ -257,7 +241,7 @@ fn run_history(seed: u64, features: Features) -> Option<String> {
     let nodes: Vec<NodeIndex> = (0..rng.between(3, 6))
         .map(|number| {
             let node = NodeOptions::named(&format!("n{number}")).label("zone", rng.pick::<&str>(&["a", "b"]));
-            simulation.add(node.roles(specs.clone()).balance(balance).habits(habits).features(features))
+            simulation.add(node.roles(specs.clone()).balance(balance).habits(habits))
         })
         .collect();
     simulation.run_for(SETTLES_WITHIN);
@@ -287,17 +271,16 @@ fn run_history(seed: u64, features: Features) -> Option<String> {
 
 #[test]
 fn drawn_histories_leave_no_instance_missing_that_could_run() {
-    run_all(Seeds { quick: 40, long: 2_000 }, |seed| assert_eq!(run_history(seed, Features::OURS), None));
+    run_all(Seeds { quick: 40, long: 2_000 }, |seed| assert_eq!(run_history(seed), None));
 }
 
 /// Two searches of one plan move an instance away from its node, and another one back there.
 #[test]
 fn no_instance_is_handed_over_to_its_own_node() {
-    assert_eq!(run_history(4_000_849, Features::OURS), None);
+    assert_eq!(run_history(4_000_849), None);
 }
 
-#[test]
-fn the_oracle_finds_missing_instances_in_release_0_1_5() {
-    let fault = (0..200).find_map(|seed| run_history(seed, Features::RELEASE_0_1_5)).unwrap();
-    assert!(fault.contains("fit as"), "{fault}");
+/// Runs the histories that belong to this seed.
+pub(crate) fn drawn_histories(seed: u64) -> Result<(), String> {
+    (40 * seed..40 * (seed + 1)).find_map(run_history).map_or(Ok(()), Err)
 }

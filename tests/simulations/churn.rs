@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use unisono::RoleSpec;
-use unisono::internal::engine::{Event, Features, Timing};
+use unisono::internal::engine::{Event, Timing};
 use unisono::internal::sabotage::break_rules;
 use unisono::internal::store::TableName;
 use unisono::role::{Balance, Handover, PartitionPolicy, Restarts};
@@ -307,52 +307,18 @@ fn tasks_of_jobs(site: &ChurnFixture) -> usize {
     (0..site.changes + JOBS).map(|number| site.simulation.running(&job(number)).len()).sum()
 }
 
-/// Five nodes, of which the last has the features of the first release, and hosts no role.
-fn mixed_version_cluster(churn: Churn, gate: &RoleSpec) -> ChurnFixture {
-    let options = |number, options: NodeOptions| match number {
-        4 => NodeOptions::named("released").features(Features::NONE),
-        _ => options.role(gate.clone()),
-    };
-    ChurnFixture::new(1, churn, 5, options)
-}
-
 fn proposals(site: &ChurnFixture) -> usize {
     let rows = site.simulation.store(site.simulation.alive()[0]).owner_rows(&TableName::new("@agree").unwrap());
     rows.iter().filter(|(_, name, _)| !name.is_empty()).count()
 }
 
 #[test]
-fn removed_roles_stop_also_beside_a_released_node() {
+fn removed_roles_stop() {
     let _guard = break_rules(&crate::workloads::broken_rules());
-    for mut site in [ChurnFixture::with_gate(1, Churn::Jobs, &gate()), mixed_version_cluster(Churn::Jobs, &gate())] {
+    let mut site = ChurnFixture::with_gate(1, Churn::Jobs, &gate());
         site.run_for(&[site.nodes[0]], 4 * SECOND);
         let tasks = tasks_of_jobs(&site);
         assert!((JOBS as usize - 1..=JOBS as usize + 1).contains(&tasks), "{tasks} tasks for {JOBS} roles");
-    }
-}
-
-#[test]
-fn beside_a_released_node_a_move_waits_for_all_roles() {
-    let mut site = mixed_version_cluster(Churn::CrashLoop, &gate());
-    let (host, at) = site.warm_up();
-    site.simulation.leave(host, LONG);
-    site.run_for(&at, 3 * SECOND);
-    assert_eq!((site.host(), proposals(&site)), (host, 0));
-    site.churn = Churn::None;
-    let has_moved = |simulation: &Simulation| simulation.running("gate").iter().any(|node| *node != host);
-    assert!(site.run_until(&at, STEP_TIMEOUT, has_moved) < SECOND);
-}
-
-#[test]
-fn a_minority_stops_its_role_also_beside_a_released_node() {
-    let mut site = mixed_version_cluster(Churn::CrashLoop, &gate().partition(PartitionPolicy::Majority));
-    let (host, _) = site.warm_up();
-    let side = [host, site.nodes[4]];
-    site.simulation.network().cut(&side, &site.others(host)[..3]).keep();
-    site.run_until(&[host], LONG, |simulation| simulation.view(host).len() == 2);
-    assert!(
-        site.run_until(&[host], STEP_TIMEOUT, |simulation| !simulation.running("gate").contains(&host)) < SECOND / 5
-    );
 }
 
 #[test]

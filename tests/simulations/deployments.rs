@@ -5,9 +5,8 @@ use std::cell::RefCell;
 use unisono::config::TimingConfig;
 use unisono::doctor::Check;
 use unisono::entity::EntitySpec;
-use unisono::internal::engine::Features;
 use unisono::role::{Balance, WhatIf, rendezvous_ranking};
-use unisono::testkit::{NodeOptions, Rng, TestCluster};
+use unisono::testkit::{Rng, TestCluster};
 use unisono::{Builder, Cluster, RoleContext, RoleSpec};
 
 use crate::seeds::{Seeds, run_all};
@@ -96,13 +95,8 @@ fn without_the_setting_on_all_nodes_a_stale_spec_stays_and_is_reported_until_it_
     TestCluster::run(1, |cluster| async move {
         let new = Release::new(&[role("mailer", 1)], false);
         Release::new(&[role("biller", 1), role("mailer", 2)], false).start(&cluster, &NAMES).await;
-        cluster.set_engine_options("old", NodeOptions::named("old").features(Features::RELEASE_0_1_3));
-        let old = cluster.start("old", |builder| builder).await.unwrap();
         new.roll_out(&cluster, &NAMES).await;
         let web = cluster.start("web", |builder| builder.declarative_roles(true)).await.unwrap();
-        cluster.advance(LONG).await;
-        assert_eq!(finding(&web).await, None, "the released node may declare them");
-        old.leave().await.unwrap();
         cluster.advance(15 * SECOND).await;
         let warning = "no member's configuration declares the role spec that is still in effect for biller, mailer; \
                        run `unisono reset-role NAME`, or set";

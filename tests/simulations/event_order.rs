@@ -4,9 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use unisono::error::WaitError;
-use unisono::internal::engine::Features;
 use unisono::member::{Liveness, ReplicateTo};
-use unisono::testkit::{NetworkRule, NodeOptions, TestCluster};
+use unisono::testkit::{NetworkRule, TestCluster};
 use unisono::{Builder, Cluster, Event, Lww};
 
 use crate::workloads::event_mirror::EventMirror;
@@ -26,12 +25,11 @@ fn no_event_or_task_start_precedes_its_status() {
     }
 }
 
-#[test]
-fn the_check_finds_the_order_of_release_0_1_5() {
-    TestCluster::run(1, async |cluster| {
-        cluster.set_engine_options("n1", NodeOptions::named("n1").features(Features::RELEASE_0_1_5));
-        assert!(stale_reads(&cluster, 3, 30).await > 0);
-    });
+pub(crate) fn read_status_at_events(seed: u64) -> Result<(), String> {
+    match TestCluster::run(seed, async |cluster| stale_reads(&cluster, 3, 30).await) {
+        0 => Ok(()),
+        stale => Err(format!("{stale} reads are stale")),
+    }
 }
 
 #[test]

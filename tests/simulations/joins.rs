@@ -1,6 +1,5 @@
 //! Joins of a large cluster, whose members list a joining node on the word of its contact node.
 
-use unisono::internal::engine::Features;
 use unisono::security::Mode;
 use unisono::testkit::{NetworkRule, NodeOptions, Rng, Simulation, Skew, TableName};
 
@@ -25,17 +24,15 @@ fn pings_of_a_join(simulation: &mut Simulation) -> u64 {
 }
 
 #[test]
-fn members_ping_a_joiner_only_while_one_of_them_is_of_a_release_without_tokens() {
+fn most_members_of_a_large_cluster_do_not_ping_a_joiner() {
     let (mut simulation, _) = idle_cluster_with(1, 2 * MEMBERS, |options| options);
-    let with_tokens: u64 = (0..3).map(|_| pings_of_a_join(&mut simulation)).sum();
-    simulation.add(NodeOptions::named("released").features(Features::RELEASE_0_1_1));
-    converge(&mut simulation);
-    let without: u64 = (0..3).map(|_| pings_of_a_join(&mut simulation)).sum();
-    assert!(without >= 3 * 4 * MEMBERS as u64 && with_tokens < without / 3, "{with_tokens} and {without}");
+    let pings: u64 = (0..3).map(|_| pings_of_a_join(&mut simulation)).sum();
+    // Without tokens, each join costs a ping and a pong for each member.
+    assert!(pings < 4 * MEMBERS as u64, "{pings}");
 }
 
 /// Nodes join during splits and losses, and some of them die or pause within their admission. Some have wrong clocks,
-/// and some lack the features that came after release 0.1.1.
+/// and some run the last release.
 fn join_with_faults(seed: u64) {
     let mut rng = Rng::new(seed);
     let keys: Vec<_> = rng.percent(30).then(|| key(0)).into_iter().collect();
@@ -56,7 +53,7 @@ fn join_with_faults(seed: u64) {
         let node = simulation.add(match rng.below(8) {
             0 => options.skew(Skew::ahead(3_600 * SECOND)),
             1 => options.skew(Skew::behind(3_600 * SECOND)),
-            2 => options.features(Features::RELEASE_0_1_1),
+            2 => options.last_release(),
             _ => options,
         });
         simulation.run_for(MS * *rng.pick(&[1, 3, 10, 100, 3_000]));

@@ -71,8 +71,6 @@ known_anomalies! {
         "Some rows that this node wrote reached no other member in time, although there are other members.";
     ROW_WAS_IN_MEMORY = "row-was-in-memory", STORAGE,
         "A removed row can reappear permanently if it was written before its table was durable on all disks";
-    RELEASED_NODE_MAKES_NO_AUDITS = "released-node-makes-no-audits", "CHANGELOG.md",
-        "Until writes pause, an older node may not detect rows that it alone is missing.";
     STALE_DISK = "stale-disk", STORAGE, "its data file is quarantined, if the cluster ran for ten days without it.";
     CONCURRENT_SHARE = "concurrent-share", GUIDE, "other CRDT values with per-replica state can also reappear.";
 

@@ -5,7 +5,8 @@ use std::time::Duration;
 use unisono::RoleSpec;
 use unisono::config::Preset;
 use unisono::entity::EntitySpec;
-use unisono::internal::engine::{Features, Timing};
+use unisono::internal::engine::Timing;
+use unisono::internal::sabotage::{Rule, break_rules};
 use unisono::role::{Balance, PartitionPolicy};
 use unisono::testkit::{Delay, Habits, NetworkRule, NodeIndex, NodeOptions, RuleGuard, Simulation, TestCluster};
 
@@ -46,7 +47,7 @@ fn members(simulation: &Simulation, node: NodeIndex) -> usize {
 
 impl Scene {
     /// Six nodes that move no role for balance.
-    fn new(seed: u64, link: Link, features: impl Fn(usize) -> Features) -> Self {
+    fn new(seed: u64, link: Link) -> Self {
         let mut simulation = Simulation::new(seed);
         simulation.count_voters();
         let (mut timing, delay) = match link {
@@ -59,7 +60,7 @@ impl Scene {
         let mut nodes = Vec::new();
         for number in 0..6 {
             let options = NodeOptions::named(&format!("n{number}")).roles(specs.clone()).balance(Balance::Off);
-            nodes.push(simulation.add(options.timing(timing.clone()).features(features(number))));
+            nodes.push(simulation.add(options.timing(timing.clone())));
             simulation.run_for(if number == 0 { 20 * SECOND } else { SECOND });
         }
         simulation.run_for(30 * SECOND);
@@ -106,38 +107,26 @@ fn the_majority_keeps_its_view_and_its_roles() {
     for borders in [&[1][..], &[2], &[3], &[2, 4]] {
         for link in [Link::Lan, Link::Wan] {
             for seed in (Seeds { quick: 3, long: 12 }).range() {
-                let harm = Scene::new(seed, link, |_| Features::OURS).heal_after_eviction(borders);
+                let harm = Scene::new(seed, link).heal_after_eviction(borders);
                 assert_eq!(harm, Harm::default(), "{borders:?}, {link:?}, seed {seed}");
             }
         }
     }
 }
 
-#[test]
-fn release_0_1_5_starts_roles_without_a_majority() {
-    let harm = |seed| Scene::new(seed, Link::Wan, |_| Features::RELEASE_0_1_5).heal_after_eviction(&[2]);
-    assert!((0..12).map(harm).any(|harm| harm.start_without_majority.is_some() && harm.has_role_doubled));
-}
-
-#[test]
-fn a_minority_of_release_0_1_5_does_no_more_harm_than_in_that_release() {
-    let runs_with_doubles = |of_majority: Features| {
-        let features = |number: usize| if number < 2 { Features::RELEASE_0_1_5 } else { of_majority };
-        let runs = (0..6).flat_map(|seed| [(seed, Link::Lan), (seed, Link::Wan)]);
-        runs.filter(|(seed, link)| Scene::new(*seed, *link, features).heal_after_eviction(&[2]).has_role_doubled)
-            .count()
-    };
-    let [mixed, released] = [Features::OURS, Features::RELEASE_0_1_5].map(runs_with_doubles);
-    println!("roles doubled in {mixed} of 12 mixed runs, and in {released} of release 0.1.5");
-    assert!(mixed <= released);
+pub(crate) fn heal_on_slow_links(seed: u64) -> Result<(), String> {
+    let harm = Scene::new(seed, Link::Wan).heal_after_eviction(&[2]);
+    match harm.start_without_majority {
+        Some(start) if harm.has_role_doubled => Err(format!("a role runs twice: {start}")),
+        _ => Ok(()),
+    }
 }
 
 /// The removal of the minority's rows of absent nodes must not overtake the readmissions.
 #[test]
 fn a_second_partition_during_the_heal_leaves_one_majority() {
-    for of_minority in [Features::OURS, Features::RELEASE_0_1_5] {
         for seed in 0..20 {
-            let mut scene = Scene::new(seed, Link::Wan, |number| if number < 2 { of_minority } else { Features::OURS });
+            let mut scene = Scene::new(seed, Link::Wan);
             let cuts = scene.split(&[2]);
             scene.simulation.run_for(EVICT_AFTER * 3 / 2);
             drop(cuts);
@@ -147,13 +136,12 @@ fn a_second_partition_during_the_heal_leaves_one_majority() {
             let _cuts = scene.split(&[2]);
             scene.simulation.run_for(3 * EVICT_AFTER);
             let instances = ROLES.map(|role| scene.simulation.running(role).len());
-            assert_eq!(instances, [1; 4], "{of_minority:?}, seed {seed}");
-        }
+            assert_eq!(instances, [1; 4], "seed {seed}");
     }
 }
 
 /// Panics if a deposit during the heal is lost, or is reported as a conflict.
-fn deposit_during_a_heal(seed: u64, features: Features) {
+fn deposit_during_a_heal(seed: u64) {
     const NAMES: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
     TestCluster::run(seed, |cluster| async move {
         let _latency = cluster.network().add(NetworkRule::delay(Delay::Fixed(Duration::from_millis(75))));
@@ -161,7 +149,6 @@ fn deposit_during_a_heal(seed: u64, features: Features) {
         site.spec = EntitySpec::new("ledger").shards(1).partition(PartitionPolicy::Majority);
         site.timing.evict_after = Some(EVICT_AFTER);
         for name in NAMES {
-            site.cluster.set_engine_options(name, NodeOptions::named(name).features(features));
             let builder = site.caller(name).preset(Preset::Wan).saved_entity::<Ledger>(site.spec.clone());
             builder.start().await.unwrap().wait_ready(LONG).await.unwrap();
         }
@@ -179,14 +166,15 @@ fn deposit_during_a_heal(seed: u64, features: Features) {
 
 #[test]
 fn saved_entities_without_disks_keep_all_deposits() {
-    run_all(Seeds { quick: 4, long: 12 }, |seed| deposit_during_a_heal(seed, Features::OURS));
+    run_all(Seeds { quick: 4, long: 12 }, deposit_during_a_heal);
 }
 
 #[test]
 #[should_panic(expected = "is lost")]
-fn release_0_1_5_loses_deposits() {
+fn adopted_evictions_lose_deposits() {
+    let _broken = break_rules(&[Rule::ForeignEvictionsAdopted]);
     for seed in 0..12 {
-        deposit_during_a_heal(seed, Features::RELEASE_0_1_5);
+        deposit_during_a_heal(seed);
     }
 }
 
@@ -194,7 +182,7 @@ fn release_0_1_5_loses_deposits() {
 #[test]
 fn no_half_gains_a_majority_by_its_evictions() {
     run_all(Seeds::always(30), |seed| {
-        let mut scene = Scene::new(seed, Link::Lan, |_| Features::OURS);
+        let mut scene = Scene::new(seed, Link::Lan);
         let _cuts = scene.split(&[3]);
         let _loss = (seed % 2 == 1).then(|| scene.simulation.network().add(NetworkRule::loss(0.05)));
         scene.simulation.run_for(2 * EVICT_AFTER);
@@ -205,7 +193,7 @@ fn no_half_gains_a_majority_by_its_evictions() {
 #[test]
 fn nodes_that_leave_after_a_heal_with_a_crash_do_not_count() {
     for seed in 0..6 {
-        let mut scene = Scene::new(seed, Link::Lan, |_| Features::OURS);
+        let mut scene = Scene::new(seed, Link::Lan);
         let cuts = scene.split(&[3]);
         let Scene { simulation, nodes, .. } = &mut scene;
         simulation.run_for(EVICT_AFTER * 3 / 2);

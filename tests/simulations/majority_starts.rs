@@ -2,9 +2,8 @@
 
 use unisono::doctor::Check;
 use unisono::error::MessageError;
-use unisono::internal::engine::Features;
 use unisono::member::Member;
-use unisono::testkit::{DiskFault, NetworkRule, NodeOptions, TestCluster};
+use unisono::testkit::{DiskFault, NetworkRule, TestCluster};
 use unisono::{Builder, Cluster, Lww};
 
 use crate::web_nodes::{finding, join, leave_in_turn, non_voter, refusal, with_one_history};
@@ -15,10 +14,6 @@ use crate::workloads::{LONG, SECOND};
 
 pub(crate) async fn voters(site: &Site, name: &str) -> usize {
     site.cluster.node(name).explain("gate").await.unwrap().roster
-}
-
-fn use_release(site: &Site, name: &str) {
-    site.cluster.set_engine_options(name, NodeOptions::named(name).features(Features::RELEASE_0_1_4));
 }
 
 async fn crash_during_initial_sync(site: &Site, name: &str, is_voter: bool) {
@@ -55,23 +50,6 @@ fn a_non_voter_that_dies_during_its_initial_sync_does_not_count_and_a_voter_does
 }
 
 #[test]
-fn it_counts_while_a_node_of_the_previous_release_is_in_the_roster() {
-    with_one_history(async |site| {
-        use_release(site, "c");
-        site.open(&NAMES).await;
-        crash_during_initial_sync(site, "web", false).await;
-        site.cluster.settle().await.unwrap();
-        assert_eq!([voters(site, "a").await, voters(site, "c").await], [4, 4]);
-        site.cluster.crash("c");
-        site.cluster.advance(10 * SECOND).await;
-        assert_eq!(voters(site, "a").await, 4);
-        site.cluster.set_engine_options("c", NodeOptions::named("c"));
-        join(site, site.host("c")).await;
-        assert_eq!(voters(site, "a").await, 3);
-    });
-}
-
-#[test]
 fn calls_go_on_while_six_non_voters_copy_fifty_megabytes() {
     TestCluster::run(1, |cluster| async move {
         let site = Site::new(cluster).with_majority();
@@ -104,9 +82,6 @@ fn calls_go_on_while_six_non_voters_copy_fifty_megabytes() {
 fn containers_return_with_their_volumes_under_new_names() {
     for is_silent in [false, true] {
         with_one_history(async |site| {
-            if site.cluster.seed() == 0 {
-                use_release(site, "c");
-            }
             site.open(&NAMES).await;
             let web = join(site, non_voter(site, "web")).await;
             let writes = SteadyWrites::start(&site.cluster, SECOND / 25, &[web]);
@@ -248,7 +223,7 @@ fn two_disks_that_return_beside_a_minority_make_a_second_majority_only_after_the
     }
 }
 
-/// Seed 78002498 of the trials with web nodes. A member without a row of features looks like one of release 0.1.0.
+/// Seed 78002498 of the trials with web nodes. A member's declaration overtakes its row of features.
 #[test]
 fn a_lost_row_of_features_does_not_end_the_wait_for_disks() {
     for is_voter in [false, true] {

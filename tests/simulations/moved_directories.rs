@@ -1,6 +1,5 @@
 //! A data directory that returns under another name costs its former holder the vote, and nothing else.
 
-use unisono::internal::engine::Features;
 use unisono::testkit::{NodeOptions, TestCluster};
 
 use crate::majority_starts::{start_with_volume_of, voters};
@@ -48,30 +47,18 @@ fn the_original_votes_again_when_it_returns_and_never_loses_its_vote_again() {
 
 #[test]
 fn a_withdrawal_survives_restarts_in_turn_and_a_rollback() {
-    for release in [Features::OURS, Features::RELEASE_0_1_5, Features::RELEASE_0_1_4] {
         with_one_history(async |site| {
             site.open(&NAMES).await;
             move_all_volumes(site).await;
             for name in ["x", "y", "z"] {
                 site.cluster.node(name).leave().await.unwrap();
-                site.cluster.set_engine_options(name, NodeOptions::named(name).features(release));
+                site.cluster.set_engine_options(name, NodeOptions::named(name).last_release());
                 join(site, site.host(name)).await;
                 site.cluster.advance(5 * SECOND).await;
-                assert_eq!((voters(site, name).await, site.gate_hosts().len()), (3, 1), "{release:?}");
+                assert_eq!((voters(site, name).await, site.gate_hosts().len()), (3, 1));
             }
             site.audit("x").await;
         });
-    }
-}
-
-#[test]
-fn containers_regain_their_majority_beside_a_node_of_release_0_1_5() {
-    with_one_history(async |site| {
-        site.cluster.set_engine_options("c", NodeOptions::named("c").features(Features::RELEASE_0_1_5));
-        site.open(&NAMES).await;
-        move_all_volumes(site).await;
-        assert_eq!((voters(site, "x").await, site.gate_hosts().len()), (3, 1));
-    });
 }
 
 #[test]

@@ -10,16 +10,13 @@ use unisono::{Cluster, ReplicaId};
 
 use crate::workloads::tables::nodes;
 
-/// Above this number of rows in a system table, deltas are left to repair. Release 0.1.0 applies it to all
-/// owner tables.
-const MAX_SYSTEM_TABLE_ROWS: usize = 65_536;
 
 fn online(node: &Cluster) -> Presence<u32, u32> {
     node.presence("online").unwrap()
 }
 
 #[test]
-fn a_large_presence_fills_no_table_beyond_the_limit_of_released_nodes() {
+fn a_presence_may_be_larger_than_a_system_table() {
     TestCluster::run(1, |cluster| async move {
         let all = nodes(&cluster, ["larry", "gary", "mary"]).await;
         let mut entries = Vec::new();
@@ -29,9 +26,6 @@ fn a_large_presence_fills_no_table_beyond_the_limit_of_released_nodes() {
         cluster.assert_converged().await;
         let total = || (0..1_700).map(|room| online(&all[0]).count(&room)).sum::<usize>();
         assert_eq!(total(), 102_000);
-        let larry = cluster.index("larry");
-        let tables = cluster.with_simulation(|simulation| simulation.store(larry).all_tables());
-        assert!(tables.iter().all(|table| table.len() < MAX_SYSTEM_TABLE_ROWS), "{tables:?}");
         entries[33_999].update(&7).unwrap();
         assert!(online(&all[0]).list(&1_699).contains(&(entries[33_999].id(), 7)));
         all[2].leave().await.unwrap();

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use unisono::internal::engine::{Features, Timing};
+use unisono::internal::engine::{Timing};
 use unisono::internal::store::TableName;
 use unisono::testkit::{NodeIndex, NodeOptions, Simulation};
 
@@ -18,15 +18,12 @@ fn nothing_grows_in_thirty_days() {
 const EVICT_AFTER: u64 = 120;
 
 /// Three nodes end in turn, one in three quarters of `evict_after`, and are replaced under new names on new hosts.
-/// Further nodes with the features in `lasting` stay. Returns the most tombstones that any node held.
-fn peak_of_tombstones(end: fn(&mut Simulation, NodeIndex), lasting: &[Features]) -> u64 {
+/// Returns the most tombstones that any node held.
+fn peak_of_tombstones(end: fn(&mut Simulation, NodeIndex)) -> u64 {
     let mut simulation = Simulation::new(1);
     let mut timing = Timing::lan();
     timing.evict_after = std::time::Duration::from_secs(EVICT_AFTER);
     let options = |name: String| NodeOptions::named(&name).timing(timing.clone());
-    for (number, features) in lasting.iter().enumerate() {
-        simulation.add(options(format!("lasting-{number}")).features(*features));
-    }
     let mut nodes: VecDeque<_> = (0..3).map(|number| simulation.add(options(format!("first-{number}")))).collect();
     simulation.run_until(LONG, Simulation::all_converged).unwrap();
     let (table, mut peak) = (TableName::new("jobs").unwrap(), 0);
@@ -53,11 +50,7 @@ fn peak_of_tombstones(end: fn(&mut Simulation, NodeIndex), lasting: &[Features])
 fn tombstones_are_collected_while_some_member_is_always_down() {
     for end in [Simulation::kill, Simulation::unplug] {
         // It takes some seconds to find a member Down, and to exchange reports.
-        assert!(peak_of_tombstones(end, &[]) <= EVICT_AFTER + 10);
+        assert!(peak_of_tombstones(end) <= EVICT_AFTER + 10);
     }
 }
 
-#[test]
-fn a_member_of_the_first_release_makes_all_wait_for_stable_time() {
-    assert!(peak_of_tombstones(Simulation::kill, &[Features::NONE]) > 4 * EVICT_AFTER);
-}

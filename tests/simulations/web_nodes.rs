@@ -2,7 +2,6 @@
 
 use unisono::doctor::Check;
 use unisono::error::MessageError;
-use unisono::internal::engine::Features;
 use unisono::job::QueueSpec;
 use unisono::role::{Obstacle, PartitionPolicy};
 use unisono::testkit::{DiskFault, NetworkRule, NodeOptions, TestCluster};
@@ -199,7 +198,7 @@ fn a_witness_that_leaves_hands_over_what_it_has_confirmed() {
     for seed in 0..8 {
         TestCluster::run(seed, |cluster| async move {
             if seed % 2 == 1 {
-                cluster.set_engine_options("next", NodeOptions::named("next").features(Features::RELEASE_0_1_3));
+                cluster.set_engine_options("next", NodeOptions::named("next").last_release());
             }
             let bank = Bank::open(cluster, spec(), false).await;
             let _cut = bank.cluster.network().add(NetworkRule::cut().from(&bank.at("host")).to(&bank.at("next")));
@@ -326,7 +325,7 @@ fn a_non_voter_works_on_a_queue_with_the_same_settings_and_keeps_no_shard() {
 }
 
 #[test]
-fn a_job_goes_on_if_its_shard_owner_crashes_while_a_web_node_joins() {
+fn a_job_goes_on_if_its_shard_owner_crashes_while_a_voter_joins() {
     with_one_history(async |site| {
         let spec = || queue_spec().shards(1).partition(PartitionPolicy::Majority);
         let shard_owner = join(site, site.caller("a").job_queue_without_handler(spec())).await;
@@ -334,9 +333,8 @@ fn a_job_goes_on_if_its_shard_owner_crashes_while_a_web_node_joins() {
         let worker = join(site, with_queue(site.caller("c"), spec())).await;
         queue(&shard_owner).enqueue(&Work::new(1).taking(20 * SECOND)).await.unwrap();
         site.cluster.advance(SECOND).await;
-        // It counts until it is ready.
-        site.cluster.set_engine_options("web", NodeOptions::named("web").features(Features::RELEASE_0_1_4));
-        let web = non_voter(site, "web").start().await.unwrap();
+        // A voter counts from its admission.
+        let web = site.caller("web").start().await.unwrap();
         let slow_pull = site.cluster.network().add(NetworkRule::slow_streams(200).to(&[site.cluster.index("web")]));
         site.cluster.advance(SECOND).await;
         site.cluster.crash("a");
@@ -345,32 +343,6 @@ fn a_job_goes_on_if_its_shard_owner_crashes_while_a_web_node_joins() {
         drop(slow_pull);
         assert!(holds_within(2 * LONG, || successes(1) == 1).await);
         assert_eq!(runs(1).len(), 1);
-    });
-}
-
-#[test]
-fn all_vote_while_a_released_node_is_in_the_roster_or_still_counts() {
-    with_one_history(async |site| {
-        site.timing.evict_after = Some(10 * SECOND);
-        site.cluster.set_engine_options("c", NodeOptions::named("c").features(Features::RELEASE_0_1_3));
-        site.open(&NAMES).await;
-        let web = join(site, non_voter(site, "w1")).await;
-        join(site, non_voter(site, "w2")).await;
-        assert!(finding(&web, Check::UnwantedVoters).await.ends_with("upgrade c"));
-        let split = site.cluster.partition(&[&["a", "b"], &["c", "w1", "w2"]]);
-        for _ in 0..4 {
-            site.cluster.advance(10 * SECOND).await;
-            let gates = site.gate_hosts();
-            assert!(gates.len() == 1 && !["a", "b"].contains(&&*gates[0]), "{gates:?}");
-        }
-        site.deposit("w1").await;
-        split.heal();
-        site.cluster.settle().await.unwrap();
-        leave_in_turn(site, &["c"]).await;
-        site.cluster.settle().await.unwrap();
-        assert_eq!(web.status().members.iter().filter(|member| member.non_voting).count(), 2);
-        assert!(["a", "b"].contains(&&*site.gate_hosts()[0]));
-        site.audit("a").await;
     });
 }
 

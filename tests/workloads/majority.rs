@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use unisono::RoleSpec;
-use unisono::internal::engine::{Features, Timing};
+use unisono::internal::engine::{Timing};
 use unisono::role::PartitionPolicy;
 use unisono::testkit::{NodeIndex, NodeOptions, RuleGuard, Simulation};
 
@@ -22,10 +22,9 @@ pub fn options(name: &str) -> NodeOptions {
 }
 
 /// Five nodes. The first two are cut off until both sides have evicted each other.
-pub fn long_split(seed: u64, features_of_first: Features) -> (Simulation, Vec<NodeIndex>, RuleGuard) {
+pub fn long_split(seed: u64) -> (Simulation, Vec<NodeIndex>, RuleGuard) {
     let mut simulation = Simulation::new(seed);
-    let mut nodes = vec![simulation.add(options("n0").features(features_of_first))];
-    nodes.extend((1..5).map(|number| simulation.add(options(&format!("n{number}")))));
+    let nodes: Vec<_> = (0..5).map(|number| simulation.add(options(&format!("n{number}")))).collect();
     simulation.run_for(5 * SECOND);
     let cut = simulation.network().cut(&nodes[..2], &nodes[2..]);
     simulation.run_for(4 * EVICT_AFTER);
@@ -40,7 +39,7 @@ pub fn absent_rows(simulation: &Simulation, node: NodeIndex) -> usize {
 }
 
 pub fn minority_waits(seed: u64) -> Result<(), String> {
-    let (mut simulation, nodes, cut) = long_split(seed, Features::OURS);
+    let (mut simulation, nodes, cut) = long_split(seed);
     let running = simulation.running("gate");
     if running.len() != 1 || !nodes[2..].contains(&running[0]) {
         return Err(format!("the minority runs the role, too: {running:?}"));

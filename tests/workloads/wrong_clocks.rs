@@ -4,8 +4,7 @@ use std::io::Cursor;
 use std::time::Duration;
 
 use unisono::doctor::Check;
-use unisono::internal::engine::Features;
-use unisono::testkit::{NodeOptions, Skew, TestCluster};
+use unisono::testkit::{Skew, TestCluster};
 use unisono::timer::Every;
 use unisono::{Builder, Cluster, Event, Lww, RoleContext, RoleSpec, Table, TableConfig};
 
@@ -253,45 +252,16 @@ pub fn island_has_no_time(seed: u64) -> Result<(), String> {
     })
 }
 
-/// A node of release 0.1.1 founds a cluster with a clock that is a day behind, leaves, and returns after the
-/// correction.
-pub fn released_member_is_a_day_behind(seed: u64) -> Result<(), String> {
-    checked(seed, |cluster| async move {
-        cluster.set_engine_options("released", NodeOptions::named("released").features(Features::RELEASE_0_1_1));
-        cluster.set_skew("released", Skew::behind(DAY));
-        let released = start(&cluster, "released").await;
-        settings(&released).insert_for(&0, &0, HOUR).unwrap();
-        let [n1, _] = cluster.start_all(["n1", "n2"], with_disk).await.unwrap();
-        cluster.advance(UNTIL_CORRECTED).await;
-        assert!(has_time_finding(&n1).await);
-        released.leave().await.unwrap();
-        let mut events = n1.events();
-        while !matches!(events.next().await.unwrap(), Ok(Event::TimeCorrected { .. })) {}
-        assert_time_is_right(&cluster, &n1);
-        start(&cluster, "released").await;
-        cluster.advance(5 * SECOND).await;
-        // What a node reads that knows no gaps.
-        let mut snapshot = store_of(&cluster, "released").snapshot_for_repair(&Default::default());
-        let rows = snapshot.next_rows(usize::MAX).unwrap();
-        let row = rows.iter().find(|row| row.table.as_str() == "settings").unwrap();
-        let expires = row.entry.expires.unwrap();
-        assert!(expires.as_millis() > n1.now().as_millis(), "the row ends early at {expires:?}");
-        assert_ttl(&settings(&n1), 0, HOUR);
-    })
-}
-
-/// A node of release 0.1.1 runs with the right time, and then without a clock. The seed decides how it is upgraded:
+/// A node runs with the right time, and then without a clock. The seed decides how it starts again:
 /// with the right time, without a clock, or beside a node that founds the cluster.
-pub fn release_boots_without_a_clock(seed: u64) -> Result<(), String> {
+pub fn node_boots_without_a_clock(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| async move {
-        cluster.set_engine_options("n1", NodeOptions::named("n1").features(Features::RELEASE_0_1_1));
         settings(&start(&cluster, "n1").await).insert(&1, &1).unwrap();
         flush_and_unplug(&cluster, &["n1"]).await;
         cluster.set_skew("n1", unset_clock(&cluster));
         settings(&start(&cluster, "n1").await).insert_for(&0, &0, DAY).unwrap();
         flush_and_unplug(&cluster, &["n1"]).await;
         cluster.advance(2 * DAY).await;
-        cluster.set_engine_options("n1", NodeOptions::named("n1"));
         cluster.set_skew("n1", if cluster.seed() % 3 == 1 { unset_clock(&cluster) } else { Skew::default() });
         if cluster.seed() % 3 == 2 {
             start(&cluster, "n2").await;

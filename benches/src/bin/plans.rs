@@ -10,7 +10,7 @@ use std::hint::black_box;
 use std::time::{Duration, Instant};
 
 use unisono::internal::roles::{
-    Balance, Candidate, Claim, ClaimState, ClaimWithHolder, FencingToken, InstanceId, PlacementInput, StartWait,
+    Balance, Candidate, Claim, ClaimState, ClaimWithHolder, FencingToken, InstanceId, PlacementInput,
     assign_roles,
 };
 use unisono::internal::time::Stamp;
@@ -96,7 +96,6 @@ fn main() -> Result<(), unisono::error::NodeIdError> {
             roster: NODES,
             balance: Balance::Even,
             calm: true,
-            start_wait: StartWait::Bounded,
             makes_room: false,
         };
         let holdings = running_claims(&empty);

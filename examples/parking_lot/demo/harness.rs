@@ -17,7 +17,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, ChildStdin, Command};
 use tokio::sync::mpsc;
 
-use super::line::{ALL_LINES_ENV, Line, ParkedCar};
+use super::line::{Line, ParkedCar};
 use unisono::{Event, ReplicaId};
 
 /// How long a command may take. `converged` ends after 10 s, and says why.
@@ -152,19 +152,8 @@ impl ProcessHarness {
         }
     }
 
-    /// Starts a node of this version. The command must make it print JSON lines.
+    /// Starts a node. The command must make it print JSON lines.
     pub(crate) fn start(&mut self, node: &str, mut command: Command) -> Result<Instant, Failure> {
-        command.env(ALL_LINES_ENV, "1");
-        self.spawn(node, command)
-    }
-
-    /// Starts a node of another version, which prints only the lines that every version reads.
-    pub(crate) fn start_other_version(&mut self, node: &str, mut command: Command) -> Result<Instant, Failure> {
-        command.env_remove(ALL_LINES_ENV);
-        self.spawn(node, command)
-    }
-
-    fn spawn(&mut self, node: &str, mut command: Command) -> Result<Instant, Failure> {
         let at = Instant::now();
         let mut process = command
             .stdin(Stdio::piped())

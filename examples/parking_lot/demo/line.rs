@@ -12,9 +12,6 @@ use unisono::{
     security::{KeyId, MemberKeys},
 };
 
-/// A script sets this variable to `1` for a node whose lines it can all read. Without it, `--json` prints only the
-/// lines and events of the first release. It is no option, because nodes of that release refuse unknown options.
-pub(crate) const ALL_LINES_ENV: &str = "PARKING_LOT_ALL_LINES";
 
 /// One line.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -23,7 +23,6 @@ mod netsplit;
 mod node;
 mod options;
 mod output;
-mod output_compat;
 mod rigs;
 mod roll_call;
 mod rush;

@@ -30,8 +30,7 @@ Options
   --other PATH     script: starts gary, and later larry, from this executable of another version, to
                    check that both versions work together; upgrade: the version to upgrade from
   --data-dir DIR   node: stores the cars in this directory, so that they survive a full-cluster restart
-  --json           node: prints JSON, one object per line; events that the first release lacks
-                   only with PARKING_LOT_ALL_LINES=1 in the environment
+  --json           node: prints JSON, one object per line
   --no-stdin       node: reads no commands, and keeps running when stdin closes, as a service must
   --quiet          node: does not print the cars that come and go
   --spread         node: rebalances gates to other nodes if it runs most of them; the same on all nodes

@@ -6,7 +6,6 @@ use unisono::Event;
 use unisono::member::EvictionReason;
 
 use crate::demo::line::Line;
-use crate::demo::output_compat;
 
 const HINT: &str = "Try `enter 1 ABC 123`, `lot` and `gates`. `help` lists all commands, and `quit` stops this node.";
 const ERASE_LINE: &str = "\r\x1b[K";
@@ -14,8 +13,6 @@ const ERASE_LINE: &str = "\r\x1b[K";
 #[derive(Clone)]
 pub(crate) enum Output {
     Json,
-    /// Only what the script of the first release reads.
-    ReleasedJson,
     Text,
     Terminal {
         prompt: String,
@@ -25,7 +22,7 @@ pub(crate) enum Output {
 impl Output {
     pub(crate) fn new(node: &str, is_json: bool) -> Self {
         if is_json {
-            if output_compat::wants_all_lines() { Self::Json } else { Self::ReleasedJson }
+            Self::Json
         } else if std::io::stdin().is_terminal() && std::io::stdout().is_terminal() {
             Self::Terminal { prompt: escape_controls(&format!("{node}> ")) }
         } else {
@@ -36,11 +33,6 @@ impl Output {
     pub(crate) fn say(&self, line: Line) {
         match self {
             Self::Json => print_line(&line.json()),
-            Self::ReleasedJson => {
-                if let Some(line) = output_compat::for_released_script(line) {
-                    print_line(&line.json());
-                }
-            }
             _ if is_housekeeping(&line) => {}
             Self::Text => print_line(&escape_controls(&line.to_string())),
             Self::Terminal { .. } => {

@@ -61,8 +61,7 @@ pub(crate) fn current_executable() -> Result<PathBuf, Failure> {
     std::env::current_exe().map_err(|why| format!("the path of this program is unknown: {why}"))
 }
 
-/// Starts a node from the executable of another version, or without one from this program. Only this program gets
-/// the data directory: the first release does not know that option.
+/// Starts a node from the executable of another version, or without one from this program.
 pub(crate) fn start_node(
     stage: &mut ProcessHarness,
     node: &str,
@@ -74,10 +73,10 @@ pub(crate) fn start_node(
     let mut command = Command::new(other.map_or_else(current_executable, |other| Ok(other.to_owned()))?);
     command.args(["node", node]).args(shared);
     netsplit::give_key(&mut command, key);
-    if let Some(directory) = data_dir.filter(|_| other.is_none()) {
+    if let Some(directory) = data_dir {
         command.arg("--data-dir").arg(directory);
     }
-    if other.is_some() { stage.start_other_version(node, command) } else { stage.start(node, command) }
+    stage.start(node, command)
 }
 
 struct ScriptRun {

@@ -99,8 +99,6 @@ pub(crate) async fn run_inspector_command(
 async fn run_watch(table: &str, key: Option<&str>, client: &InspectorClient, out: CliOutputPrinter) -> CliResult {
     let mut query = vec![("table", table)];
     if let Some(key) = key {
-        // An older inspector lacks this route, and would report the changes of all keys.
-        client.get("entries", &[("table", table), ("limit", "1")]).await?;
         query.push(("key", key));
     } else if !out.json || !has_shares(table, client).await? {
         query.push(("readable", "true"));

@@ -20,17 +20,9 @@ pub(crate) struct RowListRequest {
 }
 
 pub(crate) async fn run_list(request: RowListRequest, client: &InspectorClient, out: CliOutputPrinter) -> CliResult {
-    let is_plain = request.search.is_none() && request.from.is_none();
-    let limit = request.limit.to_string();
-    let encoded = async || client.get("rows", &[("table", &request.table), ("limit", &limit)]).await;
-    let mut list = match read_pages(&request, client).await {
-        Ok(list) => list,
-        // A node of an earlier release has only the encoded rows.
-        Err(_) if is_plain => return out.print(&encoded().await?, views::format_table_rows),
-        Err(why) => return Err(why),
-    };
-    if out.json && is_plain {
-        let mut encoded = encoded().await?;
+    let mut list = read_pages(&request, client).await?;
+    if out.json && request.search.is_none() && request.from.is_none() {
+        let mut encoded = client.get("rows", &[("table", &request.table), ("limit", &request.limit.to_string())]).await?;
         (list["total"], list["rows"]) = (encoded["total"].take(), encoded["rows"].take());
     }
     out.print(&list, format_list)
@@ -125,8 +117,7 @@ pub(crate) fn format_edit(answer: &Value) -> String {
 }
 
 pub(crate) fn format_change(change: &Value) -> String {
-    // A node of an earlier release sends only the encoded row.
-    let Some(entry) = change.get("entry") else { return views::format_row_change(change) };
+    let entry = &change["entry"];
     let mut text =
         format!("{}  {}  {}", format_time(&change["at_ms"]), format_cell(&change["by"]), format_part(entry, "key"));
     text += &match entry.get("value") {

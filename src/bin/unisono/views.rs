@@ -190,11 +190,6 @@ pub(crate) fn failed_jobs_table(list: &Value) -> TextTable {
     })
 }
 
-pub(crate) fn format_table_rows(answer: &Value) -> String {
-    let rows = TextTable::from_json_fields(["key", "value"], &answer["rows"]);
-    format!("{rows}\n{} of {} rows, shown as encoded bytes", rows.rows.len(), answer["total"])
-}
-
 pub(crate) fn node_loads_table(list: &Value) -> TextTable {
     TextTable::new(["node", "score", "parts"], list, |it| {
         let parts = json_array_items(&it["parts"])
@@ -211,12 +206,6 @@ pub(crate) fn events_table(list: &Value) -> TextTable {
 
 pub(crate) fn format_event(it: &Value) -> String {
     format!("{}  {:5}  {}", format_timestamp(it), format_cell(&it["level"]), format_cell(&it["text"]))
-}
-
-pub(crate) fn format_row_change(it: &Value) -> String {
-    let what = if it["value"].is_null() { "removed".to_owned() } else { format!("= {}", format_cell(&it["value"])) };
-    let missed = if it["missed"] == 0 { String::new() } else { format!("  ({} changes were missed)", it["missed"]) };
-    format!("{}  {}  {} {what}{missed}", format_timestamp(it), format_cell(&it["by"]), format_cell(&it["key"]))
 }
 
 pub(crate) fn format_doctor_findings(list: &Value) -> String {

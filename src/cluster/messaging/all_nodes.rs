@@ -5,11 +5,12 @@ use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
 
-use super::node_ref::EncodedRequest;
+use crate::values::codec::message::MessageEncoding;
 use super::router::MessageRouter;
 use super::{MessageError, NodeRef};
 use crate::id::NodeId;
@@ -90,14 +91,11 @@ impl AllNodes {
     {
         let status = self.router.local_node.status();
         let members = status.iter().flat_map(|status| &status.members).filter(|member| member.in_view);
-        let mut request = EncodedRequest::new(request);
+        let request = MessageEncoding::names_if(self.is_named).encode_unchecked(request).map(Bytes::from);
         let mut calls = JoinSet::new();
         for name in members.map(|member| member.node.clone()) {
-            let mut node = NodeRef::new(Arc::clone(&self.router), name.clone());
-            if self.is_named {
-                node = node.named();
-            }
-            let call = node.prepare(handler, &mut request);
+            let node = NodeRef::new(Arc::clone(&self.router), name.clone());
+            let call = node.prepare(handler, request.clone());
             let handler = handler.to_owned();
             calls.spawn(async move { (name, node.send(&handler, call, timeout).await) });
         }

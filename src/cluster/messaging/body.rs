@@ -6,7 +6,6 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::engine::Features;
 use crate::values::codec::message::{DecodeCause, DecodeError, MessageEncoding, MessageParts, decode_message};
 use crate::values::{EncodedBytes, ValueUsage};
 
@@ -49,27 +48,11 @@ impl MessageBody {
         value.downcast_ref::<T>().map_or(Ok(()), |value| encoding.encode(value, ValueUsage::DecodedMessage).map(drop))
     }
 
-    /// The value that a sender has put in.
-    pub(super) fn value<T: 'static>(&self) -> Result<&T, String> {
-        let value = if let Self::Value(value) = self { value.downcast_ref() } else { None };
-        value.ok_or_else(|| "the message value has an unexpected type".to_owned())
-    }
-}
-
-/// The best encoding with names in which a member reads the calls and answers of handlers.
-pub(super) fn named_encoding_for(reader: Features) -> MessageEncoding {
-    if reader.contains(Features::BOTH_FORMS) {
-        MessageEncoding::DualEncoding
-    } else if reader.contains(Features::READABLE_FORMS) {
-        MessageEncoding::ReadableNames
-    } else {
-        MessageEncoding::Names
-    }
 }
 
 /// The value of a call, which its caller keeps between two attempts. It is boxed only for an inbox on this node.
 pub(super) trait CallValue: Send {
-    /// The value stays, because the next attempt may go to a node that needs the other encoding.
+    /// The value stays, because the next attempt may go to an instance on this node.
     fn encode(&self, encoding: MessageEncoding) -> Result<EncodedBytes, String>;
 
     /// Takes the value, after a check that it could also go to another node.

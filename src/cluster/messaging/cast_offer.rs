@@ -12,7 +12,7 @@ use super::inbox::{Inbox, InboxItem};
 use super::packet::{MessageTarget, UndeliveredReason};
 use crate::crdt::codec;
 use crate::id::ReplicaId;
-use crate::values::codec::message::{MessageEncoding, MessageParts, encode_by_position};
+use crate::values::codec::message::{MessageEncoding, encode_by_position};
 
 /// The target of the call that carries a [`CastHandoverBatch`].
 pub(super) const CAST_HANDOVER_CALL_TARGET: MessageTarget<'static> = MessageTarget::Role("");
@@ -39,13 +39,6 @@ impl CastHandoverBatch {
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, UndeliveredReason> {
         let batch = MessageEncoding::Positions.decode_unmarked(bytes);
         batch.map_err(|why| UndeliveredReason::NotUnderstood(why.to_string()))
-    }
-
-    /// For a node that reads no trace context, and that has joined while these casts waited.
-    pub(super) fn drop_trace_contexts(&mut self) {
-        for cast in &mut self.casts {
-            *cast = MessageParts { trace_context: &[], ..MessageParts::split(cast) }.join().into();
-        }
     }
 
     /// Puts casts into the inbox of the role until one is refused. Returns how many it took, or why it took none.

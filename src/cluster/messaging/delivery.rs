@@ -43,16 +43,12 @@ enum DeliveryKind<'a> {
         value: &'a mut dyn CallValue,
         encoding: MessageEncoding,
     },
-    /// It is encoded again if the members change what all of them read, as they do while this node joins.
     Cast {
         body: Option<MessageBody>,
         encoded: Bytes,
-        is_marked: bool,
-        encode: CastEncoder,
     },
 }
 
-type CastEncoder = fn(&MessageBody, &Status, &MessageSpan) -> Result<Bytes, String>;
 
 /// The answer to a call, and the member that gave it.
 pub(super) struct Delivered {
@@ -77,24 +73,10 @@ impl<'a> Delivery<'a> {
         timeout: Duration,
         span: &'a MessageSpan,
     ) -> Result<Self, MessageError> {
-        let encode: CastEncoder = |body, status, span| encode_cast::<P>(body.value()?, status, span);
-        let body = MessageBody::Value(Box::new(cast));
-        let status = route.router.local_node.statuses.get();
-        let encoded = route.with_key(encode(&body, &status, span).map_err(|why| MessageError::NotUnderstood { why })?);
-        let kind =
-            DeliveryKind::Cast { body: Some(body), encoded, is_marked: status.all_read_marked_messages(), encode };
+        let encoded = encode_cast::<P>(&cast, span).map_err(|why| MessageError::NotUnderstood { why })?;
+        let body = Some(MessageBody::Value(Box::new(cast)));
+        let kind = DeliveryKind::Cast { body, encoded: route.with_key(encoded) };
         Ok(Self::new(kind, Instant::now(), timeout, span))
-    }
-
-    fn update_cast_encoding(&mut self, route: &Route, status: &Status) -> Result<(), MessageError> {
-        if let DeliveryKind::Cast { body: Some(body), encoded, is_marked, encode } = &mut self.kind
-            && *is_marked != status.all_read_marked_messages()
-        {
-            *encoded =
-                route.with_key(encode(body, status, self.span).map_err(|why| MessageError::NotUnderstood { why })?);
-            *is_marked = !*is_marked;
-        }
-        Ok(())
     }
 
     fn new(kind: DeliveryKind<'a>, began: Instant, timeout: Duration, span: &'a MessageSpan) -> Self {
@@ -146,7 +128,6 @@ impl<'a> Delivery<'a> {
         loop {
             let route = relocated.as_ref().unwrap_or(given);
             let status = route.status_if_role_known()?;
-            self.update_cast_encoding(route, &status)?;
             if let Some(answer) = self.send_once(route, route.choose(&status, is_urgent), &status).await? {
                 return Ok(answer);
             }
@@ -173,7 +154,7 @@ impl<'a> Delivery<'a> {
             }
             Some(Destination::Remote(host)) => {
                 self.span.set_server(status, host.replica);
-                (self.send_to_peer(route, host.replica, status).await?, &host.node, host.replica)
+                (self.send_to_peer(route, host.replica).await?, &host.node, host.replica)
             }
             None => return Ok(None),
         };
@@ -219,7 +200,7 @@ impl<'a> Delivery<'a> {
                 let call = TimedCall::local_until(self.until);
                 (InboxItem::call(body, caller, from, Some(call)), Some((call, answer)))
             }
-            DeliveryKind::Cast { body, encoded, .. } => {
+            DeliveryKind::Cast { body, encoded } => {
                 let Some(body) = body.take() else { return Ok(None) };
                 (InboxItem::cast(body, from, Some(encoded.clone())), None)
             }
@@ -239,32 +220,20 @@ impl<'a> Delivery<'a> {
         &mut self,
         route: &Route,
         peer: ReplicaId,
-        status: &Status,
     ) -> Result<Option<CallOutcome>, MessageError> {
         let router = &route.router;
         self.is_sent = true;
         let sent = match &self.kind {
             DeliveryKind::Call { value, encoding } => {
-                let sent = if status.reads_marked_messages(peer) {
-                    send_call(route, peer, value.encode(*encoding), self.span, self.until)?
-                } else {
-                    send_call(
-                        route,
-                        peer,
-                        value.encode(MessageEncoding::Positions),
-                        &MessageSpan::default(),
-                        self.until,
-                    )?
-                };
-                match sent {
+                match send_call(route, peer, value.encode(*encoding), self.span, self.until)? {
                     Ok(mut pending) => Ok(pending.outcome().await),
                     Err(why) => Err(why),
                 }
             }
             DeliveryKind::Cast { encoded, .. } => {
                 let casts = vec![encoded.clone()];
-                let mut offer = CastHandoverBatch { role: route.role.to_string(), is_handed_over: false, casts };
-                Box::pin(router.send_casts_to_successor(peer, true, &mut offer, self.until)).await.map(|taken| {
+                let offer = CastHandoverBatch { role: route.role.to_string(), is_handed_over: false, casts };
+                Box::pin(router.send_casts_to_successor(peer, &offer, self.until)).await.map(|taken| {
                     match taken {
                         Some(_) => Some(cast_is_taken()),
                         None => router.local_node.status().map(|_| CallOutcome::Interrupted),

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use tokio::runtime::Handle as Runtime;
 use tokio::task::JoinSet;
 
-use super::body::{MessageBody, named_encoding_for};
+use super::body::MessageBody;
 use super::endpoint::EndpointKind;
 use super::error::HandlerError;
 use super::inbox::{Inbox, InboxItem};
@@ -19,17 +19,16 @@ use super::span::MessageSpan;
 use crate::configuration::MAX_HANDLER_NAME;
 use crate::driver::panic_guard::catch_future_panic;
 use crate::id::ReplicaId;
-use crate::values::codec::message::{DecodeError, MessageEncoding, MessageParts};
+use crate::values::codec::message::{DecodeError, MessageParts};
 
 /// Maximum number of concurrent calls of one handler. Further calls wait.
 const MAX_CONCURRENT_HANDLER_CALLS: usize = 256;
 
 type HandlerFuture = Pin<Box<dyn Future<Output = Result<Bytes, String>> + Send>>;
 
-/// A handler of the application, with its types erased. It gets a request, its sender, and the encoding of an answer
-/// with names.
+/// A handler of the application, with its types erased. It gets a request and its sender.
 pub(crate) type ErasedHandler =
-    Arc<dyn Fn(Bytes, ReplicaId, MessageEncoding) -> Result<HandlerFuture, DecodeError> + Send + Sync>;
+    Arc<dyn Fn(Bytes, ReplicaId) -> Result<HandlerFuture, DecodeError> + Send + Sync>;
 
 /// Erases the types of a handler.
 pub(crate) fn erase_handler_types<Q, R, F, Fut>(handler: F) -> ErasedHandler
@@ -39,10 +38,9 @@ where
     F: Fn(Q, ReplicaId) -> Fut + Send + Sync + 'static,
     Fut: Future<Output = R> + Send + 'static,
 {
-    Arc::new(move |request: Bytes, from, with_names| {
+    Arc::new(move |request: Bytes, from| {
         let MessageParts { encoding, value, .. } = MessageParts::split(&request);
         let answer = handler(encoding.decode_unmarked(value)?, from);
-        let encoding = if encoding == MessageEncoding::Positions { encoding } else { with_names };
         Ok(Box::pin(async move { encoding.encode_unchecked(&answer.await).map(Bytes::from) }))
     })
 }
@@ -113,10 +111,9 @@ async fn handle_call(item: InboxItem, handler: Arc<NamedHandler>) {
     let InboxItem { body: MessageBody::Bytes(request), caller: Some(caller), from, trace, .. } = item else { return };
     let endpoint = EndpointKind::Handler.named(&handler.name);
     let span = trace.map(|trace| MessageSpan::receive(&trace, true, endpoint)).unwrap_or_default();
-    let with_names = named_encoding_for(handler.router.local_node.statuses.get().features_of(from));
     // The handler is called within the guard, so that its panic affects only this call.
     let handled = catch_future_panic(async {
-        match (handler.function)(request, from, with_names) {
+        match (handler.function)(request, from) {
             Ok(answer) => Ok(answer.await),
             Err(error) => Err(error),
         }

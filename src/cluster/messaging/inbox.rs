@@ -82,7 +82,7 @@ pub(super) trait CallDispatcher: Send + Sync {
     fn dispatch(&self, key: &MessageKey, call: InboxItem) -> Result<(), (UndeliveredReason, InboxItem)>;
 
     /// As [`Inbox::cancel_call`].
-    fn cancel_call(&self, key: Option<&MessageKey>, tag: CallTag);
+    fn cancel_call(&self, key: &MessageKey, tag: CallTag);
 
     /// A shard that ends waits for the receiver of this key.
     fn hurry(&self, key: &MessageKey);
@@ -396,7 +396,10 @@ impl Inbox {
         let mut state = self.lock();
         if let Some(dispatcher) = state.dispatcher.clone() {
             drop(state);
-            return dispatcher.cancel_call(key, tag);
+            if let Some(key) = key {
+ dispatcher.cancel_call(key, tag);
+}
+return;
         }
         state.shedder.on_cancel(tag, Instant::now());
         state.bytes -= remove_cancelled_call(&mut state.items, tag);

@@ -41,8 +41,6 @@ use super::timed_call::CallTag;
 use crate::engine::CastDropReason;
 use crate::util::sync::IgnorePoison as _;
 
-/// For a cancellation without a key, the event loop looks at no more queues.
-const MAX_SEARCHED_QUEUES: usize = 1_024;
 
 /// The queues of a shard.
 pub(crate) struct KeyedInbox {
@@ -86,16 +84,9 @@ pub(crate) enum OwnCallError {
 }
 
 impl CallDispatcher for KeyedInbox {
-    fn cancel_call(&self, key: Option<&MessageKey>, tag: CallTag) {
+    fn cancel_call(&self, key: &MessageKey, tag: CallTag) {
         let now = Instant::now();
         let state = &mut *self.lock();
-        let Some(key) = key else {
-            // A caller of release 0.1.4 or earlier. Its queued calls expire, but wasted ones must still be noticed.
-            for queue in state.queues.values_mut().take(MAX_SEARCHED_QUEUES) {
-                queue.shedder.on_cancel(tag, now);
-            }
-            return;
-        };
         if let Some(queue) = state.queues.get_mut(key) {
             queue.shedder.on_cancel(tag, now);
             state.bytes -= remove_cancelled_call(&mut queue.calls, tag);

@@ -85,8 +85,7 @@ impl<P: RoleProtocol> Mailbox<P> {
     pub(crate) fn forward_to_successor(&self, cast: &P::Cast) {
         let mut encoded = None;
         if self.control.is_stop_requested() {
-            let status = self.router.local_node.statuses.get();
-            encoded = catch_panic(|| encode_cast::<P>(cast, &status, &MessageSpan::default()).ok()).ok().flatten();
+            encoded = catch_panic(|| encode_cast::<P>(cast, &MessageSpan::default()).ok()).ok().flatten();
         }
         self.router.queue_cast_for_successor(&self.role, encoded);
     }

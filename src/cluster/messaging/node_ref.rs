@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::MessageError;
 use super::backoff::yield_on_error;
-use super::body::{MessageBody, named_encoding_for};
+use super::body::MessageBody;
 use super::call_metrics::count_call;
 use super::endpoint::EndpointKind;
 use super::error::{answer_not_understood, undelivered_message_error};
@@ -43,26 +43,6 @@ pub(super) struct HandlerCall {
     /// The receiver and the encoded request.
     request: Result<(ReplicaId, Bytes), MessageError>,
     span: MessageSpan,
-    /// Whether it has names for a member outside the view, which has not announced what it reads.
-    is_guess: bool,
-}
-
-/// A request, encoded at most once in each encoding.
-pub(super) struct EncodedRequest<'a, Q: ?Sized> {
-    request: &'a Q,
-    encoded: [Option<Result<Bytes, String>>; 4],
-}
-
-impl<'a, Q: Serialize + ?Sized> EncodedRequest<'a, Q> {
-    pub(super) fn new(request: &'a Q) -> Self {
-        Self { request, encoded: Default::default() }
-    }
-
-    fn bytes(&mut self, encoding: MessageEncoding) -> Result<Bytes, String> {
-        self.encoded[encoding as usize]
-            .get_or_insert_with(|| encoding.encode_unchecked(self.request).map(Bytes::from))
-            .clone()
-    }
 }
 
 impl NodeRef {
@@ -130,42 +110,24 @@ impl NodeRef {
         Q: Serialize + ?Sized,
         R: DeserializeOwned + Send + 'static,
     {
-        let began = Instant::now();
-        let call = self.prepare(handler, &mut EncodedRequest::new(request));
-        let is_guess = call.is_guess;
-        let answer = self.send(handler, call, timeout).await;
-        if !is_guess || !matches!(answer, Err(MessageError::NotUnderstood { .. })) {
-            return answer;
-        }
-        let by_position = Self { encoding: MessageEncoding::Positions, ..self.clone() };
-        let call = by_position.prepare(handler, &mut EncodedRequest::new(request));
-        by_position.send(handler, call, timeout.saturating_sub(began.elapsed())).await
+        let call = self.prepare(handler, self.encoding.encode_unchecked(request).map(Bytes::from));
+        self.send(handler, call, timeout).await
     }
 
-    /// Encodes a request as its receiver can read it.
-    pub(super) fn prepare<Q>(&self, handler: &str, request: &mut EncodedRequest<'_, Q>) -> HandlerCall
-    where
-        Q: Serialize + ?Sized,
-    {
+    /// Finds the receiver of an encoded request, and adds the trace context.
+    pub(super) fn prepare(&self, handler: &str, request: Result<Bytes, String>) -> HandlerCall {
         let span = MessageSpan::call(|| EndpointKind::Handler.named(handler));
-        let mut is_guess = false;
-        let mut encode = || {
+        let address = || {
             let status = self.router.local_node.status().ok_or_else(|| self.router.local_node.node_stopped_error())?;
             let peer = self.live_member(&status)?;
             span.set_server(&status, peer.replica);
-            let is_marked = status.reads_marked_messages(peer.replica);
-            let mut encoding = if is_marked { self.encoding } else { MessageEncoding::Positions };
-            if encoding == MessageEncoding::Names {
-                encoding = named_encoding_for(status.features_of(peer.replica));
-            }
-            let mut bytes = request.bytes(encoding).map_err(|why| MessageError::NotUnderstood { why })?;
-            is_guess = !peer.in_view && encoding == MessageEncoding::Names;
-            if is_marked && peer.in_view && span.context().is_some() {
+            let mut bytes = request.map_err(|why| MessageError::NotUnderstood { why })?;
+            if span.context().is_some() {
                 bytes = span.inject(bytes.into(), MAX_TRACED_BODY_BYTES).into();
             }
             Ok((peer.replica, bytes))
         };
-        HandlerCall { request: encode(), span, is_guess }
+        HandlerCall { request: address(), span }
     }
 
     /// Sends a request and waits for its answer.
@@ -173,7 +135,7 @@ impl NodeRef {
     where
         R: DeserializeOwned + Send + 'static,
     {
-        let HandlerCall { request, span, .. } = call;
+        let HandlerCall { request, span } = call;
         let began = Instant::now();
         let result = match request {
             Ok((peer, bytes)) => self.call_without_metrics(peer, handler, bytes, timeout).await,

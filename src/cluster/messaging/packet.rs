@@ -29,8 +29,7 @@ pub(super) enum AppMessageHeader<'a> {
         #[serde(borrow)]
         to: MessageTarget<'a>,
     },
-    /// The caller no longer waits for the answer to this call. The key of an entity follows; nodes up to release 0.1.4
-    /// neither send nor read it.
+    /// The caller no longer waits for the answer to this call. The key of an entity follows.
     Cancel {
         /// The number.
         call: u64,
@@ -57,7 +56,7 @@ pub(super) enum AppMessageHeader<'a> {
     },
     /// A packet of topics follows. It is sent only to nodes that have declared an interest, or have sent one.
     Topic,
-    /// A shard that ends waits for the entity whose key follows. Nodes that do not know this message drop it.
+    /// A shard that ends waits for the entity whose key follows.
     Hurry {
         #[serde(borrow)]
         to: MessageTarget<'a>,
@@ -90,7 +89,7 @@ pub(super) enum UndeliveredReason {
     TooLarge(u64),
     /// This node is gone. Never sent between nodes.
     Gone,
-    /// The mailbox sheds calls. Nodes up to release 0.1.3 drop this answer, and time out.
+    /// The mailbox sheds calls.
     Overloaded,
 }
 

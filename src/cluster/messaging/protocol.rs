@@ -6,9 +6,8 @@ use serde::de::DeserializeOwned;
 
 use super::packet::MAX_TRACED_BODY_BYTES;
 use super::span::MessageSpan;
-use crate::engine::Status;
 use crate::values::ValueUsage;
-use crate::values::codec::message::{MessageEncoding, encode_for_all};
+use crate::values::codec::message::MessageEncoding;
 
 /// Defines the types of a role's messages: calls, their replies, and casts (fire-and-forget messages).
 ///
@@ -43,17 +42,11 @@ pub trait RoleProtocol: 'static {
     type Cast: Serialize + DeserializeOwned + Send + 'static;
 }
 
-/// Encodes a cast, and checks that it can be decoded. It may be passed on to any member.
+/// Encodes a cast, and checks that it can be decoded.
 pub(super) fn encode_cast<P: RoleProtocol>(
     cast: &P::Cast,
-    status: &Status,
     span: &MessageSpan,
 ) -> Result<Bytes, String> {
-    let is_marked = status.all_read_marked_messages();
-    let bytes = if P::NAMED {
-        encode_for_all(cast, is_marked, ValueUsage::DecodedMessage)?
-    } else {
-        MessageEncoding::Positions.encode(cast, ValueUsage::DecodedMessage)?.into_vec()
-    };
-    Ok(if is_marked { span.inject(bytes, MAX_TRACED_BODY_BYTES) } else { bytes }.into())
+    let bytes = MessageEncoding::names_if(P::NAMED).encode(cast, ValueUsage::DecodedMessage)?;
+    Ok(span.inject(bytes.into_vec(), MAX_TRACED_BODY_BYTES).into())
 }

@@ -86,8 +86,7 @@ impl<P: RoleProtocol> RoleRef<P> {
     }
 
     fn encode_cast(&self, cast: &P::Cast, span: &MessageSpan) -> Result<Bytes, MessageError> {
-        let status = self.route.router.local_node.statuses.get();
-        encode_cast::<P>(cast, &status, span).map_err(|why| MessageError::NotUnderstood { why })
+        encode_cast::<P>(cast, span).map_err(|why| MessageError::NotUnderstood { why })
     }
 }
 

@@ -16,7 +16,7 @@ use crate::driver::{RoleNotReadyGuard, RoleTaskControl};
 use crate::roles::{FencingToken, InstanceId, RoleSpec};
 use crate::util::text::Escaped;
 use crate::values::ValueUsage;
-use crate::values::codec::message::{decode_message, encode_for_all};
+use crate::values::codec::message::{MessageEncoding, decode_message};
 
 /// The error type of a role's task. Any error or string converts to it with `?` or `.into()`.
 pub type RoleError = Box<dyn Error + Send + Sync>;
@@ -327,10 +327,9 @@ impl RoleContext {
     /// Returns [`MessageError::TooLarge`] if the encoded value is larger than [`RoleContext::MAX_HANDED_OVER`], or
     /// [`MessageError::NotUnderstood`] if the value cannot be serialized.
     pub fn hand_over_named<T: Serialize + DeserializeOwned>(&self, state: &T) -> Result<(), MessageError> {
-        let all_take_names = self.cluster.status().all_read_marked_messages();
-        let state = encode_for_all(state, all_take_names, ValueUsage::DecodedMessage)
+        let state = MessageEncoding::Names.encode(state, ValueUsage::DecodedMessage)
             .map_err(|why| MessageError::NotUnderstood { why })?;
-        self.hand_over(state)
+        self.hand_over(state.into_vec())
             .map_err(|error| MessageError::TooLarge { bytes: error.bytes, limit: Self::MAX_HANDED_OVER })
     }
 

@@ -155,8 +155,7 @@ impl EngineConfig {
 
     /// The roles of the configuration: those without the shards of entities.
     pub(in crate::engine) fn configured_roles(&self) -> impl Iterator<Item = &RoleSpec> {
-        let has_feature = self.features.contains(Features::CONFIGURED_ROLES);
-        self.roles.iter().filter(move |spec| has_feature && ShardName::parse(&spec.name).is_none())
+        self.roles.iter().filter(|spec| ShardName::parse(&spec.name).is_none())
     }
 
     /// Adds the settings that travel with the features.

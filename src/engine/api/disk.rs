@@ -29,8 +29,6 @@ pub struct DiskSummary {
     pub local_checkpoint: Option<Checkpoint>,
     /// Whether a node with this node's name wrote it. Then that process has ended, as it held the directory's lock.
     pub is_own: bool,
-    /// The name of the node that wrote it.
-    pub owner: Option<String>,
     /// The id of the directory. Its copies have the same.
     pub directory: Option<u64>,
     /// Whether its rows are merged also if it is stale.

@@ -355,9 +355,6 @@ pub struct Status {
     /// When this process last resumed from a freeze.
     #[serde(skip)]
     pub(crate) resumed_at: Uncompared<Option<Instant>>,
-    /// The members of the view that read neither field names nor a trace context in a message, in order.
-    #[serde(skip)]
-    pub(crate) plain_readers: Uncompared<Vec<ReplicaId>>,
     /// The features of the members of the view, in order.
     #[serde(skip)]
     pub(crate) member_features: Uncompared<Vec<(ReplicaId, Features)>>,
@@ -378,8 +375,6 @@ pub struct Status {
 #[derive(PartialEq, Eq, Debug)]
 pub(crate) struct QueueHost {
     pub(crate) replica: ReplicaId,
-    /// Whether it has [`Features::JOB_WORKERS`](crate::engine::Features::JOB_WORKERS).
-    pub(crate) serves_workers: bool,
     /// Those of the shards of its queues, and those that mark it as a worker.
     pub(crate) kinds: BTreeSet<String>,
     pub(crate) labels: BTreeMap<String, String>,
@@ -437,27 +432,6 @@ impl Status {
         found.is_ok_and(|position| self.members[position].stalled)
     }
 
-    /// Whether messages to this member may have field names and a trace context.
-    pub(crate) fn reads_marked_messages(&self, member: ReplicaId) -> bool {
-        self.plain_readers.0.binary_search(&member).is_err()
-    }
-
-    /// The same for messages that may reach any member of the view.
-    pub(crate) fn all_read_marked_messages(&self) -> bool {
-        self.plain_readers.0.is_empty()
-    }
-
-    /// The features that a member is known to have.
-    pub(crate) fn features_of(&self, member: ReplicaId) -> Features {
-        let all = &self.member_features.0;
-        all.binary_search_by_key(&member, |(replica, _)| *replica).map_or(Features::NONE, |place| all[place].1)
-    }
-
-    /// Whether a worker may tell this shard owner that it has survived a job.
-    pub(crate) fn clears_job_deaths(&self, shard_owner: ReplicaId) -> bool {
-        self.features_of(shard_owner).contains(Features::JOB_SURVIVAL)
-    }
-
     /// The name of a member, or else its replica id.
     pub(crate) fn name_of(&self, replica: ReplicaId) -> String {
         let member = self.members.iter().find(|member| member.replica == replica);
@@ -469,7 +443,6 @@ impl Status {
             && self.member_sets.0 == other.member_sets.0
             && self.readmissions.0 == other.readmissions.0
             && self.resumed_at.0 == other.resumed_at.0
-            && self.plain_readers.0 == other.plain_readers.0
             && self.member_features.0 == other.member_features.0
             && self.awaited_disks.0 == other.awaited_disks.0
             && self.missing_voters.0 == other.missing_voters.0

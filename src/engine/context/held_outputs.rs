@@ -10,8 +10,9 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use crate::engine::context::Context;
-use crate::engine::{Features, Output};
+use crate::engine::{Output};
 use crate::roles::InstanceId;
+use crate::sabotage::{Rule, is_broken};
 
 #[derive(Debug, Default)]
 pub(in crate::engine) struct HeldOutputs {
@@ -45,8 +46,7 @@ impl HeldOutputs {
 impl Context {
     /// Queues an output behind the status that shows its cause.
     pub(in crate::engine) fn output_after_status(&mut self, output: Output) {
-        // A recording of an earlier release replays in the order of that release.
-        if !self.config.features.contains(Features::REVISION_0_1_6) {
+        if is_broken(Rule::EventsBeforeStatus) {
             return self.outputs.push_back(output);
         }
         if let Output::StartRole(start) = &output {

@@ -38,8 +38,7 @@ impl Context {
         Some(self.store.table(&members_table()).record(&encode_owner_row_key(member, b""))?.dot())
     }
 
-    /// Whether a member's declaration may have overtaken its row of features, which it writes first. A member of
-    /// release 0.1.0 writes no such row, but that is certain only once all its earlier writes are here.
+    /// Whether a member's declaration may have overtaken its row of features, which it writes first.
     pub(in crate::engine) fn may_features_be_late(&self, member: ReplicaId) -> bool {
         self.features_of(member) == Features::NONE
             && self.dot_of_declaration(member).is_some_and(|dot| self.store.contiguous_seq(member) < dot.seq)
@@ -53,8 +52,7 @@ impl Context {
     /// Takes [`Features::HAS_MET_NON_VOTER`] from any member. Returns whether it is new, and must be announced.
     pub(in crate::engine) fn inherit_non_voter_flag(&mut self) -> bool {
         let flag = Features::HAS_MET_NON_VOTER;
-        let is_new = self.config.features.contains(Features::NON_VOTERS)
-            && !self.config.features.contains(flag)
+        let is_new = !self.config.features.contains(flag)
             && self.declared_members().into_iter().any(|member| self.features_of(member).contains(flag));
         if is_new {
             self.config.features = self.config.features.union(flag);
@@ -62,15 +60,4 @@ impl Context {
         is_new
     }
 
-    /// The declared members that lack a feature.
-    pub(in crate::engine) fn members_without(&self, feature: Features) -> Vec<ReplicaId> {
-        let mut members = self.declared_members();
-        members.retain(|member| !self.features_of(*member).contains(feature));
-        members
-    }
-
-    /// Whether this node and all declared members have a feature.
-    pub(in crate::engine) fn all_members_have(&self, feature: Features) -> bool {
-        self.config.features.contains(feature) && self.members_without(feature).is_empty()
-    }
 }

@@ -26,7 +26,7 @@ impl Engine {
     /// Admits the joining nodes that have requested rows, unless the requests of others are about to arrive.
     pub(super) fn admit_joiners_unless_more_follow(&mut self) {
         let is_welcomed = |phase: &StreamPhase| matches!(phase, StreamPhase::AwaitingPull(Some(_)));
-        if self.can_announce_admissions_together() && self.streams.open.values().any(|state| is_welcomed(&state.phase))
+        if self.members.is_joiner_announced_by_contact_node() && self.streams.open.values().any(|state| is_welcomed(&state.phase))
         {
             let delay = self.cx.coalescer.scale_delay_by_cluster_size(Duration::ZERO, MAX_ADMISSION_DELAY_PER_MEMBER);
             self.cx.timers.set_if_earlier(EngineTimer::AdmitJoiners, self.cx.now.instant + delay);
@@ -56,12 +56,6 @@ impl Engine {
         pulls.into_iter().for_each(|(stream, pull)| self.serve_pull_of_member(stream, &pull));
     }
 
-    /// A joining node of a release without the feature counts only once its declaration has arrived. Until then it may
-    /// get a datagram that it cannot read, which is repaired like a lost one.
-    fn can_announce_admissions_together(&self) -> bool {
-        self.members.is_joiner_announced_by_contact_node() && self.members.all_have_direct_joins()
-    }
-
     fn admit_joiner(&mut self, joiner: &Identity, proof: DepartureProof) -> Admission {
         let admitted = self.members.admission_delta(&self.cx, joiner, proof);
         let delta = self.merge_roster(&admitted).unwrap_or_default();
@@ -72,9 +66,10 @@ impl Engine {
     /// lacks both, and its next digest shows that. A member lists the joining node at once if it knows the token of the
     /// datagram, and otherwise once the joining node has answered a ping of that member.
     fn announce_admissions(&mut self, admissions: Vec<Admission>) {
-        let has_token = !admissions.is_empty() && self.members.uses_admission_tokens();
+        // In a small cluster the pings cost little.
+        let has_token = !admissions.is_empty() && self.members.is_joiner_announced_by_contact_node();
         let token = if has_token { self.transport.admission_tokens.for_announcement(&mut self.cx) } else { None };
-        let are_together = (admissions.len() > 1 || token.is_some()) && self.can_announce_admissions_together();
+        let are_together = (admissions.len() > 1 || token.is_some()) && self.members.is_joiner_announced_by_contact_node();
         let room = MAX_DATAGRAM_BODY_BYTES - token.map_or(0, |token| wire::encoded_len(&token));
         let mut batches: Vec<(Roster, Vec<MemberRecord>)> = Vec::new();
         for (delta, record) in admissions {
@@ -85,7 +80,7 @@ impl Engine {
         }
         let Self { cx, members, transport, .. } = self;
         for (delta, records) in batches {
-            // A joining node that comes alone has nothing to learn, and may be of a release that cannot read this.
+            // A joining node that comes alone has nothing to learn.
             let lone_joiner = Some(records[0].identity.replica).filter(|_| token.is_some() && records.len() == 1);
             let message = match token {
                 Some(token) => DatagramMessage::JoinersValidated(delta, records, token),
@@ -97,7 +92,7 @@ impl Engine {
 
     /// Asks the contact node of this node for its token, so that the next announcement needs no pings.
     pub(super) fn inherit_admission_token(&mut self, contact_node: ReplicaId) {
-        if self.cx.is_ready() && self.members.uses_admission_tokens() {
+        if self.cx.is_ready() && self.members.is_joiner_announced_by_contact_node() {
             self.transport.request_admission_token(&mut self.cx, &self.members, contact_node);
         }
     }

@@ -226,9 +226,8 @@ impl Engine {
                 member_changes::on_member_joined_or_died_news(net!(self), sender, records, false);
             }
             DatagramMessage::JoinerAdmitted(delta, joiner) => {
-                let reaches_all = members.uses_direct_joins();
-                self.on_roster_delta(sender, &delta, reaches_all);
-                member_changes::on_member_joined_or_died_news(net!(self), sender, vec![*joiner], reaches_all);
+                self.on_roster_delta(sender, &delta, true);
+                member_changes::on_member_joined_or_died_news(net!(self), sender, vec![*joiner], true);
             }
             DatagramMessage::JoinersAdmitted(delta, joiners) => {
                 self.on_roster_delta(sender, &delta, true);

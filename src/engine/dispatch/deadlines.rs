@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::engine::net_context::net;
 use crate::engine::placement::{cluster_state, parts};
 use crate::engine::timers::EngineTimer;
-use crate::engine::{Engine, Event, Features, HOUSEKEEPING_INTERVAL};
+use crate::engine::{Engine, Event, HOUSEKEEPING_INTERVAL};
 use crate::id::ReplicaId;
 
 /// After this time, reports for stable time leave a silent member out. Each change of the absent members voids all
@@ -164,7 +164,7 @@ impl Engine {
             self.replication.prune_departed_replicas(&self.cx, &mut self.members, &self.streams);
             let Self { replication, system, .. } = self;
             replication.request_inherited_timers(net!(self), system);
-            replication.request_audit(net!(self), system);
+            replication.request_audit(net!(self));
         }
     }
 
@@ -189,7 +189,7 @@ impl Engine {
     /// Records the replicas that said goodbye or were proved dead, and folds their shares of counters.
     fn fold_shares_of_ended_replicas(&mut self) {
         let Self { cx, members, system, .. } = self;
-        if !cx.config.features.contains(Features::FOLDS) || !cx.is_ready() || cx.is_leaving() {
+        if !cx.is_ready() || cx.is_leaving() {
             return;
         }
         // A goodbye may be forged, so the member must also be Down.
@@ -197,20 +197,18 @@ impl Engine {
         let superseded = members.roster.iter().filter_map(|(_, entry)| entry.name_right.supersedes).map(|it| it.run);
         let superseded = superseded.filter(|replica| !members.roster.is_admitted(*replica));
         cx.store.record_ended(cx.now, left.chain(&members.known_dead).copied().chain(superseded));
-        if members.roster.members().all(|member| system.protocol_features_of(member).contains(Features::FOLDS)) {
+        if members.roster.members().all(|member| system.has_features_row(member)) {
             cx.store.fold_shares(cx.now);
         }
     }
 
-    /// The members that reports for stable time leave out. There are none while a live member lacks the feature: it
-    /// could not use such reports.
+    /// The members that reports for stable time leave out. There are none while a live member is still joining.
     fn absent_members(&self) -> BTreeSet<ReplicaId> {
         let silent = self.members.silent_since.iter();
         let absent = silent.filter(|(_, since)| self.cx.now.instant.since(**since) >= ABSENCE_DELAY);
         let mut absent: BTreeSet<_> = absent.map(|(member, _)| *member).collect();
-        let of_peers = self.members.live_roster_peers().iter().map(|peer| self.system.protocol_features_of(*peer));
-        let mut features = of_peers.chain([self.cx.config.features]);
-        if !absent.is_empty() && !features.all(|features| features.contains(Features::CONFIRMATIONS)) {
+        let has_joined = |peer: &ReplicaId| self.system.has_features_row(*peer);
+        if !absent.is_empty() && !self.members.live_roster_peers().iter().all(has_joined) {
             absent.clear();
         }
         absent

@@ -14,8 +14,9 @@ use crate::crdt::Roster;
 use crate::engine::members::roster::MAX_ROSTER_ENTRIES_PER_DATAGRAM;
 use crate::engine::net_context::net;
 use crate::engine::protocol::message::DatagramMessage;
-use crate::engine::{Engine, Features, StreamId};
+use crate::engine::{Engine, StreamId};
 use crate::id::{NodeId, ReplicaId};
+use crate::sabotage::{Rule, is_broken};
 
 impl Engine {
     /// Merges a roster that a session brought, and keeps its evictions of Down members with the stream.
@@ -64,10 +65,10 @@ impl Engine {
 
     /// The other members whose names no member would hold after a merge of `other`, except those that want to go.
     fn members_evicted_by(&self, sender: Option<ReplicaId>, other: &Roster) -> BTreeSet<ReplicaId> {
-        // A released member would remove the rows of absent nodes before those nodes are back in all rosters.
-        let applies = self.view.features_of_declared_members().contains(Features::REVISION_0_1_6)
+        let applies = !self.view.member_set().is_empty()
             && self.cx.has_joined_or_founded_cluster()
-            && !self.cx.has_announced_own_departure();
+            && !self.cx.has_announced_own_departure()
+&& !is_broken(Rule::ForeignEvictionsAdopted);
         let (roster, mut evicted) = (&self.members.roster, BTreeSet::new());
         for (replica, entry) in roster.news_in(other).filter(|_| applies) {
             let Some(member) = roster.replica_holding_node_name(&entry.node) else { continue };

@@ -9,7 +9,7 @@ use crate::engine::placement::parts;
 use crate::engine::protocol::message::DIRECTORY_ROW_KEY;
 use crate::engine::replication::pending_rows::FIRST_ROWS_TIMEOUT;
 use crate::engine::timers::EngineTimer;
-use crate::engine::{Engine, Event, EvictionReason, Features};
+use crate::engine::{Engine, Event, EvictionReason};
 
 impl Engine {
     /// Takes the next step of joining, or of the confirmation after that.
@@ -107,9 +107,7 @@ impl Engine {
 
     fn become_ready(&mut self) {
         parts!(self).publish_initial_rows(&mut self.cx, &mut self.members);
-        if self.cx.config.features.contains(Features::DURABLE_TABLES) {
-            self.cx.store.on_opened(self.cx.now);
-        }
+        self.cx.store.on_opened(self.cx.now);
         // The disk may hold an older creation of a table than the rows of the contact node.
         self.remove_late_initial_rows();
         self.cx.status.mark_urgent();

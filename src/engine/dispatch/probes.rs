@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use bytes::Bytes;
 
-use crate::engine::{Engine, Features};
+use crate::engine::{Engine};
 use crate::id::ReplicaId;
 use crate::membership::CompactProbe;
 use crate::wire::Malformed;
@@ -12,11 +12,8 @@ use crate::wire::Malformed;
 impl Engine {
     /// The compact form of a datagram of SWIM, if it has one and both nodes have that feature.
     pub(super) fn compact_probe(&self, to: SocketAddr, bytes: &[u8]) -> Option<Bytes> {
-        let Self { cx, members, system, .. } = self;
-        members.swim.compact_probe(to, bytes, |member| {
-            let both = [cx.config.features, system.protocol_features_of(member)];
-            both.iter().all(|features| features.contains(Features::COMPACT_PROBES))
-        })
+        let Self { members, system, .. } = self;
+        members.swim.compact_probe(to, bytes, |member| system.has_features_row(member))
     }
 
     /// Handles a datagram of SWIM, in either form.

@@ -46,7 +46,6 @@ impl Engine {
         recovered.predecessor =
             summary.checkpoint.as_ref().filter(|_| summary.is_own).map(|checkpoint| checkpoint.replica);
         recovered.set_aside = summary.set_aside;
-        recovered.owner = summary.owner;
         recovered.directory = summary.directory;
         recovered.adopt_stale = summary.adopt_stale;
         for address in summary.checkpoint.iter().flat_map(|checkpoint| &checkpoint.addresses) {

@@ -6,7 +6,7 @@ use crate::engine::members::{Members, OwnRosterStatus, RosterChange};
 use crate::engine::net_context::net;
 use crate::engine::protocol::message::DatagramMessage;
 use crate::engine::transport::stream_table::MAX_SERVED_REPAIR_SESSIONS;
-use crate::engine::{Denial, Engine, Event, EvictionReason, Features};
+use crate::engine::{Denial, Engine, Event, EvictionReason};
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::{Identity, MemberRecord};
 use crate::store::GRACE;
@@ -55,15 +55,13 @@ impl Engine {
     /// longer waits for them.
     pub(in crate::engine) fn evict_long_down_members(&mut self) {
         self.drop_forged_name_entries();
-        for replica in self.voters.maintain_moved_directories(
+        self.voters.maintain_moved_directories(
             &self.cx,
             &self.members,
             &mut self.system,
             &self.view,
             self.placement.agreement(),
-        ) {
-            self.evict_from_roster(replica, EvictionReason::DirectoryMoved);
-        }
+        );
         for replica in self.members.due_for_eviction(&self.cx) {
             self.evict_down_member(replica, EvictionReason::DownTooLong);
         }
@@ -81,7 +79,7 @@ impl Engine {
             &self.view,
             replica,
         );
-        if !still_counts || !self.cx.config.features.contains(Features::REVISION_0_1_6) {
+        if !still_counts {
             return self.evict_from_roster(replica, why);
         }
         // A datagram could overtake the row that keeps it counted, and its receiver would then see a majority. So the
@@ -199,7 +197,7 @@ impl Engine {
         self.replication.on_roster_changed(news);
         let is_leaving = |replica| self.system.member_info(replica).is_some_and(|info| info.is_leaving);
         let may_return = |replica: &ReplicaId| self.members.may_return(*replica) && !is_leaving(*replica);
-        if self.cx.config.features.contains(Features::AGES) && news.evicted.iter().any(may_return) {
+        if news.evicted.iter().any(may_return) {
             self.cx.store.note_removals_for(self.cx.now, GRACE);
         }
         self.streams.notify_driver_of_admissions(&mut self.cx, &self.members, &news.members);
@@ -241,8 +239,8 @@ impl Engine {
     /// Sends a change of the roster to other members, and with it the record of the joining node that it admits.
     ///
     /// In a small cluster, the member that made the change sends it to all; in a large one, each member
-    /// passes it on, except for an admission: see [`Members::uses_direct_joins`]. A joining node passes on nothing,
-    /// because all other members know what it receives.
+    /// passes it on, except for an admission: every member pings a joining node anyway, and forwarding would bring each
+    /// datagram four times. A joining node passes on nothing, because all other members know what it receives.
     pub(super) fn broadcast_roster_delta(
         &mut self,
         from: Option<ReplicaId>,
@@ -264,7 +262,7 @@ impl Engine {
                 Some(record) => DatagramMessage::JoinerAdmitted(part, Box::new(record)),
                 None => DatagramMessage::RosterDelta(part),
             };
-            if matches!(message, DatagramMessage::JoinerAdmitted(..)) && members.uses_direct_joins() {
+            if matches!(message, DatagramMessage::JoinerAdmitted(..)) {
                 transport.send_to_members(cx, members, &members.all_targets(except), &message);
             } else {
                 transport.broadcast(cx, members, &message, except);

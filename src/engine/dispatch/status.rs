@@ -4,7 +4,7 @@ use crate::agreement::Fingerprint;
 use crate::engine::placement::cluster_state;
 use crate::engine::queries::status::build_status;
 use crate::engine::timers::EngineTimer;
-use crate::engine::{Engine, EngineStats, Features, Output, Status};
+use crate::engine::{Engine, EngineStats, Output, Status};
 use crate::id::ReplicaId;
 #[cfg(feature = "testkit")]
 use crate::roles::PlacementInput;
@@ -166,7 +166,7 @@ impl Engine {
     /// Call this before a digest acknowledges the writes of `author`. After `wait_replicated`, its application may rely
     /// on this node's status to show the roles that it has added or started.
     pub(in crate::engine) fn publish_role_writes_of(&mut self, author: ReplicaId) {
-        if self.system.has_unprocessed_writes_of(author) && self.cx.config.features.contains(Features::REVISION_0_1_6) {
+        if self.system.has_unprocessed_writes_of(author) {
             self.flush_batched_changes();
             self.publish_status();
         }

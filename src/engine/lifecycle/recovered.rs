@@ -7,7 +7,7 @@ use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::protocol::listed_disk::{ListedDisk, decode_directory_id};
 use crate::engine::protocol::message::DIRECTORY_ROW_KEY;
-use crate::engine::{Features, SetAsideReason};
+use crate::engine::{SetAsideReason};
 use crate::id::{NodeId, ReplicaId};
 use crate::sabotage::{Rule, is_broken};
 use crate::store::{DISK_LIST_TABLE, Restore, Row};
@@ -24,8 +24,7 @@ pub(in crate::engine) struct RecoveredState {
     pub(in crate::engine) set_aside: Option<(PathBuf, SetAsideReason)>,
     /// Set while the rows are merged: whether the node is unconfirmed afterwards.
     pub(in crate::engine) ready_as_unconfirmed: Option<bool>,
-    /// These three are as in [`DiskSummary`](crate::engine::DiskSummary).
-    pub(in crate::engine) owner: Option<String>,
+    /// These two are as in [`DiskSummary`](crate::engine::DiskSummary).
     pub(in crate::engine) directory: Option<u64>,
     pub(in crate::engine) adopt_stale: bool,
     /// The member that has the same directory, while this node waits for its answer or its end.
@@ -68,21 +67,13 @@ impl RecoveredState {
     /// A member that is not Down and continues this directory. After a move, that may be a process that has just ended.
     pub(in crate::engine) fn find_rival(&self, cx: &Context, members: &Members) -> Option<ReplicaId> {
         let directory = self.directory.filter(|_| !is_broken(Rule::CopyJoins))?.to_be_bytes();
-        // Of a member that announces no id, only the name is known.
-        let mut rivals = cx.members_without(Features::DIRECTORY_IDS);
-        rivals.retain(|member| members.node_id_of_replica(*member).map(|node| node.to_string()) == self.owner);
-        for (member, id) in cx.member_rows(DIRECTORY_ROW_KEY) {
-            if id[..] == directory {
-                rivals.push(member);
-            }
-        }
-        rivals.into_iter().find(|rival| members.is_live_replica(*rival))
+        let holders = cx.member_rows(DIRECTORY_ROW_KEY).into_iter().filter(|(_, id)| id[..] == directory);
+        holders.map(|(member, _)| member).find(|member| members.is_live_replica(*member))
     }
 
     /// Drops the rows of a stale disk, and has its file set aside. Call this before the merge.
     pub(in crate::engine) fn judge(&mut self, cx: &Context) {
         self.is_judged = true;
-        self.replicated.can_record_gaps = cx.all_members_have(Features::TIMELINE);
         let age = self.replicated.checkpoint.as_ref().and_then(|disk| cx.store.age_if_stale(cx.now, disk));
         if age.is_some() && !self.adopt_stale && !is_broken(Rule::StaleDiskMerges) {
             cx.store.set_stale_disk_age(age);

@@ -19,7 +19,7 @@ use crate::crdt::{DepartureProof, Roster};
 use crate::engine::api::config::EngineConfig;
 use crate::engine::cluster_size::{LARGE_CLUSTER_THRESHOLD, VERY_LARGE_CLUSTER_THRESHOLD};
 use crate::engine::context::Context;
-use crate::engine::{Features, HOUSEKEEPING_INTERVAL};
+use crate::engine::{HOUSEKEEPING_INTERVAL};
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::{Identity, MemberRecord, Swim, SwimState, TcpLivenessWatcher};
 use crate::replication;
@@ -61,8 +61,6 @@ pub(in crate::engine) struct Members {
     /// Up to this many other members, each member sends its news
     /// to all. With more, news is passed from member to member.
     pub(in crate::engine) eager_to_all: usize,
-    /// The features that this node and all members of the view have.
-    pub(in crate::engine) common_features: Features,
     /// The members outside the view whose data directories run under other names.
     pub(in crate::engine) withdrawn: BTreeSet<ReplicaId>,
     /// Whether the sets below are out of date.
@@ -127,7 +125,6 @@ impl Members {
             silent_admitted: BTreeSet::new(),
             hubs: Vec::new(),
             eager_to_all: config.eager_to_all,
-            common_features: config.features,
             withdrawn: BTreeSet::new(),
         }
     }
@@ -321,24 +318,9 @@ impl Members {
         self.live_admitted.len() <= self.eager_to_all
     }
 
-    /// Whether contact nodes send admissions to all members, and members or hubs the reports, so that no other member
-    /// passes them on. Every member pings a joining node anyway, and forwarding would bring each datagram four times.
-    pub(in crate::engine) fn uses_direct_joins(&self) -> bool {
-        self.uses_direct_broadcast() || self.all_have_direct_joins()
-    }
-
-    pub(in crate::engine) fn all_have_direct_joins(&self) -> bool {
-        self.common_features.contains(Features::DIRECT_JOINS)
-    }
-
-    /// Whether the announcements of joining nodes carry a token. In a small cluster the pings cost little.
-    pub(in crate::engine) fn uses_admission_tokens(&self) -> bool {
-        self.is_joiner_announced_by_contact_node() && self.common_features.contains(Features::ADMISSION_TOKENS)
-    }
-
     /// Whether the members are many, and each of them learns of a joining node directly from its contact node.
     pub(in crate::engine) fn is_joiner_announced_by_contact_node(&self) -> bool {
-        self.live_admitted.len() > LARGE_CLUSTER_THRESHOLD && self.uses_direct_joins()
+        self.live_admitted.len() > LARGE_CLUSTER_THRESHOLD
     }
 
     /// Whether a member that is not Down listens at this address.

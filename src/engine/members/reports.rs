@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 
 use crate::engine::context::Context;
 use crate::engine::members::Members;
-use crate::engine::{Event, Features};
+use crate::engine::{Event};
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::{DownCause, Identity};
 use crate::util::sorted_map::SortedMap;
@@ -81,9 +81,7 @@ impl Members {
 
     /// The goodbye of such a member may never arrive.
     pub(in crate::engine) fn report_evicted_leaver(&mut self, cx: &mut Context, replica: ReplicaId) {
-        // A recording of an earlier release has the event only at the goodbye.
-        if cx.config.features.contains(Features::REVISION_0_1_6)
-            && let Some(node) = self.reports.up.get(&replica)
+        if let Some(node) = self.reports.up.get(&replica)
         {
             self.report_gone(cx, node.clone(), replica, DownCause::Left);
         }

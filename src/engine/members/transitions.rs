@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 
-use crate::engine::Features;
 use crate::engine::members::Members;
 use crate::id::ReplicaId;
 use crate::membership::DownCause;
@@ -64,10 +63,6 @@ impl Members {
     pub(in crate::engine) fn prune_down_members(&mut self) {
         self.down_since.retain(|member, _| self.swim.member(*member).is_some());
         self.known_dead.retain(|member| self.down_since.contains_key(member));
-    }
-
-    pub(in crate::engine) fn set_common_features(&mut self, features: Features) {
-        self.common_features = features;
     }
 
     pub(in crate::engine) fn set_withdrawn(&mut self, members: BTreeSet<ReplicaId>) {

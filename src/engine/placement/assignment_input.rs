@@ -10,11 +10,11 @@ use crate::engine::api::status::Unplaced;
 use crate::engine::placement::fingerprints::PlacementFingerprints;
 use crate::engine::placement::system_tables::SystemTables;
 use crate::engine::placement::view::View;
-use crate::engine::protocol::features::Features;
 use crate::id::{NodeId, ReplicaId};
+use crate::sabotage::{Rule, is_broken};
 use crate::roles::{
     self, AffectedRoles, Assignment, AssignmentComputationInfo, Balance, Candidate, Claim, ClaimState, ClaimWithHolder,
-    PartitionPolicy, PlacementInput, RoleAssignmentCache, RoleSpec, StartWait,
+    PartitionPolicy, PlacementInput, RoleAssignmentCache, RoleSpec,
 };
 use crate::util::suggest::closest_name;
 
@@ -29,8 +29,6 @@ pub(in crate::engine) struct RoleAssignmentInput {
     pub(in crate::engine) queue_hosts: Arc<[QueueHost]>,
     pub(in crate::engine) balance: Balance,
     pub(in crate::engine) allows_rebalance: bool,
-    pub(in crate::engine) start_wait: StartWait,
-    pub(in crate::engine) makes_room: bool,
     pub(in crate::engine) fingerprint: Fingerprint,
     pub(in crate::engine) cached_assignment: RoleAssignmentCache,
     pub(in crate::engine) fingerprints: PlacementFingerprints,
@@ -38,10 +36,11 @@ pub(in crate::engine) struct RoleAssignmentInput {
 
 impl RoleAssignmentInput {
     pub(in crate::engine) fn placement_input(&self) -> PlacementInput<'_> {
-        let Self { ref candidates, ref roles, ref holdings, balance, allows_rebalance, start_wait, makes_room, .. } =
+        let Self { ref candidates, ref roles, ref holdings, balance, allows_rebalance, .. } =
             *self;
         let roster = self.roster;
-        PlacementInput { candidates, roles, holdings, roster, balance, calm: allows_rebalance, start_wait, makes_room }
+        let makes_room = !is_broken(Rule::NoRoomMade);
+        PlacementInput { candidates, roles, holdings, roster, balance, calm: allows_rebalance, makes_room }
     }
 
     pub(in crate::engine) fn assignment(&self) -> &Assignment {
@@ -69,22 +68,6 @@ impl RoleAssignmentInput {
         let of = |role: &str| system.claims_on_role(role).filter_map(holding).collect();
         let all = || claims.iter().filter_map(holding).collect();
         roles::rebuild_affected_role_entries(&mut self.holdings, affected, |holding| &holding.role, of, all);
-    }
-
-    /// Takes the rules that depend on the features of the view. Returns whether they are the same as before.
-    pub(super) fn update_rules(&mut self, common: Features) -> bool {
-        let makes_room = common.contains(Features::REVISION_0_1_6);
-        let start_wait = if makes_room {
-            StartWait::Bounded
-        } else if common.contains(Features::AWAITS_STARTS) {
-            StartWait::Unbounded
-        } else {
-            StartWait::None
-        };
-        let is_same = self.start_wait == start_wait && self.makes_room == makes_room;
-        self.start_wait = start_wait;
-        self.makes_room = makes_room;
-        is_same
     }
 
     /// Returns whether the planner reads the same as before, apart from loads.
@@ -223,7 +206,6 @@ fn sabotaged_assignment(
     own: ReplicaId,
     placement_fingerprints: &mut PlacementFingerprints,
 ) -> Option<(Assignment, AssignmentComputationInfo)> {
-    use crate::sabotage::{Rule, is_broken};
 
     let (assignment, notes) = roles::assign_roles_with_injected_bug(placement_input, own)?;
     let nothing = Assignment::default();

@@ -196,7 +196,6 @@ mod tests {
                 roster: 1,
                 balance: Balance::Even,
                 calm: false,
-                start_wait: crate::roles::StartWait::Bounded,
                 makes_room: true,
             };
             fingerprints.update_input(&input, affected, affected);

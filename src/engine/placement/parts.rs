@@ -6,7 +6,6 @@ use super::reporter::RoleReporter;
 use super::system_tables::SystemTables;
 use super::view::View;
 use super::voters::Voters;
-use crate::engine::Features;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 
@@ -25,15 +24,7 @@ impl PlacementParts<'_> {
     pub(in crate::engine) fn publish_initial_rows(&mut self, cx: &mut Context, members: &mut Members) {
         // Rows that arrived while this node joined were not noted.
         self.system.invalidate_all();
-        if members.is_large_cluster() {
-            // The rows below leave before there is a view, and a hub without the feature would refuse them.
-            self.system.refresh(cx);
-            let common = self.system.common_protocol_features(self.system.members().keys());
-            members.set_common_features(members.common_features.intersection(common));
-        }
-        if cx.config.features != Features::NONE {
-            self.system.publish_features(cx);
-        }
+        self.system.publish_features(cx);
         self.registry.publish_hashes_of_configured_roles(cx);
         self.local.publish_member_info(cx, members, self.system);
         self.registry.publish_configured_roles(cx, self.system);

@@ -4,18 +4,6 @@
 //!    said goodbye, and is not Down. This node needs only its `MemberInfo`.
 //! 2. **The order is by node name**, so all members with the same view agree on which one `is_first`.
 //! 3. **The view changes only in `publish`**, which emits `Joined`, `Rejoined`, `Stalled` and `Resumed`.
-//!
-//! The ways to ask for a protocol feature differ in scope and in age:
-//!
-//! | Whose features | Ask | As of |
-//! |---|---|---|
-//! | this node | `cx.config.features` | now |
-//! | one member | `SystemTables::protocol_features_of` | the last `refresh` |
-//! | a set of members | `SystemTables::common_protocol_features` | the last `refresh` |
-//! | all that have declared themselves, Down or not | `SystemTables::all_declared_members_have` | the last `refresh` |
-//! | the same | `View::features_of_declared_members` | the last `publish` |
-//! | the view | `View::common_features`, `View::has_role_agreement` | the last `publish` |
-//! | the view, for parts that come before it | `Members::common_features` | the same; before that, a guess |
 
 use std::collections::BTreeSet;
 
@@ -35,8 +23,6 @@ pub(in crate::engine) struct View {
     stalled: BTreeSet<ReplicaId>,
     /// By replica id.
     features: Vec<(ReplicaId, Features)>,
-    common_features: Features,
-    features_of_declared_members: Features,
 }
 
 impl View {
@@ -57,8 +43,6 @@ impl View {
             live_outside: members.live_members_outside_view(&member_set),
             stalled: member_set.iter().copied().filter(|member| system.is_member_app_stalled(*member)).collect(),
             features: member_set.iter().map(|member| (*member, system.protocol_features_of(*member))).collect(),
-            common_features: system.common_protocol_features(&member_set),
-            features_of_declared_members: system.common_protocol_features(system.members().keys()),
             member_set,
         }
     }
@@ -66,7 +50,6 @@ impl View {
     /// Replaces this view, and reports how `next` differs.
     pub(super) fn publish(&mut self, cx: &mut Context, members: &mut Members, next: Self) {
         debug_assert!(next.member_set.is_disjoint(&next.live_outside), "a member is both in the view and outside it");
-        members.set_common_features(next.common_features);
         for (node, replica) in &next.by_name {
             let replica = *replica;
             match (self.stalled.contains(&replica), next.stalled.contains(&replica)) {
@@ -114,16 +97,4 @@ impl View {
         &self.features
     }
 
-    pub(super) fn common_features(&self) -> Features {
-        self.common_features
-    }
-
-    pub(super) fn has_role_agreement(&self) -> bool {
-        self.common_features.contains(Features::ROLE_AGREEMENT)
-    }
-
-    /// The features that all members with a `MemberInfo` have, also those that are Down.
-    pub(in crate::engine) fn features_of_declared_members(&self) -> Features {
-        self.features_of_declared_members
-    }
 }

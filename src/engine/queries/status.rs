@@ -75,7 +75,6 @@ pub(in crate::engine) fn build_status(
     } else {
         Phase::Standalone
     };
-    let plain_readers = view.features().iter().filter(|(_, features)| !features.contains(Features::MARKED_MESSAGES));
     Status {
         node: own.node.clone(),
         replica: own.replica,
@@ -90,7 +89,6 @@ pub(in crate::engine) fn build_status(
         member_sets: Uncompared(voters.member_sets()),
         readmissions: Uncompared(members.roster.get(own.replica).map_or(0, |entry| entry.length / 2)),
         resumed_at: Uncompared(cx.status.resumed_at),
-        plain_readers: Uncompared(plain_readers.map(|(member, _)| *member).collect()),
         member_features: Uncompared(view.features().to_vec()),
         queue_hosts: Uncompared(input.queue_hosts.clone()),
         missing_voters: Uncompared(voters.missing().to_vec()),

@@ -15,13 +15,11 @@ use rand::seq::SliceRandom;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::net_context::NetContext;
-use crate::engine::placement::SystemTables;
 use crate::engine::protocol::message::StreamPurpose;
 use crate::engine::replication::Replication;
 use crate::engine::transport::stream_table::{PullMode, Stream};
-use crate::engine::{Event, Features};
+use crate::engine::{Event};
 use crate::id::ReplicaId;
-use crate::replication::RepairKind;
 use crate::sabotage::{Rule, is_broken};
 use crate::store::{Bucket, BucketHashes, RepairSnapshot};
 use crate::time::Instant;
@@ -32,9 +30,6 @@ const AUDIT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How many digests in a row must differ. Members of a large cluster compare so seldom that two may differ by chance.
 const MIN_UNEQUAL_DIGESTS: u32 = 5;
-
-/// The same interval for members without the feature. They get a full bucket repair, which reads all rows.
-const LEGACY_AUDIT_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A member is not audited for this many times as long as its last answer took, so that a thin link stays free.
 const AUDIT_PAUSE_FACTOR: u32 = 20;
@@ -53,7 +48,6 @@ pub(in crate::engine) struct Audits {
     /// The member that has got the sums once.
     second_round: Option<ReplicaId>,
     paused_until: Instant,
-    legacy_paused_until: Instant,
 }
 
 #[derive(Debug)]
@@ -158,11 +152,10 @@ impl Audits {
 
 impl Replication {
     /// Requests the next audit, if one is due. Call this once a second.
-    pub(in crate::engine) fn request_audit(&mut self, net: &mut NetContext<'_>, system: &SystemTables) {
+    pub(in crate::engine) fn request_audit(&mut self, net: &mut NetContext<'_>) {
         let now = net.cx.now.instant;
         self.audits.peers.retain(|peer, _| net.members.live_roster_peers().contains(peer));
-        let is_enabled = net.cx.config.features.contains(Features::AUDITS) && !is_broken(Rule::NoAudits);
-        if !is_enabled || net.cx.is_leaving() || net.cx.coalescer.join_burst_end(now).is_some() {
+        if is_broken(Rule::NoAudits) || net.cx.is_leaving() || net.cx.coalescer.join_burst_end(now).is_some() {
             return;
         }
         // A member that is being audited, or at the other end of a full link, has to wait.
@@ -170,23 +163,14 @@ impl Replication {
             stream.mode == PullMode::Audit || stream.slow_frame_at.is_some_and(|at| now.since(at) < AUDIT_INTERVAL)
         };
         let is_free = |peer| !net.streams.open.values().any(|stream| stream.peer == Some(peer) && is_busy(stream));
-        let has_feature = |peer| system.protocol_features_of(peer).contains(Features::AUDITS);
         if let Some(peer) = self.audits.second_round.take_if(|peer| is_free(*peer))
             && self.audits.peers.contains_key(&peer)
         {
             return open_audit_stream(net, peer);
         }
-        let is_legacy_due = now >= self.audits.legacy_paused_until;
-        let is_eligible =
-            |peer| is_free(peer) && (has_feature(peer) || is_legacy_due && self.scheduler.can_pull_from(peer));
-        let Some(peer) = self.audits.take_due(now, is_eligible) else { return };
-        if has_feature(peer) {
-            self.audits.second_round = Some(peer);
-            open_audit_stream(net, peer);
-        } else {
-            self.audits.legacy_paused_until = now + LEGACY_AUDIT_INTERVAL;
-            self.pull_from(net, peer, RepairKind::Buckets);
-        }
+        let Some(peer) = self.audits.take_due(now, is_free) else { return };
+        self.audits.second_round = Some(peer);
+        open_audit_stream(net, peer);
     }
 }
 

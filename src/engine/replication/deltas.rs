@@ -8,7 +8,7 @@ use crate::engine::net_context::NetContext;
 use crate::engine::placement::{SystemTables, View};
 use crate::engine::protocol::message::{DatagramMessage, kind};
 use crate::engine::replication::Replication;
-use crate::engine::replication::hubs::reaches_all_directly;
+use crate::engine::replication::hubs::is_report;
 use crate::engine::timers::EngineTimer;
 use crate::id::ReplicaId;
 use crate::replication;
@@ -141,7 +141,7 @@ impl Replication {
         if members.uses_direct_broadcast() {
             return;
         }
-        merged.new_rows.retain(|row| !reaches_all_directly(members, row));
+        merged.new_rows.retain(|row| !is_report(row));
         if !merged.new_rows.is_empty() {
             merged.new_rows.chunk_by(may_share_transaction).for_each(|run| self.gossip.groups_to_forward.insert(run));
             self.gossip.rows_to_forward.extend(merged.new_rows);

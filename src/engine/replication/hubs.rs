@@ -10,7 +10,7 @@
 //! for a moment, this costs only a few more datagrams. A very large cluster has several groups of authors, each with
 //! its own hubs.
 //!
-//! Members do not forward these rows, nor other declarations: see [`Members::uses_direct_joins`].
+//! Members do not forward these rows, nor other declarations.
 
 use std::time::Duration;
 
@@ -48,16 +48,14 @@ impl Replication {
     /// any other row takes the slow reports along that may still wait at the hubs.
     pub(in crate::engine) fn send_reports_to_hubs(&mut self, net: &mut NetContext<'_>, mut rows: Vec<Row>) -> Vec<Row> {
         let NetContext { cx, members, .. } = net;
-        if members.hubs().is_empty() || !members.uses_direct_joins() {
+        if members.hubs().is_empty() {
             return rows;
         }
         let (now, waiting) = (cx.now.instant, &mut self.gossip.slow_reports_at_hubs);
         waiting.retain(|(sent_at, _)| now.since(*sent_at) < slow_batch_delay(cx) * 2);
         let is_joining = cx.coalescer.join_burst_end(now).is_some() && !cx.is_leaving();
-        // A hub without the feature takes only fingerprints.
         let may_wait = |row: &Row| {
-            members.all_have_direct_joins()
-                && is_slow_report(row)
+            is_slow_report(row)
                 && (is_joining || row.table.as_str() != MEMBERS_TABLE)
         };
         let reports = if rows.iter().all(|row| is_fingerprint_report(row) || may_wait(row)) {
@@ -98,7 +96,7 @@ impl Replication {
         mut rows: Vec<Row>,
     ) -> Vec<Row> {
         if !net.members.uses_direct_broadcast() {
-            let direct: Vec<Row> = rows.extract_if(.., |row| reaches_all_directly(net.members, row)).collect();
+            let direct: Vec<Row> = rows.extract_if(.., |row| is_report(row)).collect();
             self.send_rows_to_all(net, &direct);
         }
         rows
@@ -155,12 +153,8 @@ fn slow_batch_delay(cx: &Context) -> Duration {
     batch_delay(cx, SLOW_HUB_BATCH_DELAY_PER_MEMBER).min(MAX_SLOW_HUB_BATCH_DELAY)
 }
 
-/// Whether no member forwards this row, in a cluster whose members forward others.
-pub(super) fn reaches_all_directly(members: &Members, row: &Row) -> bool {
-    members.uses_direct_joins() && is_report(row)
-}
-
-fn is_report(row: &Row) -> bool {
+/// No member forwards such a row, also in a cluster whose members forward others.
+pub(super) fn is_report(row: &Row) -> bool {
     is_fingerprint_report(row) || is_slow_report(row)
 }
 

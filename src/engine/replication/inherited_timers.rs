@@ -6,7 +6,6 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use crate::engine::Features;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::net_context::NetContext;
@@ -30,11 +29,11 @@ pub(super) struct InheritedTimersQuery {
 impl Replication {
     /// Asks the oldest member, until one has answered. Call this once a second.
     pub(in crate::engine) fn request_inherited_timers(&mut self, net: &mut NetContext<'_>, system: &SystemTables) {
-        if self.inherited_timers_query.is_answered || !net.cx.config.features.contains(Features::AGES) {
+        if self.inherited_timers_query.is_answered {
             return;
         }
         let mut peers: Vec<_> = net.members.live_roster_peers().iter().copied().collect();
-        peers.retain(|peer| system.protocol_features_of(*peer).contains(Features::AGES));
+        peers.retain(|peer| system.has_features_row(*peer));
         if peers.is_empty() {
             return;
         }

@@ -102,7 +102,7 @@ impl Replication {
     }
 
     /// Sends one NACK for the present gap of `author`. Returns whether the answer is still worth waiting for. None
-    /// comes from a release before 0.1.3, for a row that fits no datagram, or for one that is no longer kept.
+    /// comes for a row that fits no datagram, or for one that is no longer kept.
     pub(super) fn await_resend(&mut self, net: &mut NetContext<'_>, author: ReplicaId) -> bool {
         let Some(peer) = self.peers.get(author) else { return false };
         // A NACK names the dot before the gap.

@@ -8,7 +8,6 @@
 //!
 //! A member whose clock differs from the time of day says so in an owner row. With right clocks there is no such row.
 
-use std::cell::LazyCell;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -16,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use super::Replication;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
-use crate::engine::{Event, Features};
+use crate::engine::{Event};
 use crate::id::ReplicaId;
 use crate::roles::Electorate;
 use crate::sabotage::{Rule, is_broken};
@@ -77,8 +76,6 @@ pub(super) struct Timekeeping {
     lag_seen_at: Option<Instant>,
     /// The last reading of the time of day.
     last_reading: Option<Now>,
-    /// The roster for whose members without the feature the expiries were last rewritten.
-    rewritten_for: Option<u64>,
 }
 
 impl Replication {
@@ -87,9 +84,7 @@ impl Replication {
         let time_ms = cx.store.estimated(cx.now).as_millis();
         let timeline = cx.store.timeline();
         self.peers.time.set_lead_ms(timeline.lead_ms(time_ms));
-        // A member that cannot skip would keep a time that was never set, and must not be left alone with it.
-        let has_old_members = LazyCell::new(|| !cx.all_members_have(Features::TIMELINE));
-        let counts = |offset_ms| is_clock_set(cx.now.wall_ms.saturating_add_signed(offset_ms)) || *has_old_members;
+        let counts = |offset_ms| is_clock_set(cx.now.wall_ms.saturating_add_signed(offset_ms));
         let next = self.peers.time_after_following_median(cx.now.instant, counts);
         let change_ms = next.offset_ms().saturating_sub(self.peers.time.offset_ms());
         let is_far = change_ms.unsigned_abs() >= MIN_SKIP_MS;
@@ -123,7 +118,6 @@ impl Replication {
     /// Takes a skip that has arrived from another member.
     pub(in crate::engine) fn follow_skip(&mut self, cx: &Context) {
         if cx.has_joined_or_founded_cluster()
-            && cx.config.features.contains(Features::TIMELINE)
             && cx.store.follow_skip(cx.now)
         {
             self.adopt_time_of_store(cx);
@@ -154,12 +148,12 @@ impl Replication {
     /// Call this once a second.
     pub(in crate::engine) fn keep_time(&mut self, cx: &mut Context, members: &Members) {
         self.update_clock_offset(cx);
-        if !cx.has_joined_or_founded_cluster() || cx.is_leaving() || !cx.config.features.contains(Features::TIMELINE) {
+        if !can_correct_time(cx) {
             return;
         }
         let now = cx.now;
         let is_steady = self.timekeeping.step.0.is_none();
-        let is_behind = is_steady && cx.store.are_stamps_ahead(now) && can_correct_time(cx);
+        let is_behind = is_steady && cx.store.are_stamps_ahead(now);
         if self.timekeeping.catch_up.is_due(now.instant, is_behind, CATCH_UP_DELAY) {
             cx.store.catch_up_with_stamps(now);
             self.adopt_time_of_store(cx);
@@ -167,14 +161,12 @@ impl Replication {
         self.timekeeping.vote(cx);
         let is_first = members.live_roster_peers().first().is_none_or(|peer| cx.own_id < *peer);
         let error_ms = if is_first && is_steady { agreed_clock_error_ms(cx, members) } else { None };
-        let is_wrong = error_ms.is_some() && can_correct_time(cx);
-        if self.timekeeping.correction.is_due(now.instant, is_wrong, CORRECTION_DELAY) {
+        if self.timekeeping.correction.is_due(now.instant, error_ms.is_some(), CORRECTION_DELAY) {
             let right_ms = cx.store.time_of_day(now).as_millis().saturating_add_signed(error_ms.unwrap_or(0));
             cx.store.correct_time_of_day(now, right_ms);
             self.adopt_time_of_store(cx);
         }
         self.timekeeping.report_step(cx);
-        self.timekeeping.rewrite_expiries_for_old_members(cx, members);
     }
 }
 
@@ -205,19 +197,6 @@ impl Timekeeping {
         }
     }
 
-    /// A member without the feature knows no gaps, and would expire the rows that they keep alive.
-    fn rewrite_expiries_for_old_members(&mut self, cx: &Context, members: &Members) {
-        let roster = Some(members.roster.fingerprint());
-        let has_gaps = !cx.store.timeline().gaps_after(0).is_empty();
-        if self.rewritten_for == roster || !has_gaps {
-            return;
-        }
-        let old = cx.members_without(Features::TIMELINE);
-        let is_first = members.live_roster_peers().range(..cx.own_id).all(|peer| old.contains(peer));
-        if !old.is_empty() && is_first && cx.store.store_extended_expiries(cx.now) == 0 {
-            self.rewritten_for = roster;
-        }
-    }
 }
 
 impl ClockVote {
@@ -236,7 +215,7 @@ pub(in crate::engine) fn wrong_time_problem(cx: &Context, members: &Members) -> 
 }
 
 fn can_correct_time(cx: &Context) -> bool {
-    cx.has_joined_or_founded_cluster() && !cx.is_leaving() && cx.all_members_have(Features::TIMELINE)
+    cx.has_joined_or_founded_cluster() && !cx.is_leaving()
 }
 
 /// The host's clock minus the time of day, if that calls for a correction.

@@ -49,9 +49,8 @@ fn learn_token(member: &mut Engine, token: u64) {
 }
 
 /// Admits a joining node. Returns the token of the announcement, if that has one.
-fn token_of_admission(member: &mut Engine, features: Features) -> Option<u64> {
+fn token_of_admission(member: &mut Engine) -> Option<u64> {
     let streams = welcome_all(member, &[joiner(9)]);
-    member.members.common_features = features;
     request_rows(member, streams[0]);
     assert!(member.members.roster.is_admitted(joiner(9).replica));
     sent_messages(&member.cx.take_outputs()).find_map(|(_, message)| match message {
@@ -123,16 +122,14 @@ fn a_contact_node_keeps_the_first_token_and_forgets_others_beyond_a_limit() {
         [0, 1, 2, 16].map(|at| member.transport.admission_tokens.is_known(TOKEN + at)),
         [true, false, true, true]
     );
-    assert_eq!(token_of_admission(&mut member, Features::OURS), Some(TOKEN));
+    assert_eq!(token_of_admission(&mut member), Some(TOKEN));
 }
 
 #[test]
-fn a_contact_node_uses_a_token_only_in_a_large_cluster_whose_members_all_read_it() {
-    let cases =
-        [(MEMBERS, Features::OURS, true), (MEMBERS, Features::RELEASE_0_1_1, false), (8, Features::OURS, false)];
-    for (members, features, has_token) in cases {
+fn a_contact_node_uses_a_token_only_in_a_large_cluster() {
+    for (members, has_token) in [(MEMBERS, true), (8, false)] {
         let mut member = engine_with_members(members, true);
-        assert_eq!(token_of_admission(&mut member, features).is_some(), has_token, "{members}, {features:?}");
+        assert_eq!(token_of_admission(&mut member).is_some(), has_token, "{members}");
     }
 }
 
@@ -140,5 +137,5 @@ fn a_contact_node_uses_a_token_only_in_a_large_cluster_whose_members_all_read_it
 fn a_contact_node_invents_no_token_while_it_waits_for_one() {
     let mut member = engine_with_members(MEMBERS, true);
     member.transport.request_admission_token(&mut member.cx, &member.members, contact_node().replica);
-    assert_eq!(token_of_admission(&mut member, Features::OURS), None);
+    assert_eq!(token_of_admission(&mut member), None);
 }

@@ -65,18 +65,6 @@ fn a_declaration_waits_for_the_features_and_for_no_other_write() {
 }
 
 #[test]
-fn a_member_of_the_first_release_waits_only_for_the_writes_before_its_first_declaration() {
-    let larry = &mut ready_larry();
-    declare_gary(larry, 2);
-    receive(larry, 4, row("cars", PEER, b"later"));
-    assert_gary_in_view(larry, false);
-    receive(larry, 1, row("cars", PEER, b"earlier"));
-    assert_gary_in_view(larry, true);
-    declare_gary(larry, 5);
-    assert_gary_in_view(larry, true);
-}
-
-#[test]
 fn a_readmitted_node_rewrites_its_features_before_its_declaration() {
     let mut larry = ready_larry();
     let writes_before = larry.cx.store.contiguous_seq(OWN);

@@ -69,23 +69,19 @@ fn author(is_in_burst: bool) -> Engine {
 #[test]
 fn loads_and_schemas_go_to_the_hubs_and_declarations_only_during_a_burst() {
     let cases = [
-        ("@signals", false, true, kind::REPORTS),
-        ("@tables", false, true, kind::REPORTS),
-        ("@members", true, true, kind::REPORTS),
-        ("@members", false, true, kind::ROWS),
-        ("@signals", false, false, kind::ROWS),
-        ("@tables", false, false, kind::ROWS),
-        ("@members", true, false, kind::ROWS),
+        ("@signals", false, kind::REPORTS),
+        ("@tables", false, kind::REPORTS),
+        ("@members", true, kind::REPORTS),
+        ("@members", false, kind::ROWS),
     ];
-    for (table, is_in_burst, has_feature, expected) in cases {
+    for (table, is_in_burst, expected) in cases {
         let mut engine = author(is_in_burst);
-        engine.members.common_features = if has_feature { Features::OURS } else { Features::NONE };
         write_own_row(&mut engine, table);
         engine.cx.now = at(920);
         let rows = engine.cx.store.take_outbox(usize::MAX).rows;
         let rest = engine.replication.send_reports_to_hubs(net!(engine), rows);
         let sent = if rest.is_empty() { kind::REPORTS } else { kind::ROWS };
-        assert_eq!(sent, expected, "{table}, burst: {is_in_burst}, feature: {has_feature}");
+        assert_eq!(sent, expected, "{table}, burst: {is_in_burst}");
     }
 }
 

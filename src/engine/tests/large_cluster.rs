@@ -119,18 +119,16 @@ fn deliver_joiner_row(engine: &mut Engine) -> Dot {
 
 #[test]
 fn rows_that_overtake_an_admission_wait_for_it() {
-    for (others, passed_on) in [(4, 0), (40, 1)] {
+    for others in [4, 40] {
         let mut engine = engine_with_members(others, true);
         engine.members.eager_to_all = 16;
         let joiner = identity(OUTSIDER, 999);
         engine.members.swim.apply_records(NOW.instant, vec![record(OUTSIDER, 999, Swim::Alive)]);
         let dot = deliver_joiner_row(&mut engine);
         assert!(!engine.cx.store.knows(dot) && engine.cx.stats.outside_roster == 0, "{others}");
-        // Only then do members forward a declaration.
-        engine.members.common_features = Features::NONE;
         engine.admit_to_roster(&joiner, DepartureProof::Left);
         assert!(engine.cx.store.knows(dot), "{others}");
-        assert_eq!(engine.replication.gossip.rows_to_forward.len(), passed_on, "{others}");
+        assert!(engine.replication.gossip.rows_to_forward.is_empty(), "no member forwards a declaration");
     }
 }
 

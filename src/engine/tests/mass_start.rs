@@ -46,15 +46,14 @@ fn announced_joiners(contact_node: &mut Engine) -> Vec<usize> {
 }
 
 #[test]
-fn joiners_that_are_welcomed_together_are_announced_together_if_all_members_read_that() {
-    for (members, has_feature, expected) in [(MEMBERS, true, &[3][..]), (MEMBERS, false, &[1; 3]), (8, true, &[1; 3])] {
+fn joiners_that_are_welcomed_together_are_announced_together_in_a_large_cluster() {
+    for (members, expected) in [(MEMBERS, &[3][..]), (8, &[1; 3])] {
         let mut contact_node = engine_with_members(members, true);
         let streams = welcome_all(&mut contact_node, &[0, 1, 2].map(joiner));
         for stream in &streams {
-            contact_node.members.common_features = if has_feature { Features::RELEASE_0_1_1 } else { Features::NONE };
             request_rows(&mut contact_node, *stream);
         }
-        assert_eq!(announced_joiners(&mut contact_node), expected, "{members} members, feature: {has_feature}");
+        assert_eq!(announced_joiners(&mut contact_node), expected, "{members} members");
         assert_eq!(contact_node.members.roster.member_count(), usize::from(members) + 5);
     }
 }

@@ -5,7 +5,7 @@
 
 use rand::seq::SliceRandom;
 
-use super::knowledge::{first_pause, is_witness};
+use super::knowledge::{first_pause};
 use crate::engine::context::Context;
 use crate::engine::net_context::NetContext;
 use crate::engine::placement::ClusterState;
@@ -80,5 +80,5 @@ impl ConfirmedWrites {
 
 fn recipients(cx: &Context, cluster: ClusterState<'_>, author: ReplicaId) -> impl Iterator<Item = ReplicaId> {
     let others = cluster.view.members().filter(move |member| *member != cx.own_id && *member != author);
-    others.filter(move |member| is_witness(cluster, *member) && !cluster.system.is_member_leaving(*member))
+    others.filter(move |member| !cluster.system.is_member_leaving(*member))
 }

@@ -5,14 +5,8 @@ use std::time::Duration;
 use crate::engine::context::Context;
 use crate::engine::placement::ClusterState;
 use crate::engine::protocol::witness::AbsentWrites;
-use crate::engine::{Features, Term};
-use crate::id::ReplicaId;
+use crate::engine::{Term};
 use crate::sabotage::{Rule, is_broken};
-
-/// Whether a member is in the view, and answers as a witness.
-pub(super) fn is_witness(cluster: ClusterState<'_>, member: ReplicaId) -> bool {
-    cluster.view.contains(member) && cluster.system.protocol_features_of(member).contains(Features::WITNESS)
-}
 
 /// Whether this node knows a higher token of the role.
 pub(super) fn is_superseded(cluster: ClusterState<'_>, term: &Term) -> bool {

@@ -52,7 +52,7 @@ use crate::engine::protocol::witness::{GuardedReply, WitnessAnswer, WitnessQuery
 use crate::engine::replication::Replication;
 use crate::engine::replication::peers::PeerSyncStates;
 use crate::engine::timers::EngineTimer;
-use crate::engine::{AppMessage, Features, PendingReply, Quorum, RequestId, Term, WitnessGoal};
+use crate::engine::{AppMessage, PendingReply, Quorum, RequestId, Term, WitnessGoal};
 use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
@@ -268,8 +268,7 @@ impl Witnesses {
         if self.has_caught_up {
             return false;
         }
-        let may_be_asked = net.cx.config.features.contains(Features::WITNESS)
-            && view.member_set().len() > 1
+        let may_be_asked = view.member_set().len() > 1
             && !net.members.is_large_cluster()
             && has_shards;
         (may_be_asked || self.held.has_query_for_copy()) && !self.has_fetched_view(view)

@@ -2,7 +2,7 @@
 
 use rand::seq::IndexedRandom;
 
-use super::knowledge::{absent_writes, first_pause, is_superseded, is_witness};
+use super::knowledge::{absent_writes, first_pause, is_superseded};
 use super::requests::Requests;
 use crate::engine::context::Context;
 use crate::engine::net_context::NetContext;
@@ -11,7 +11,7 @@ use crate::engine::protocol::message::DatagramMessage;
 use crate::engine::protocol::witness::{AbsentWrites, QueryId, WitnessAnswer, WitnessQuery};
 use crate::engine::replication::Replication;
 use crate::engine::replication::peers::PeerSyncStates;
-use crate::engine::{Features, Quorum, Verdict, WitnessGoal};
+use crate::engine::{Quorum, Verdict, WitnessGoal};
 use crate::id::ReplicaId;
 use crate::replication::RepairKind;
 use crate::sabotage::{Rule, is_broken};
@@ -204,7 +204,7 @@ impl Round {
         }
         self.requests.unguard_replies();
         if self.may_guard_replies(cluster) {
-            witnesses.retain(|witness| !self.ask_with_replies(net, cluster, *witness));
+            witnesses.retain(|witness| !self.ask_with_replies(net, *witness));
         }
         self.postponed_pulls.clear();
         let waited = net.cx.now.instant.since(self.first_asked_at);
@@ -254,11 +254,7 @@ impl Round {
     }
 
     /// Returns whether this witness has made calls whose replies it can guard, and was asked.
-    fn ask_with_replies(&mut self, net: &mut NetContext<'_>, cluster: ClusterState<'_>, witness: ReplicaId) -> bool {
-        let features = cluster.system.protocol_features_of(witness).intersection(net.cx.config.features);
-        if !features.contains(Features::GUARDED_REPLIES) {
-            return false;
-        }
+    fn ask_with_replies(&mut self, net: &mut NetContext<'_>, witness: ReplicaId) -> bool {
         let replies = self.requests.guard_replies_to(witness);
         if replies.is_empty() {
             return false;
@@ -298,7 +294,7 @@ impl Round {
 
 /// A takeover asks all witnesses, but only voters make a majority.
 fn may_confirm(cluster: ClusterState<'_>, quorum: Quorum, member: ReplicaId) -> bool {
-    is_witness(cluster, member)
+    cluster.view.contains(member)
         && (cluster.voters.is_voter(member) || matches!(quorum, Quorum::OneUnlessAlone | Quorum::One))
 }
 
@@ -314,7 +310,7 @@ fn needed_answers(cluster: ClusterState<'_>, quorum: Quorum) -> usize {
 
 fn other_witnesses(cx: &Context, cluster: ClusterState<'_>) -> impl Iterator<Item = ReplicaId> {
     let own = cx.own_id;
-    cluster.view.members().filter(move |member| *member != own && is_witness(cluster, *member))
+    cluster.view.members().filter(move |member| *member != own)
 }
 
 #[cfg(test)]

@@ -19,8 +19,7 @@ pub(crate) fn problem_finding(event: &Event) -> Option<Finding> {
         // The correction that is due.
         Event::TimeCorrected { from, to } => {
             let problem = format!("cluster time is {from}, but the clocks of most members show {to}");
-            let remedy = "wait a minute for cluster time to adjust to the members' clocks, which requires release \
-                          0.1.2 or later on all members";
+            let remedy = "wait a minute for cluster time to adjust to the members' clocks";
             return Some(Check::ClusterTime.finding(Severity::Warning, problem, remedy));
         }
         // That is right for the first node of a cluster.

@@ -67,7 +67,6 @@ fn describe_silence(error: &MessageError) -> String {
         MessageError::Timeout { after } => {
             format!("timed out after {after:?}; run `unisono doctor` to look for the cause")
         }
-        MessageError::NoSuchHandler { .. } => "the node runs an earlier release".to_owned(),
         other => other.to_string(),
     }
 }

@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::Semaphore;
 
 use super::spec::EntitySpec;
-use crate::cluster::messaging::{KeyActivity, KeyedInbox, MessageKey, OwnWork, ReceiverState};
+use crate::cluster::messaging::{KeyActivity, KeyedInbox, MessageKey, ReceiverState};
 use crate::cluster::node::{Extension, Node};
 use crate::patterns::report_limit::ReportLimit;
 use crate::util::sorted_map::SortedMap;
@@ -40,11 +40,6 @@ impl HostedEntityTypes {
 
     pub(super) fn get(&self, entity: &str) -> Option<Arc<HostedEntityType>> {
         self.0.lock().ignore_poison().get(entity).cloned()
-    }
-
-    /// Keeps a shard of this node from moving for balance.
-    pub(crate) fn begin_own_work(&self, entity: &str, shard: u32) -> Option<OwnWork> {
-        self.get(entity)?.shard(shard)?.begin_own_work()
     }
 
     pub(crate) fn all(&self) -> SortedMap<String, Arc<HostedEntityType>> {

@@ -25,7 +25,6 @@ use crate::cluster::role::format_error_chain;
 use crate::cluster::table::pending_effects_index::WorkKind;
 use crate::driver::panic_guard::catch_future_panic;
 use crate::engine::Event;
-use crate::patterns::entity::HostedEntityTypes;
 use crate::patterns::entity::saved::{SavedRef, Wakeup};
 use crate::time::exponential_backoff;
 use crate::util::sync::IgnorePoison as _;
@@ -98,12 +97,6 @@ impl<'a> Attempt<'a> {
     async fn run(&self, job: &DueJob, start: Option<DirectStart>, permit: OwnedSemaphorePermit) -> Option<JobReply> {
         let Worker { cluster, queue, permits, .. } = self.worker;
         let shard = job.shard;
-        let entity = &queue.saved.name;
-        // A shard owner of release 0.1.2 would begin the job again, so the shard must not move for balance.
-        let mut _busy = None;
-        if job.is_own && (QueueMembers { status: &cluster.status(), entity }).has_released_shard_owner() {
-            _busy = Some(HostedEntityTypes::of(&cluster.node).begin_own_work(entity, shard)?);
-        }
         let mut permit = Some(permit);
         let reply = match self.take(shard, start, &mut permit).await {
             Ok(reply) => reply,
@@ -147,8 +140,7 @@ impl<'a> Attempt<'a> {
         loop {
             let status = cluster.status();
             let shard_owner = QueueMembers { status: &status, entity: &queue.saved.name }.shard_owner_of(shard);
-            let is_understood = shard_owner.is_some_and(|shard_owner| status.clears_job_deaths(shard_owner));
-            if is_understood && Box::pin(self.call(&JobCall::Survived(self.run))).await.is_ok() {
+            if shard_owner.is_some() && Box::pin(self.call(&JobCall::Survived(self.run))).await.is_ok() {
                 return std::future::pending().await;
             }
             sleep(SLOW_ANSWER).await;

@@ -28,13 +28,11 @@ pub(super) struct Backlog<'a> {
     status: Option<Arc<Status>>,
     shards: Vec<ShardAccess>,
     worker_count: usize,
-    /// Whether this node is a worker, and no shard owner of release 0.1.2 may take its shards.
-    takes_direct_starts: bool,
 }
 
 impl<'a> Backlog<'a> {
     pub(super) fn new(worker: &'a Worker) -> Self {
-        Self { worker, status: None, shards: Vec::new(), worker_count: 0, takes_direct_starts: false }
+        Self { worker, status: None, shards: Vec::new(), worker_count: 0 }
     }
 
     /// Waits for a free permit and a job that is due, and marks its key as taken. Cancel safe.
@@ -54,7 +52,7 @@ impl<'a> Backlog<'a> {
                 let draw = new_number(&cluster.node);
                 let chosen =
                     queue.saved.states.with_pending_effects(|pending_effects| self.choose(pending_effects, now, draw));
-                is_idle.store(chosen.is_err() && self.takes_direct_starts, Ordering::Relaxed);
+                is_idle.store(chosen.is_err() && !self.shards.is_empty(), Ordering::Relaxed);
                 match chosen {
                     Ok(job) => return Some((job, permit)),
                     Err(wait) => wait,
@@ -93,7 +91,6 @@ impl<'a> Backlog<'a> {
                 self.shards.retain(|_| members.sole_worker() == Some(status.replica));
                 self.worker_count = 1;
             }
-            self.takes_direct_starts = !self.shards.is_empty() && !members.has_released_shard_owner();
             self.status = Some(Arc::clone(&status));
         }
         status

@@ -48,16 +48,6 @@ pub enum JobError {
     /// The table write that pauses or resumes the queue failed, so the queue is unchanged.
     #[error(transparent)]
     Write(#[from] WriteError),
-    /// The queue was not paused, because a node with an older unisono release has registered it and would ignore the
-    /// pause.
-    #[error(
-        "a node that runs an earlier release has registered the queue {queue:?} and cannot pause it; finish the \
-         rolling upgrade first"
-    )]
-    CannotPause {
-        /// The queue's name.
-        queue: String,
-    },
 }
 
 /// Begins the stored error of a job that no worker can decode.

@@ -31,11 +31,6 @@ impl<'a> QueueMembers<'a> {
         hosts.map(|host| host.replica).filter(|worker| !self.is_gone(*worker)).collect()
     }
 
-    /// Whether a node of release 0.1.2 may get a shard. It runs all jobs of its shards, also those that run elsewhere.
-    pub(super) fn has_released_shard_owner(self) -> bool {
-        self.hosts_of(entity_role_kind(self.entity)).any(|host| !host.serves_workers)
-    }
-
     pub(super) fn member(self, replica: ReplicaId) -> Option<&'a Member> {
         self.status.members.iter().find(|member| member.replica == replica)
     }
@@ -69,8 +64,7 @@ impl<'a> QueueMembers<'a> {
         let workers = self.workers();
         let own = self.status.replica;
         let Some(own_place) = workers.iter().position(|worker| *worker == own) else { return Vec::new() };
-        let has_released_shard_owner = self.has_released_shard_owner();
-        let shard_owners = self.hosts_of(entity_role_kind(self.entity)).filter(|host| host.serves_workers);
+        let shard_owners = self.hosts_of(entity_role_kind(self.entity));
         let shard_owners: Vec<_> = shard_owners.map(|host| host.replica).collect();
         let turn_ms = TURN_MS.min(ALL_TURNS_MS.div_ceil(workers.len() as u64));
         let mut open = Vec::new();
@@ -84,7 +78,6 @@ impl<'a> QueueMembers<'a> {
             let is_worker = workers.contains(&shard_owner.replica);
             if !shard_owners.contains(&shard_owner.replica)
                 || self.status.is_stalled(shard_owner)
-                || (has_released_shard_owner && is_worker)
             {
                 continue;
             }

@@ -11,7 +11,6 @@ use super::admission::EnqueueLimits;
 use super::calls::{JobCall, JobReply, NewJob};
 use super::error::JobError;
 use super::ids::{new_job_id, new_number};
-use super::members::QueueMembers;
 use super::options::JobOptions;
 use super::pause::PausedQueues;
 use super::payload::Payload;
@@ -234,9 +233,7 @@ impl<J: Serialize + DeserializeOwned> Jobs<J> {
     ///
     /// If the future is dropped, only some of the jobs may be removed.
     pub async fn discard_failed(&self) -> Result<usize, JobError> {
-        let call: fn() -> JobCall =
-            if self.has_released_shard_owner() { || JobCall::Cancel } else { || JobCall::Discard };
-        call_failed_jobs(&self.cluster, &self.entity, call).await
+        call_failed_jobs(&self.cluster, &self.entity, || JobCall::Discard).await
     }
 
     /// Returns a job's current state, by asking the node that manages the job (its shard owner).
@@ -249,9 +246,6 @@ impl<J: Serialize + DeserializeOwned> Jobs<J> {
     ///
     /// This method is cancel safe: it does not change the job.
     pub async fn state(&self, id: &str) -> Result<JobState, JobError> {
-        if self.has_released_shard_owner() {
-            return Ok(JobTable::open(&self.cluster, &self.entity)?.state(id));
-        }
         let shard_owner = self.cluster.saved_entity::<JobRecord>(&self.entity, id)?;
         Ok(match shard_owner.call_idempotent(&JobCall::ReadState).await? {
             JobReply::State(state) => state,
@@ -266,8 +260,7 @@ impl<J: Serialize + DeserializeOwned> Jobs<J> {
     ///
     /// # Errors
     ///
-    /// Returns [`JobError::CannotPause`] if a node of an earlier release has registered the queue, and
-    /// [`JobError::Table`] or [`JobError::Write`] if the pause cannot be written.
+    /// Returns [`JobError::Table`] or [`JobError::Write`] if the pause cannot be written.
     ///
     /// # Examples
     ///
@@ -285,9 +278,6 @@ impl<J: Serialize + DeserializeOwned> Jobs<J> {
     /// # Ok(()) }).unwrap();
     /// ```
     pub fn pause(&self) -> Result<(), JobError> {
-        if self.has_released_shard_owner() {
-            return Err(JobError::CannotPause { queue: self.queue.clone() });
-        }
         Ok(PausedQueues::open(&self.cluster, false)?.set(&self.queue, true)?)
     }
 
@@ -332,10 +322,6 @@ impl<J: Serialize + DeserializeOwned> Jobs<J> {
     #[cfg(feature = "inspector")]
     pub(crate) fn contains(&self, id: &str) -> bool {
         JobTable::open(&self.cluster, &self.entity).is_ok_and(|table| table.state(id) != JobState::Unknown)
-    }
-
-    fn has_released_shard_owner(&self) -> bool {
-        QueueMembers { status: &self.cluster.status(), entity: &self.entity }.has_released_shard_owner()
     }
 
     async fn call(&self, id: &str, call: JobCall) -> Result<JobReply, MessageError> {

@@ -57,7 +57,7 @@ pub(crate) struct JobRecord {
     /// Of the span that has enqueued the job.
     #[serde(skip_serializing_if = "Option::is_none")]
     trace_context: Option<Bytes>,
-    /// Of the last attempt that has not reported its end. Release 0.1.2 leaves this as it is, so it may be outdated.
+    /// Of the last attempt that has not reported its end. In a record that release 0.1.2 stored, it may be outdated.
     #[serde(skip_serializing_if = "Option::is_none")]
     assignment: Option<JobAssignment>,
     /// In how many attempts in a row its worker has ended.
@@ -124,7 +124,7 @@ impl JobRecord {
         Named::value(&states.version(key)?.state?).ok()
     }
 
-    /// `None` also if a shard owner of release 0.1.2 has begun the attempt.
+    /// `None` also in a record that release 0.1.2 stored.
     pub(super) fn running(&self) -> Option<JobAssignment> {
         self.assignment.filter(|assignment| self.run == Some(assignment.run))
     }
@@ -329,7 +329,7 @@ impl JobRecord {
                 put_first(queue, context);
             }
             AttemptEnd::Failed(error, pause) => {
-                if !queue.spec.is_serial() && !members.has_released_shard_owner() {
+                if !queue.spec.is_serial() {
                     self.avoid_worker(assignment.worker, &members.workers());
                 }
                 return self.fail(error, pause, context);
@@ -357,7 +357,7 @@ impl JobRecord {
     }
 
     fn has_untried_worker(&self, members: QueueMembers<'_>) -> bool {
-        !members.has_released_shard_owner() && members.workers().iter().any(|worker| !self.declined_by.contains(worker))
+        members.workers().iter().any(|worker| !self.declined_by.contains(worker))
     }
 
     fn rescue(&mut self, queue: &HostedQueue, members: QueueMembers<'_>, context: &mut RecordContext) -> JobReply {

@@ -138,7 +138,7 @@ impl QueueSpec {
     /// the deadline.
     pub fn stop_grace(mut self, grace: Duration) -> Self {
         self.stop_grace = Some(grace);
-        // A node of release 0.1.2 runs the jobs within the shards.
+        // It is part of the shards' role spec, which all members must declare alike.
         self.entities = self.entities.stop_grace(grace);
         self
     }

@@ -11,7 +11,6 @@
 mod config;
 mod error;
 mod index;
-mod named_entries;
 mod open;
 mod registry;
 mod row;

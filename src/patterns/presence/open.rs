@@ -1,16 +1,14 @@
 //! A presence that is open on a node, with groups and values as bytes: its writes, and the task that follows the view.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, RwLockReadGuard};
+use std::sync::{Arc, OnceLock, RwLockReadGuard};
 use std::time::Duration;
 
 use serde::Serialize;
 
 use super::config::PresenceConfig;
 use super::index::{OwnerChange, PresenceIndex, PresenceIndexState};
-use super::named_entries::{NamedEntries, NamedEntry, NamedValue};
-use super::row::{MAX_GROUP_BYTES, PresenceId, encode_row_name, table_for_new_entry};
+use super::row::{MAX_GROUP_BYTES, PresenceId, encode_row_name};
 use crate::cluster::messaging::DecodeFailure;
 use crate::cluster::node::Node;
 use crate::cluster::table::{LossyReceiver, SkippedRowCounters, TableContext, WriteError, lossy_channel};
@@ -19,7 +17,6 @@ use crate::driver::{NodeSpawner, WatchReceiver};
 use crate::engine::Status;
 use crate::id::ReplicaId;
 use crate::store::{StoreWriteError, StoredTable, TableName, encode_owner_row_key, thread_holds_store_lock};
-use crate::util::sync::IgnorePoison as _;
 use crate::values::RowError;
 use crate::values::codec::message::DecodeError;
 
@@ -41,7 +38,7 @@ pub(crate) struct OpenPresence {
     pub(super) skipped: SkippedRowCounters,
     /// Not set in a presence of the library.
     pub(super) check_entry: OnceLock<EntryCheck>,
-    named: Mutex<NamedEntries>,
+    /// This node writes only to the first.
     tables: Vec<Arc<StoredTable>>,
     statuses: WatchReceiver<Arc<Status>>,
     spawner: NodeSpawner,
@@ -83,7 +80,6 @@ impl OpenPresence {
             context: Arc::clone(&node.context),
             index,
             check_entry: OnceLock::new(),
-            named: Mutex::new(NamedEntries { all_take_names: false, by_number: BTreeMap::new() }),
             tables,
             statuses: node.status_receiver(),
             spawner: node.spawner.clone(),
@@ -94,13 +90,12 @@ impl OpenPresence {
         presence
     }
 
-    /// Shows and hides owners, and keeps named entries readable, until the node ends.
+    /// Shows and hides owners until the node ends.
     async fn follow_status(self: Arc<Self>) {
         let gone = self.context.node_gone_signal();
         loop {
             let status = self.statuses.get();
             let expiry = self.update_visibility();
-            drop(self.lock_named_entries());
             tokio::select! {
                 biased;
                 _ = gone.wait_for(|gone| *gone) => return,
@@ -140,40 +135,9 @@ impl OpenPresence {
             return Err(RowError::KeyTooLong { bytes: group.len(), most: MAX_GROUP_BYTES }.into());
         }
         let number = self.next_number.fetch_add(1, Ordering::Relaxed);
-        let (table, name) = (table_for_new_entry(number, self.tables[0].len()), encode_row_name(number, group));
-        self.put(table, &name, value, size_of::<u64>() + name.len() + value.len())?;
-        Ok(PresenceEntryGuard { presence: Arc::clone(self), table, number, name, is_named: false })
-    }
-
-    /// As [`track`](Self::track), for a value with names.
-    pub(super) fn track_named(
-        self: &Arc<Self>,
-        group: &[u8],
-        value: NamedValue,
-    ) -> Result<PresenceEntryGuard, WriteError> {
-        let mut named = self.lock_named_entries()?;
-        let mut guard = self.track(group, value.bytes(named.all_take_names))?;
-        guard.is_named = true;
-        named.by_number.insert(guard.number, NamedEntry { table: guard.table, name: guard.name.clone(), value });
-        Ok(guard)
-    }
-
-    /// Locks the named entries, and writes them again if the members now need the other encoding.
-    fn lock_named_entries(&self) -> Result<MutexGuard<'_, NamedEntries>, WriteError> {
-        // The store's lock is taken under this one.
-        if thread_holds_store_lock() {
-            return Err(StoreWriteError::Nested.into());
-        }
-        let mut named = self.named.lock().ignore_poison();
-        let all_take_names = self.statuses.get().all_read_marked_messages();
-        if named.all_take_names != all_take_names {
-            named.all_take_names = all_take_names;
-            for NamedEntry { table, name, value } in named.by_number.values() {
-                // The quota has accepted the entry before. So this fails only if the node has ended or leaves.
-                let _ = self.put(*table, name, value.bytes(all_take_names), 0);
-            }
-        }
-        Ok(named)
+        let name = encode_row_name(number, group);
+        self.put(&name, value, size_of::<u64>() + name.len() + value.len())?;
+        Ok(PresenceEntryGuard { presence: Arc::clone(self), number, name })
     }
 
     /// Decodes some entries of each visible owner. This runs code of the application.
@@ -193,24 +157,20 @@ impl OpenPresence {
     }
 
     /// Writes a row by which the presence grows by `growth` bytes.
-    fn put(&self, table: usize, name: &[u8], value: &[u8], growth: usize) -> Result<(), WriteError> {
+    fn put(&self, name: &[u8], value: &[u8], growth: usize) -> Result<(), WriteError> {
         let now = self.context.now_if_running()?;
         let (needed, bytes, quota) = (growth as u64, self.bytes(), self.config.quota_or_default());
         if needed > 0 && bytes + needed > quota {
             return Err(StoreWriteError::Quota { table: self.tables[0].name().clone(), needed, bytes, quota }.into());
         }
-        self.context.store.put_own(now, self.tables[table].name(), name, value)?;
+        self.context.store.put_own(now, self.tables[0].name(), name, value)?;
         Ok(())
     }
 
-    /// `named` is the number of the entry, if it has names.
-    fn remove(&self, table: usize, name: &[u8], named: Option<u64>) {
-        if let Some(number) = named {
-            self.named.lock().ignore_poison().by_number.remove(&number);
-        }
+    fn remove(&self, name: &[u8]) {
         // This fails only if the node has ended or leaves. Then the members delete all its rows.
         if let Ok(now) = self.context.now_if_running() {
-            let _ = self.context.store.remove_own(now, self.tables[table].name(), name);
+            let _ = self.context.store.remove_own(now, self.tables[0].name(), name);
         }
     }
 
@@ -267,11 +227,8 @@ impl OpenPresence {
 /// An entry of this node. Dropping it removes the entry.
 pub(crate) struct PresenceEntryGuard {
     presence: Arc<OpenPresence>,
-    /// The place of its table.
-    table: usize,
     number: u64,
     name: Box<[u8]>,
-    pub(super) is_named: bool,
 }
 
 impl PresenceEntryGuard {
@@ -281,28 +238,20 @@ impl PresenceEntryGuard {
 
     pub(super) fn update(&self, value: &[u8]) -> Result<(), WriteError> {
         let key = encode_owner_row_key(self.id().replica, &self.name);
-        let former = self.presence.tables[self.table].get(&key).map_or(0, |former| former.len());
-        self.presence.put(self.table, &self.name, value, value.len().saturating_sub(former))
+        let former = self.presence.tables[0].get(&key).map_or(0, |former| former.len());
+        self.presence.put(&self.name, value, value.len().saturating_sub(former))
     }
 
-    pub(super) fn update_named(&self, value: NamedValue) -> Result<(), WriteError> {
-        let mut named = self.presence.lock_named_entries()?;
-        self.update(value.bytes(named.all_take_names))?;
-        if let Some(entry) = named.by_number.get_mut(&self.number) {
-            entry.value = value;
-        }
-        Ok(())
-    }
 }
 
 impl Drop for PresenceEntryGuard {
     fn drop(&mut self) {
-        let named = self.is_named.then_some(self.number);
         if !thread_holds_store_lock() {
-            return self.presence.remove(self.table, &self.name, named);
+            return self.presence.remove(&self.name);
         }
         // Writes cannot nest, so a task removes the row when the present write is over.
-        let (presence, table, name) = (Arc::clone(&self.presence), self.table, std::mem::take(&mut self.name));
-        self.presence.spawner.spawn(async move { presence.remove(table, &name, named) });
+        let presence = Arc::clone(&self.presence);
+let name = std::mem::take(&mut self.name);
+        self.presence.spawner.spawn(async move { presence.remove(&name) });
     }
 }

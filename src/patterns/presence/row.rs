@@ -6,8 +6,7 @@
 //!   value   the encoded value
 //! ```
 //!
-//! Nodes of release 0.1.0 take every `@` table for a system table: above 65,536 rows they drop the deltas that
-//! add a key, and fetch them by repair. So a large presence is spread over several tables.
+//! Only release 0.1.6 writes to the numbered tables, once the first one has 4,096 rows.
 
 use serde::{Deserialize, Serialize};
 
@@ -20,8 +19,6 @@ pub(super) const MAX_GROUP_BYTES: usize = MAX_KEY - size_of::<ReplicaId>() - siz
 
 const TABLES_PER_PRESENCE: usize = 8;
 
-/// With this many rows in the first table, new entries go to the other tables in turn.
-const MAX_ROWS_IN_FIRST_TABLE: usize = 4_096;
 
 /// The cluster-wide identifier of one entry in a [`Presence`](super::Presence) collection.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
@@ -39,14 +36,6 @@ pub(super) fn table_names(presence: &str) -> Result<Vec<TableName>, TableNameErr
     let first = format!("@{presence}{}", TableName::PRESENCE_SUFFIX);
     let others = (1..TABLES_PER_PRESENCE).map(|place| TableName::new(format!("{first}{place}")));
     [TableName::new(&first)].into_iter().chain(others).collect()
-}
-
-/// The place of a new entry's table among [`table_names`].
-pub(super) fn table_for_new_entry(number: u64, rows_in_first_table: usize) -> usize {
-    if rows_in_first_table < MAX_ROWS_IN_FIRST_TABLE {
-        return 0;
-    }
-    1 + usize::try_from(number).unwrap_or_default() % (TABLES_PER_PRESENCE - 1)
 }
 
 /// The key of a row without its owner, which the store adds.

@@ -8,13 +8,13 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::index::PresenceIndexState;
-use super::named_entries::NamedValue;
 use super::open::{OpenPresence, PresenceEntryGuard};
 use super::row::{MAX_GROUP_BYTES, PresenceId};
 use crate::cluster::table::{Watch, WriteError};
 use crate::crdt::Value;
-use crate::values::codec::message::{decode_entry, decode_message, mark_if_ambiguous};
-use crate::values::{BorrowKey, RowError, encode_compact_checked, encode_key};
+use crate::store::MAX_VALUE;
+use crate::values::codec::message::{MessageEncoding, decode_entry, decode_message, mark_if_ambiguous};
+use crate::values::{BorrowKey, RowError, ValueUsage, encode_compact_checked, encode_key};
 
 /// A replicated collection that tracks who is online. Each entry belongs to a group, and lasts as long as its guard and
 /// its node. See the [`presence`](crate::presence) module.
@@ -63,6 +63,7 @@ pub struct Presence<G, V> {
 #[must_use = "the entry is removed when this is dropped"]
 pub struct Tracked<V> {
     guard: PresenceEntryGuard,
+    is_named: bool,
     value: PhantomData<fn(V)>,
 }
 
@@ -74,8 +75,17 @@ fn encode_group(group: &(impl Serialize + ?Sized)) -> Result<Vec<u8>, RowError> 
     }
 }
 
-fn encode_by_position<V: Serialize + DeserializeOwned>(value: &V) -> Result<Vec<u8>, RowError> {
-    encode_compact_checked(value).map(mark_if_ambiguous)
+fn encode_value<V: Serialize + DeserializeOwned>(value: &V, is_named: bool) -> Result<Vec<u8>, RowError> {
+    if !is_named {
+        return encode_compact_checked(value).map(mark_if_ambiguous);
+    }
+    let bytes = MessageEncoding::Names
+        .encode(value, ValueUsage::DecodedMessage)
+        .map_err(|why| RowError::Encode { what: "value", why })?;
+    if bytes.len() > MAX_VALUE {
+        return Err(RowError::ValueTooLong { bytes: bytes.len() });
+    }
+    Ok(bytes.into_vec())
 }
 
 fn undecoded_entries(state: &PresenceIndexState, group: &[u8]) -> Vec<(PresenceId, Value)> {
@@ -114,12 +124,8 @@ impl<G, V: Serialize + DeserializeOwned + 'static> Presence<G, V> {
         Q: Serialize + ?Sized,
     {
         let group = encode_group(group)?;
-        let guard = if self.is_named {
-            self.shared.track_named(&group, NamedValue::encode(value)?)?
-        } else {
-            self.shared.track(&group, &encode_by_position(value)?)?
-        };
-        Ok(Tracked { guard, value: PhantomData })
+        let guard = self.shared.track(&group, &encode_value(value, self.is_named)?)?;
+        Ok(Tracked { guard, is_named: self.is_named, value: PhantomData })
     }
 
     /// Returns the entries of a group, ordered by id. Entries that fail to deserialize as `V` are skipped, and reported
@@ -202,10 +208,7 @@ impl<V: Serialize + DeserializeOwned> Tracked<V> {
     ///
     /// Returns the same errors as [`Presence::track`]. After an error, the entry keeps its previous value.
     pub fn update(&self, value: &V) -> Result<(), WriteError> {
-        if self.guard.is_named {
-            return self.guard.update_named(NamedValue::encode(value)?);
-        }
-        self.guard.update(&encode_by_position(value)?)
+        self.guard.update(&encode_value(value, self.is_named)?)
     }
 }
 

@@ -20,7 +20,7 @@ use crate::cluster::handle::Cluster;
 use crate::cluster::messaging::{EndpointKind, MessageSpan};
 use crate::patterns::presence::OpenPresence;
 use crate::values::ValueUsage;
-use crate::values::codec::message::{MessageEncoding, encode_for_all};
+use crate::values::codec::message::MessageEncoding;
 
 /// A handle for publishing and subscribing to messages of type `T` under one name. See the [`topic`](crate::topic)
 /// module.
@@ -57,11 +57,11 @@ pub struct Topic<T> {
     hub: Arc<TopicHub>,
     interests: Arc<OpenPresence>,
     /// Set if the topic is named.
-    encode_named: Option<EncodeForAll<T>>,
+    encode_named: Option<NamedEncoder<T>>,
     message: PhantomData<fn(T) -> T>,
 }
 
-type EncodeForAll<T> = fn(&T, bool) -> Result<Vec<u8>, String>;
+type NamedEncoder<T> = fn(&T) -> Result<Vec<u8>, String>;
 
 /// # Topics
 impl Cluster {
@@ -108,7 +108,7 @@ impl<T> Topic<T> {
         T: Serialize + DeserializeOwned,
     {
         Self {
-            encode_named: Some(|message, all_take_names| encode_for_all(message, all_take_names, ValueUsage::Message)),
+            encode_named: Some(|message| Ok(MessageEncoding::Names.encode(message, ValueUsage::Message)?.into_vec())),
             ..self
         }
     }
@@ -173,16 +173,15 @@ impl<T> Topic<T> {
 
 impl<T: Serialize> Topic<T> {
     fn encode(&self, message: &T, span: &MessageSpan) -> Result<Vec<u8>, TopicError> {
-        let may_mark = || self.hub.statuses.get().all_read_marked_messages();
         let encoded = match self.encode_named {
-            Some(encode) => encode(message, may_mark()),
+            Some(encode) => encode(message),
             None => MessageEncoding::Positions.encode_unchecked(message),
         };
         let bytes = encoded.map_err(|why| TopicError::Encode { why })?;
         if bytes.len() > MAX_TOPIC_MESSAGE_BYTES {
             return Err(TopicError::TooLarge { bytes: bytes.len(), limit: MAX_TOPIC_MESSAGE_BYTES });
         }
-        Ok(if span.context().is_some() && may_mark() { span.inject(bytes, MAX_TOPIC_MESSAGE_BYTES) } else { bytes })
+        Ok(span.inject(bytes, MAX_TOPIC_MESSAGE_BYTES))
     }
 
     /// Publishes a message without waiting.

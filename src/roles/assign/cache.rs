@@ -64,8 +64,7 @@ impl RoleAssignmentCache {
     }
 
     /// Updates the assignment for a new input. `specs` are the roles with new specs, and `affected` the roles with new
-    /// claims. After a change of `start_wait` or `makes_room`, all roles are affected.
-    /// Returns the roles whose hosts have changed.
+    /// claims. Returns the roles whose hosts have changed.
     pub(crate) fn update(
         &mut self,
         input: &PlacementInput<'_>,

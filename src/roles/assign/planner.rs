@@ -12,7 +12,6 @@ use super::role_plan::{PlacedInstance, RolePlacementPlan, role_plan_from_claims}
 use super::score;
 use super::{Assignment, AssignmentComputationInfo, Balance, Candidate, InstanceId, PlacementInput, RoleSpec};
 use crate::id::{NodeId, ReplicaId};
-use crate::roles::StartWait;
 use crate::roles::placement_input::split_off_claims;
 use crate::time::Stamp;
 use crate::util::sorted_map::SortedMap;
@@ -51,7 +50,6 @@ pub(super) struct PlacementPlanner<'a> {
     /// The pools of all roles, including those that a partial plan leaves out.
     pub(super) pools: BTreeSet<HostPool>,
     pub(super) balance: Balance,
-    pub(super) start_wait: StartWait,
     /// See [`PlacementInput::makes_room`].
     pub(super) makes_room: bool,
     pub(super) held_nodes: Vec<HeldNode>,
@@ -120,7 +118,6 @@ impl<'a> PlacementPlanner<'a> {
             eligible_nodes: useful,
             pools: pools.into_iter().collect(),
             balance: input.balance,
-            start_wait: input.start_wait,
             makes_room: input.makes_room,
             held_nodes: Vec::new(),
             has_reclaimed_node: false,

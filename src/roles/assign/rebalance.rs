@@ -9,7 +9,7 @@ use super::planner::PlacementPlanner;
 use super::reasons::RemovalReason;
 use super::role_plan::PlacedInstance;
 use super::{Balance, PlacementReason};
-use crate::roles::{StartAge, StartWait};
+use crate::roles::StartAge;
 use crate::util::sorted_map::SortedMap;
 
 /// The order in which a node gives roles up: the role that suits it least comes first.
@@ -193,7 +193,7 @@ impl PlacementPlanner<'_> {
             Some(StartAge::Slow) => hosts.get(&moving).is_some_and(|instance| instance.start.is_some()),
             Some(StartAge::Recent) => false,
         };
-        self.start_wait == StartWait::None || hosts.iter().all(|(host, other)| *host == moving || allows_move(other))
+        hosts.iter().all(|(host, other)| *host == moving || allows_move(other))
     }
 
     /// Whether the zones stay as even, and no role that must be kept apart is in the way.

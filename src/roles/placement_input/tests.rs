@@ -50,7 +50,6 @@ impl InputFixture {
             roster: *roster,
             balance: *balance,
             calm: *calm,
-            start_wait: crate::roles::StartWait::Bounded,
             makes_room: true,
         };
         let mut piece = |section, piece: &[u8]| pieces.push((section, piece.to_vec()));
@@ -143,7 +142,6 @@ fn an_instance_is_surplus_only_if_each_assigned_host_keeps_one() {
             roster,
             balance,
             calm,
-            start_wait: crate::roles::StartWait::Bounded,
             makes_room: true,
         };
         (input.has_surplus_instances("r"), input.is_surplus_instance("r", larry, hosts))

@@ -39,14 +39,12 @@ pub struct SupervisorInput<'a> {
     pub assignment: &'a Assignment,
     /// The fencing tokens that are known to have been issued.
     pub issued_tokens: &'a IssuedFencingTokens,
-    /// Whether a node of release 0.1.0 is in the view.
-    pub has_first_release: bool,
 }
 
 impl SupervisorInput<'_> {
     /// The token above which those of all instances that stay must be raised.
     pub(super) fn token_to_exceed(&self, role: &str) -> Option<FencingToken> {
-        if !raises_fencing_tokens(self.placement, role, self.has_first_release) {
+        if !raises_fencing_tokens(self.placement, role) {
             return None;
         }
         self.issued_tokens.highest_token_of_ended_instance(self.placement, self.outside, self.assignment, role)

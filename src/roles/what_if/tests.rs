@@ -28,7 +28,6 @@ fn stable_cluster(nodes: u64, roles: usize) -> OwnedPlacementInput {
         roster: 9,
         balance: Balance::Even,
         calm: true,
-        start_wait: crate::roles::StartWait::Bounded,
         makes_room: true,
     };
     let assignment = assign_roles(&cluster.as_input());

@@ -12,7 +12,6 @@
 //! A replica whose time is ahead, such as one of another island, expires rows too early. Its tombstone does not replace
 //! the row on other replicas, and the row replaces the tombstone once its time is corrected.
 
-use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -21,7 +20,7 @@ use crate::crdt::{EntryMeta, Record};
 use crate::store::Store;
 use crate::store::rows::changes::Origin;
 use crate::store::rows::row::Row;
-use crate::store::state::core::{HashedTableKey, StoreState, TimeIndexEntry};
+use crate::store::state::core::{HashedTableKey, StoreState};
 use crate::store::state::write_lock::ROWS_PER_HOLD;
 use crate::time::{Instant, Now, Stamp};
 
@@ -78,53 +77,6 @@ impl Store {
             core.unmigrated = None;
         }
         moved
-    }
-
-    /// The first rows that gaps have extended, up to one batch. It searches in batches too.
-    fn find_extended_rows(&self) -> Vec<TimeIndexEntry> {
-        let (mut extended, mut after) = (Vec::new(), Bound::Unbounded);
-        loop {
-            let core = self.lock();
-            let batch = core.expiring.range((after, Bound::Unbounded)).take(ROWS_PER_HOLD);
-            let Some(last) = batch.clone().last() else { return extended };
-            after = Bound::Excluded(last.clone());
-            let found = batch.filter(|entry| self.record_if_extended(&core, entry).is_some());
-            extended.extend(found.take(ROWS_PER_HOLD - extended.len()).cloned());
-            if extended.len() == ROWS_PER_HOLD {
-                return extended;
-            }
-            drop(core);
-            self.let_waiters_in();
-        }
-    }
-
-    fn record_if_extended(&self, core: &StoreState, (_, table, key): &TimeIndexEntry) -> Option<Record> {
-        let record = self.table(table).record(key)?;
-        (record.meta().expiry(&core.gaps.timeline) != record.meta().expires).then_some(record)
-    }
-
-    /// Writes some of the rows that gaps have extended again, with that expiry. Returns how many it has found. For the
-    /// engine.
-    pub(crate) fn store_extended_expiries(&self, now: Now) -> usize {
-        // A gap that lies ahead would extend the new row too.
-        if !self.timeline().gaps_after(self.estimated(now).as_millis()).is_empty() {
-            return 0;
-        }
-        let extended = self.find_extended_rows();
-        let mut core = self.lock();
-        for entry in &extended {
-            let Some(record) = self.record_if_extended(&core, entry) else { continue };
-            // Just above the tombstone that the row has become on a member that knows no gaps.
-            let mut meta = record.meta();
-            if meta.creation_time().is_some() {
-                meta.rank_author.0 = meta.rank_author.0.saturating_add(1);
-            } else {
-                meta.rank_time = meta.rank_time.next().min(Row::MAX_RANK);
-            }
-            let raised = Record::new(record.key(), meta, record.value().unwrap_or_default());
-            core.rewrite_with_own_dot(now, HashedTableKey::new(&self.table(&entry.1), record.key()), &raised);
-        }
-        extended.len()
     }
 
     /// When the next row expires, by the clock of this replica.

@@ -44,8 +44,6 @@ const MAX_RESTORED_AUTHORS: usize = 1_024;
 pub struct Restore {
     /// `None` if the disk is empty.
     pub checkpoint: Option<Checkpoint>,
-    /// Whether all members know gaps in time.
-    pub can_record_gaps: bool,
     /// The rows that say when the others expire.
     clock_jump_table: Vec<Row>,
     /// The rows that say how the others are judged.
@@ -240,9 +238,6 @@ impl Store {
         let lead_ms = core.gaps.timeline.lead_ms(core.stamp_time_ms(now));
         self.merge_disk_rows(core, now, std::mem::take(&mut disk.clock_jump_table), disk);
         core.clock.advance_to(stopped.min(Self::MAX_GC_FLOOR));
-        if !disk.can_record_gaps {
-            return;
-        }
         if let Some(founded) = founded {
             self.record_stop(core, now, stopped, founded.as_millis(), None);
             self.keep_lead(core, now, lead_ms);

@@ -40,13 +40,11 @@ pub(in crate::store) struct Creations {
     duplicates: BTreeSet<Box<[u8]>>,
     /// The tables whose record is not promoted yet. It may still lose to a later, shared one, so it removes no row.
     pub(in crate::store) unshared: BTreeSet<Box<[u8]>>,
-    /// Off in a replay or a simulation of an earlier release.
-    pub(in crate::store) prefers_shared: bool,
 }
 
 impl Creations {
     pub(super) fn on_record_changed(&mut self, name: &[u8], former: Option<&[u8]>, record: Option<&Record>) {
-        if self.prefers_shared && record.is_some_and(|it| !it.is_tombstone() && it.meta().creation_time().is_some()) {
+        if record.is_some_and(|it| !it.is_tombstone() && it.meta().creation_time().is_some()) {
             self.unshared.insert(name.into());
         } else {
             self.unshared.remove(name);

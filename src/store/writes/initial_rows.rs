@@ -42,11 +42,6 @@ impl Store {
         self.run_local_write(now, |core| ((), core.put_initial(now, slot, &value, None, time)))
     }
 
-    /// Call this before the store has rows.
-    pub(crate) fn prefer_shared_creations(&self) {
-        self.lock().creations.prefers_shared = true;
-    }
-
     /// Ranks the creation records above those of lone nodes. Call this only after a sync with a live member.
     pub(crate) fn promote_creation_records(&self, now: Now) {
         let names = self.lock().creations.unshared.clone();

@@ -7,9 +7,8 @@ use crate::cluster::RoleContext;
 use crate::cluster::load::task::{HardwareMonitorSetup, start_with_fixed_usage};
 use crate::configuration::MonitorConfig;
 use crate::driver::Clock;
-use crate::engine::Features;
 use crate::roles::RoleSpec;
-use crate::testkit::{NodeOptions, TestCluster};
+use crate::testkit::{TestCluster};
 use crate::util::log_scope::LogScope;
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
@@ -19,10 +18,9 @@ async fn idle(context: RoleContext) -> crate::cluster::RoleResult {
     Ok(())
 }
 
-/// How many of 30 new roles each node gets. The first one has these features.
-fn shares(memory: [f64; 3], features: Features) -> [usize; 3] {
+/// How many of 30 new roles each node gets.
+fn shares(memory: [f64; 3]) -> [usize; 3] {
     TestCluster::run(1, |cluster| async move {
-        cluster.set_engine_options("a", NodeOptions::named("a").features(features));
         let nodes = cluster.start_all(NAMES, |builder| builder.role_kind("idle", idle)).await.unwrap();
         for (handle, percent) in nodes.iter().zip(memory) {
             let setup = HardwareMonitorSetup {
@@ -47,16 +45,12 @@ fn shares(memory: [f64; 3], features: Features) -> [usize; 3] {
 
 #[test]
 fn nodes_with_room_get_equal_shares() {
-    assert_eq!(shares([50.0, 58.0, 79.0], Features::OURS), [10; 3]);
-    assert_eq!(shares([79.0, 81.0, 82.0], Features::OURS), [10; 3]);
+    assert_eq!(shares([50.0, 58.0, 79.0]), [10; 3]);
+    assert_eq!(shares([79.0, 81.0, 82.0]), [10; 3]);
 }
 
 #[test]
 fn a_nearly_full_node_gets_nothing() {
-    assert_eq!(shares([20.0, 79.0, 95.0], Features::OURS), [15, 15, 0]);
+    assert_eq!(shares([20.0, 79.0, 95.0]), [15, 15, 0]);
 }
 
-#[test]
-fn upgraded_nodes_do_not_look_idle_beside_a_released_one() {
-    assert_eq!(shares([50.0, 51.0, 51.0], Features::RELEASE_0_1_3), [10; 3]);
-}

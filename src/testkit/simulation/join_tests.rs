@@ -1,7 +1,7 @@
 //! What joins cost in a large cluster, in datagrams, streams and sessions.
 
 use super::*;
-use crate::engine::{Command, Features, Reply, RequestId};
+use crate::engine::{Command, Reply, RequestId};
 use crate::testkit::{Delay, NetworkRule};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -40,14 +40,6 @@ fn members_that_forward_rows_forward_no_join() {
     let sent = join(&mut cluster_at_rest(forwarding_node));
     assert_eq!((sent("admission"), sent("rows of @members")), (MEMBERS - 1, MEMBERS));
     assert_eq!((sent("roster"), sent("news of members")), (0, 0));
-}
-
-#[cfg(feature = "slow-tests")]
-#[test]
-fn members_forward_joins_while_one_of_them_lacks_the_feature() {
-    let features = |number| if number == 7 { Features::NONE } else { Features::OURS };
-    let sent = join(&mut cluster_at_rest(|number| forwarding_node(number).features(features(number))));
-    assert!(sent("admission") <= 4 && sent("roster") >= MEMBERS);
 }
 
 #[cfg(feature = "slow-tests")]
@@ -119,20 +111,6 @@ fn a_caller_that_waits_asks_no_member_before_they_agree() {
         asked
     });
     assert_eq!(with_caller, periodic);
-}
-
-#[cfg(feature = "slow-tests")]
-#[test]
-fn a_joiner_in_a_burst_sends_no_declaration_to_hubs_if_a_member_lacks_the_feature() {
-    let features = |number| if number == 7 { Features::NONE } else { Features::OURS };
-    let mut simulation = cluster_at_rest(|number| NodeOptions::named(&format!("n{number}")).features(features(number)));
-    for number in 0..6 {
-        simulation.account();
-        simulation.add(NodeOptions::named(&format!("new{number}")));
-        simulation.run_for(SECOND / 20);
-    }
-    let sent = simulation.take_account();
-    assert!(sent.contains_key("rows of @members") && !sent.contains_key("reports to a hub"), "{sent:?}");
 }
 
 #[test]

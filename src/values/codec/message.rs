@@ -1,7 +1,7 @@
 //! The bytes of a value in a message, in a presence entry, or in a state that is handed over.
 //!
 //! ```text
-//!   plain    value by positions (postcard)                                        all releases read this
+//!   plain    value by positions (postcard)
 //!   marked   MARK │ encoding (1 byte) │ length (2 bytes, little endian) │ trace context │ value
 //! ```
 //!
@@ -131,8 +131,8 @@ impl MessageEncoding {
         Ok(bytes)
     }
 
-    /// As [`encode`](Self::encode), for a type that may have no `Deserialize`. This is only the last encoding with
-    /// names that the reader knows: a value that does not need it gets an earlier one.
+    /// As [`encode`](Self::encode), for a type that may have no `Deserialize`. A value with names gets the
+    /// simplest encoding that keeps it.
     pub(crate) fn encode_unchecked<T: Serialize + ?Sized>(self, value: &T) -> Result<Vec<u8>, String> {
         if self == Self::Positions {
             return encode_by_position(value).map(mark_if_ambiguous);
@@ -141,20 +141,20 @@ impl MessageEncoding {
         let mut bytes = EncodedBytes::new();
         let needs_readable = encode_unchecked::<T, MessagePack>(value, Form::Compact, &mut bytes).map_err(describe)?;
         let mut encoding = Self::Names;
-        if needs_readable && self != Self::Names {
+        if needs_readable {
             let mut readable = EncodedBytes::new();
             encode_unchecked::<T, MessagePack>(value, Form::Readable, &mut readable).map_err(describe)?;
-            encoding = self.choose_forms(&mut bytes, &readable);
+            encoding = Self::choose_forms(&mut bytes, &readable);
         }
         encoding.mark(&mut bytes);
         Ok(bytes.into_vec())
     }
 
     /// Replaces the compact form in `bytes` by what is sent, and returns its encoding.
-    fn choose_forms(self, bytes: &mut EncodedBytes, readable: &[u8]) -> Self {
+    fn choose_forms(bytes: &mut EncodedBytes, readable: &[u8]) -> Self {
         let readable = mix_forms(bytes, readable, &|_, compact| is_binary(compact));
         let forms = DualEncoding::new(bytes, &readable);
-        if self == Self::DualEncoding && !forms.differs_only_in_addresses() {
+        if !forms.differs_only_in_addresses() {
             let both = forms.encode();
             if both.len() <= MAX_BOTH_FORMS_BYTES {
                 bytes.set_heap(both);
@@ -182,18 +182,6 @@ impl MessageEncoding {
         header[MARK.len()..].copy_from_slice(&[self as u8, low, high]);
         header
     }
-}
-
-/// Encodes a named value for readers that may not all take names. A value that needs names gets them in any case: those
-/// readers could not decode it in any form.
-pub(crate) fn encode_for_all<T>(value: &T, all_take_names: bool, usage: ValueUsage) -> Result<Vec<u8>, String>
-where
-    T: Serialize + DeserializeOwned,
-{
-    if !all_take_names && let Ok(bytes) = MessageEncoding::Positions.encode(value, ValueUsage::DecodedMessage) {
-        return Ok(bytes.into_vec());
-    }
-    MessageEncoding::Names.encode(value, usage).map(EncodedBytes::into_vec)
 }
 
 /// Encodes a value by positions, without a mark and without a check.
@@ -285,12 +273,6 @@ mod tests {
     use super::MessageEncoding::{Names, Positions};
     use super::*;
 
-    #[derive(Serialize, Deserialize, PartialEq, Debug)]
-    struct Grant {
-        id: [u8; 25],
-        is_admin: bool,
-    }
-
     #[test]
     fn the_bytes_between_nodes_stay() {
         assert_eq!(Positions.encode_unchecked(&300_u32).unwrap(), [0xac, 2]);
@@ -329,15 +311,6 @@ mod tests {
         let kept = (Some(Some(1_u8)), Some(vec![None::<u8>]), Some(Ok::<_, ()>(None::<u8>)), None::<()>);
         assert_eq!(decode_message(&Names.encode_unchecked(&kept).unwrap()), Ok(kept));
         assert!(Names.encode_unchecked(&Some(serde_json::Value::Null)).is_ok());
-    }
-
-    #[test]
-    fn positions_are_used_for_all_only_if_they_can_be_read() {
-        let encoding = |bytes: Result<Vec<u8>, String>| MessageParts::split(&bytes.unwrap()).encoding;
-        let grant = Grant { id: [0; 25], is_admin: false };
-        assert_eq!(encoding(encode_for_all(&grant, true, ValueUsage::Message)), Names);
-        assert_eq!(encoding(encode_for_all(&grant, false, ValueUsage::Message)), Positions);
-        assert_eq!(encoding(encode_for_all(&serde_json::json!({ "a": 1 }), false, ValueUsage::Message)), Names);
     }
 
     proptest! {

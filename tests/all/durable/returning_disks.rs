@@ -1,7 +1,6 @@
 //! Disks that return after a long time, together, or as copies.
 
-use unisono::internal::engine::Features;
-use unisono::testkit::{NodeOptions, TestCluster};
+use unisono::testkit::{TestCluster};
 
 use crate::workloads::returning_disks::*;
 use crate::workloads::sample;
@@ -25,16 +24,6 @@ fn a_copy_is_refused_while_its_original_runs() {
     for seed in sample(0..4) {
         assert_eq!(copy_starts_beside_its_original(seed), Ok(()));
     }
-}
-
-#[test]
-fn a_copy_is_refused_beside_an_original_that_announces_no_directory() {
-    TestCluster::run(1, |cluster| async move {
-        cluster.set_engine_options("n1", NodeOptions::named("n1").features(Features::RELEASE_0_1_1));
-        copy_a_disk(&cluster).await;
-        assert_copy_is_refused(&cluster).await;
-        assert_copy_is_refused(&cluster).await;
-    });
 }
 
 #[test]

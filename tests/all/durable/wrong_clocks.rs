@@ -76,12 +76,6 @@ fn a_member_that_misses_a_correction_keeps_its_ttls() {
 
 #[cfg(feature = "slow-tests")]
 #[test]
-fn a_released_member_delays_a_correction_and_gets_the_extended_expiries() {
-    assert_eq!(released_member_is_a_day_behind(1), Ok(()));
-}
-
-#[cfg(feature = "slow-tests")]
-#[test]
 fn a_time_that_was_never_set_does_not_spread() {
     for seed in sample(0..6) {
         assert_eq!(island_has_no_time(seed), Ok(()));
@@ -89,9 +83,9 @@ fn a_time_that_was_never_set_does_not_spread() {
 }
 
 #[test]
-fn rows_that_a_release_wrote_after_a_boot_without_a_clock_keep_their_ttls() {
+fn rows_written_after_a_boot_without_a_clock_keep_their_ttls() {
     for seed in sample(0..3) {
-        assert_eq!(release_boots_without_a_clock(seed), Ok(()));
+        assert_eq!(node_boots_without_a_clock(seed), Ok(()));
     }
 }
 

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use unisono::internal::engine::Features;
-use unisono::testkit::{Delay, NetworkRule, NodeOptions, TestCluster};
+use unisono::testkit::{Delay, NetworkRule, TestCluster};
 
 use crate::workloads::saved::rules::Bank;
 use crate::workloads::saved::{Order, ledger, spec};
@@ -22,16 +21,12 @@ async fn time_of(bank: &Bank, caller: &str, order: Order) -> Duration {
 }
 
 #[test]
-fn a_save_takes_one_round_trip_and_two_from_a_released_node() {
+fn a_save_takes_one_round_trip() {
     TestCluster::run(1, |cluster| async move {
         let bank = Bank::open(cluster, spec(), false).await;
-        bank.cluster.set_engine_options("released", NodeOptions::named("released").features(Features::RELEASE_0_1_2));
-        bank.cluster.start("released", |builder| builder).await.unwrap();
-        bank.cluster.settle().await.unwrap();
         let _far = bank.cluster.network().add(NetworkRule::delay(Delay::Fixed(Duration::from_millis(2))));
         let read = time_of(&bank, "third", Order::Read).await;
         assert!(time_of(&bank, "third", Order::Deposit(2)).await < read * 3 / 2);
-        assert!(time_of(&bank, "released", Order::Deposit(2)).await > read * 3 / 2);
     });
 }
 

@@ -1,12 +1,11 @@
-//! Saved entities beside crashes, pauses, splits and released nodes.
+//! Saved entities beside crashes, pauses and splits.
 
 use std::time::Duration;
 
 use unisono::doctor::Check;
 use unisono::error::MessageError;
-use unisono::internal::engine::Features;
 use unisono::role::PartitionPolicy;
-use unisono::testkit::{NetworkRule, NodeOptions, TestCluster};
+use unisono::testkit::{NetworkRule, TestCluster};
 use unisono::{Builder, Cluster, Event};
 
 use crate::workloads::saved::rules::{self, Bank};
@@ -114,19 +113,6 @@ fn a_lone_node_takes_no_call_if_the_type_requires_a_copy() {
         ledger(&larry, 7).call(Order::Deposit(1)).await.unwrap_err();
         cluster.start("gary", |builder| builder).await.unwrap();
         assert_eq!(ledger(&larry, 7).call(Order::Deposit(2)).await, Ok(vec![2]));
-    });
-}
-
-#[test]
-fn the_first_upgraded_node_waits_for_the_second() {
-    TestCluster::run(1, |cluster| async move {
-        cluster.set_engine_options("old", NodeOptions::named("old").features(Features::RELEASE_0_1_1));
-        cluster.start("old", |builder| builder).await.unwrap();
-        cluster.settle().await.unwrap();
-        let first = cluster.start("first", hosting).await.unwrap();
-        ledger(&first, 7).call(Order::Deposit(1)).await.unwrap_err();
-        let second = cluster.start("second", hosting).await.unwrap();
-        assert_eq!(ledger(&second, 7).call(Order::Deposit(2)).await, Ok(vec![2]));
     });
 }
 

@@ -1,9 +1,7 @@
 //! What a handler, a caller and an operator can ask of a queue.
 
 use unisono::Builder;
-use unisono::internal::engine::Features;
 use unisono::job::{JobContext, JobState};
-use unisono::testkit::NodeOptions;
 
 use super::*;
 
@@ -27,25 +25,12 @@ fn a_handler_can_give_up_and_can_snooze_without_using_an_attempt() {
     });
 }
 
-fn start_released_worker(cluster: &TestCluster) -> impl Future<Output = ()> {
-    cluster.set_engine_options("old", NodeOptions::named("old").features(Features::RELEASE_0_1_2));
-    async {
-        cluster.start("old", |builder| with_queue(builder, queue_spec().max_attempts(1))).await.unwrap();
-        cluster.settle().await.unwrap();
-    }
-}
-
 #[test]
 fn the_state_of_a_job_is_read_by_its_id() {
-    for is_mixed in [false, true] {
         with_office(queue_spec().max_attempts(1), async |cluster, third| {
-            if is_mixed {
-                start_released_worker(cluster).await;
-            }
             let jobs = queue(&third);
             let work = Work::new(1).taking(2 * SECOND).failing(1);
             jobs.enqueue_with(&work, keyed(1).delay(2 * SECOND)).await.unwrap();
-            cluster.advance(if is_mixed { SECOND / 10 } else { Duration::ZERO }).await;
             let state = jobs.state("1").await.unwrap();
             assert!(matches!(state, JobState::Waiting { due, attempts: 0, .. } if due > third.now()), "{state:?}");
             cluster.advance(3 * SECOND).await;
@@ -57,7 +42,6 @@ fn the_state_of_a_job_is_read_by_its_id() {
             cluster.advance(3 * SECOND).await;
             assert_eq!([jobs.state("1").await, jobs.state("2").await], [Ok(JobState::Unknown), Ok(JobState::Unknown)]);
         });
-    }
 }
 
 #[test]
@@ -80,9 +64,6 @@ fn a_pause_outlasts_a_stop_of_all_and_ends_no_job() {
         assert_eq!((successes(1), runs(2).len(), jobs.status().unwrap().is_paused), (1, 0, true));
         jobs.resume().unwrap();
         assert!(holds_within(SECOND / 2, || successes(2) == 1).await);
-
-        start_released_worker(cluster).await;
-        assert_eq!(jobs.pause(), Err(JobError::CannotPause { queue: "work".to_owned() }));
     });
 }
 

@@ -4,8 +4,7 @@ use std::io::Cursor;
 
 use unisono::Builder;
 use unisono::config::TimingConfig;
-use unisono::internal::engine::Features;
-use unisono::testkit::{NetworkRule, NodeOptions, Skew};
+use unisono::testkit::{NetworkRule, Skew};
 
 use super::*;
 use crate::workloads::backups::export;
@@ -227,27 +226,6 @@ fn of_two_different_jobs_with_one_key_one_runs_and_one_is_kept() {
         cluster.advance(30 * SECOND).await;
         assert_eq!(all_runs().len(), 1);
         assert_eq!(cluster.node("next").doctor().await.unwrap()[0].check, Check::KeptVersions);
-    });
-}
-
-#[cfg(feature = "slow-tests")]
-#[test]
-fn jobs_run_once_beside_a_released_node_and_outlast_their_host() {
-    with_office(queue_spec(), async |cluster, third| {
-        cluster.set_engine_options("old", NodeOptions::named("old").features(Features::RELEASE_0_1_1));
-        cluster.start("old", |builder| builder).await.unwrap();
-        cluster.settle().await.unwrap();
-        // The released node gets every row, but its copy must not count.
-        let hidden = ["next", "third"].map(|name| cluster.index(name));
-        let cut = cluster.network().add(NetworkRule::cut().from(&[cluster.index("host")]).to(&hidden));
-        let host = cluster.node("host");
-        let early = tokio::time::timeout(SECOND / 2, queue(&host).enqueue(&Work::new(1))).await;
-        assert!(early.is_err() && runs(1).is_empty(), "{early:?}");
-        cut.heal();
-        queue(&third).enqueue_with(&Work::new(2), JobOptions::new().delay(10 * SECOND)).await.unwrap();
-        cluster.crash("host");
-        cluster.advance(LONG).await;
-        assert_eq!((successes(2), counts(&third)), (1, [0, 0, 0]));
     });
 }
 

@@ -3,9 +3,7 @@
 use std::io::Cursor;
 
 use tokio::time::Instant;
-use unisono::internal::engine::Features;
 use unisono::role::PartitionPolicy;
-use unisono::testkit::NodeOptions;
 
 use super::*;
 use crate::workloads::backups::export;
@@ -196,25 +194,6 @@ fn a_deadline_shortens_the_stop_grace_and_the_attempt_does_not_count() {
         assert!((15..30).contains(&began.elapsed().as_secs()), "{:?}", began.elapsed());
         assert!(holds_within(2 * LONG, || successes(1) == 1).await);
         assert_eq!(attempts(1), [1, 1]);
-    });
-}
-
-/// Such a shard owner begins each running job of its shards again.
-#[test]
-fn beside_a_released_shard_owner_a_job_runs_where_it_is_kept_and_its_shard_stays() {
-    TestCluster::run(1, |cluster| async move {
-        forget_runs();
-        cluster.set_engine_options("old", NodeOptions::named("old").features(Features::RELEASE_0_1_2));
-        let spec = || queue_spec().concurrency(1);
-        let new = cluster.start("new", move |builder| with_queue(builder, spec())).await.unwrap();
-        cluster.start("old", move |builder| with_queue(builder, spec())).await.unwrap();
-        cluster.advance(20 * SECOND).await;
-        for id in 0..2 {
-            queue(&new).enqueue(&Work::new(id).taking(LONG)).await.unwrap();
-        }
-        cluster.advance(5 * SECOND).await;
-        assert_eq!(counts(&new), [1, 1, 0]);
-        assert_eq!(cluster.running("entity:jobs:work/0")[0].as_str(), runs(0)[0].node);
     });
 }
 

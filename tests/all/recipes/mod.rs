@@ -5,7 +5,6 @@ mod client_pool;
 mod leader_election;
 mod rate_limiter;
 
-use unisono::internal::engine::Features;
 use unisono::testkit::{NodeOptions, Skew, TestCluster};
 use unisono::{Builder, Cluster};
 
@@ -15,7 +14,7 @@ use crate::workloads::SECOND;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Hosts {
     Default,
-    /// All have disks, `b` has the features of release 0.1.4, and the clocks of `a` and `c` are an hour off.
+    /// All have disks, `b` runs the last release, and the clocks of `a` and `c` are an hour off.
     Mixed,
 }
 
@@ -31,7 +30,7 @@ impl Hosts {
     ) -> [Cluster; 3] {
         let is_mixed = self == Self::Mixed;
         if is_mixed {
-            cluster.set_engine_options("b", NodeOptions::named("b").features(Features::RELEASE_0_1_4));
+            cluster.set_engine_options("b", NodeOptions::named("b").last_release());
         }
         let setup = move |builder: Builder| setup(if is_mixed { builder.data_dir("/data") } else { builder });
         let nodes = cluster.start_all(["a", "b", "c"], setup).await.unwrap();

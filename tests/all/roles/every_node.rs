@@ -3,9 +3,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use unisono::internal::engine::Features;
 use unisono::role::{FencingToken, NewNode, Obstacle, Restarts, Unplaced, WhatIf};
-use unisono::testkit::{NodeOptions, TestCluster};
+use unisono::testkit::{TestCluster};
 use unisono::{Builder, Cluster, Config, Event, RoleContext, RoleSpec};
 
 use super::{SECOND, drain_events, serve};
@@ -170,16 +169,6 @@ fn a_departure_raises_no_token_until_the_role_has_a_count() {
         cluster.assert_converged().await;
         assert_eq!(wanted_and_running(&n1).await, (1, 1));
         assert!(tokens(&n1)[0] > before[1]);
-    });
-}
-
-/// The `converged` of such a node waits for the higher tokens.
-#[test]
-fn tokens_are_raised_beside_a_node_of_the_first_release() {
-    TestCluster::run(1, |cluster| async move {
-        cluster.set_engine_options("n2", NodeOptions::named("n2").features(Features::NONE));
-        let [before, after] = tokens_around_a_crash(&cluster).await;
-        assert!(after[0] > before[0] && after[1] > before[1], "{before:?}, {after:?}");
     });
 }
 

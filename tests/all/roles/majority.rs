@@ -1,6 +1,5 @@
 //! A minority does not become a majority by waiting.
 
-use unisono::internal::engine::Features;
 use unisono::testkit::TestCluster;
 use unisono::{Builder, Event};
 
@@ -18,16 +17,8 @@ fn a_minority_keeps_counting_the_nodes_that_it_evicted() {
 
 #[cfg(feature = "slow-tests")]
 #[test]
-fn a_side_with_a_released_node_counts_as_that_node_does() {
-    let (simulation, nodes, _cut) = long_split(1, Features::NONE);
-    assert!(simulation.converged(&nodes[..2]));
-    assert_eq!((simulation.running("gate").len(), absent_rows(&simulation, nodes[1])), (2, 0));
-}
-
-#[cfg(feature = "slow-tests")]
-#[test]
 fn a_majority_does_not_count_the_nodes_that_it_evicted() {
-    let (mut simulation, nodes, _cut) = long_split(1, Features::OURS);
+    let (mut simulation, nodes, _cut) = long_split(1);
     simulation.kill(nodes[4]);
     simulation.run_for(5 * SECOND);
     assert_eq!(simulation.running("gate").len(), 1, "two of three");
@@ -36,7 +27,7 @@ fn a_majority_does_not_count_the_nodes_that_it_evicted() {
 #[cfg(feature = "slow-tests")]
 #[test]
 fn a_name_that_is_taken_counts_once_and_a_new_majority_drops_the_rest() {
-    let (mut simulation, nodes, _cut) = long_split(1, Features::OURS);
+    let (mut simulation, nodes, _cut) = long_split(1);
     nodes[2..].iter().for_each(|node| simulation.unplug(*node));
     simulation.add(options("n2"));
     simulation.run_for(5 * SECOND);

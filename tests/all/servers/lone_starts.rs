@@ -1,7 +1,6 @@
 //! A node starts without a network, creates the table again, and then meets its cluster.
 
 use unisono::config::FoundingConfig;
-use unisono::internal::engine::Features;
 use unisono::testkit::{NodeOptions, RuleGuard, Skew};
 
 use super::*;
@@ -118,7 +117,7 @@ fn a_lone_node_with_a_slow_clock_deletes_no_row_of_a_shared_creation() {
         let seed = cluster.seed();
         let prices = |extra_rows| Prices { is_durable: seed % 2 == 0, extra_rows, ..Prices::default() };
         if let Some(name) = [None, Some("larry"), Some("gary")][usize::try_from(seed % 3).unwrap()] {
-            cluster.set_engine_options(name, NodeOptions::named(name).features(Features::RELEASE_0_1_4));
+            cluster.set_engine_options(name, NodeOptions::named(name).last_release());
         }
         let larry = start(&cluster, "larry").await;
         prices(96).serve(&larry).await.call((100, Some(2))).await.unwrap();

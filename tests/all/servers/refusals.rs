@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use unisono::error::{CallError, MessageError};
-use unisono::internal::engine::Features;
 use unisono::server::{Refusal, ServerConfig, ServerContext, ServerResult};
-use unisono::testkit::{NodeOptions, TestCluster};
+use unisono::testkit::{TestCluster};
 use unisono::{Builder, DistrServer, Lww, RoleSpec};
 
 /// Counts its good calls in a field, which a restart would reset.
@@ -63,12 +62,11 @@ fn each_kind_of_caller_gets_the_reason_and_the_server_keeps_its_fields() {
     TestCluster::run(1, |cluster| async move {
         let host = |builder: Builder| builder.reachable_server_kind("till", |_| Till(0)).role(RoleSpec::new("till"));
         let larry = cluster.start("larry", host).await.unwrap();
-        cluster.set_engine_options("released", NodeOptions::named("released").features(Features::NONE));
-        let [gary, released] = cluster.start_all(["gary", "released"], |builder| builder).await.unwrap();
+        let gary = cluster.start("gary", |builder| builder).await.unwrap();
         cluster.settle().await.unwrap();
         let (local, why) = (larry.server::<Till>("till").unwrap(), "no coins".to_owned());
         assert_eq!(local.call("refuse".to_owned()).await, Err(CallError::Refused { why: why.clone() }));
-        for (node, count) in [larry, gary, released].iter().zip(1..) {
+        for (node, count) in [larry, gary].iter().zip(1..) {
             let till = node.role::<Till>("till");
             assert_eq!(till.call("refuse".to_owned()).await, Err(MessageError::Refused { why: why.clone() }));
             assert_eq!(till.call("pay".to_owned()).await, Ok(count));

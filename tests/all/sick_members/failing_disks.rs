@@ -1,5 +1,4 @@
 use unisono::entity::EntitySpec;
-use unisono::internal::engine::Features;
 use unisono::role::{Balance, Obstacle};
 use unisono::testkit::{DiskFault, NodeOptions, TestCluster};
 use unisono::{Builder, Cluster, RoleSpec};
@@ -39,7 +38,7 @@ fn a_host_whose_disk_fails_gives_away_only_the_shards_that_wait_for_it() {
     {
         TestCluster::run(1, move |cluster| async move {
             if fault == DiskFault::Failing {
-                cluster.set_engine_options("second", NodeOptions::named("second").features(Features::RELEASE_0_1_2));
+                cluster.set_engine_options("second", NodeOptions::named("second").last_release());
             }
             let second = start_pair(&cluster).await;
             cluster.disk("first").set_fault(fault);

@@ -6,8 +6,7 @@ use tokio::time::Instant;
 use unisono::config::Settings;
 use unisono::doctor::{Check, Severity};
 use unisono::error::{MessageError, OperateError};
-use unisono::internal::engine::Features;
-use unisono::testkit::{DiskFault, NodeOptions, TestCluster};
+use unisono::testkit::{DiskFault, TestCluster};
 use unisono::{Cluster, Lww};
 
 use crate::workloads::jobs::{Work, holds_within, queue};
@@ -38,10 +37,6 @@ fn count_in_story(site: &Site, name: &str, words: &str) -> usize {
 
 async fn forget(node: &Cluster, name: &str) -> Result<(), OperateError> {
     node.forget(&name.parse().unwrap()).await
-}
-
-fn run_release_0_1_2(site: &Site, name: &str) {
-    site.cluster.set_engine_options(name, NodeOptions::named(name).features(Features::RELEASE_0_1_2));
 }
 
 #[cfg(feature = "slow-tests")]
@@ -394,57 +389,3 @@ fn a_running_minority_regains_its_majority_by_a_new_node() {
     );
 }
 
-/// Only members of the earlier release stay, and none of them removes its row.
-#[cfg(feature = "slow-tests")]
-#[test]
-fn a_trial_of_this_release_does_not_hold_up_the_later_upgrade() {
-    at_site(
-        |site| site.patient().with_majority().quick_to_evict(),
-        async |site| {
-            for name in NAMES {
-                run_release_0_1_2(site, name);
-            }
-            site.open(&NAMES).await;
-            site.open(&["trial"]).await;
-            site.unplug(&["trial"]);
-            site.cluster.advance(5 * LONG).await;
-            for name in NAMES {
-                site.cluster.node(name).leave().await.unwrap();
-                site.cluster.set_engine_options(name, NodeOptions::named(name));
-                let upgraded = site.start(name).await;
-                site.cluster.settle().await.unwrap();
-                assert!(time_to_answer(&upgraded).await < SECOND, "{name}");
-            }
-        },
-    );
-}
-
-/// The list has no disk of release 0.1.2.
-#[test]
-fn beside_an_earlier_release_a_start_waits_for_the_stored_addresses() {
-    at_site(Site::patient, async |site| {
-        run_release_0_1_2(site, "b");
-        site.open(&["a", "b"]).await;
-        site.unplug(&["a"]);
-        site.deposit("b").await;
-        site.unplug(&["b"]);
-        site.start_and_tempt("a", 5 * SECOND).await;
-        site.start("b").await;
-        site.audit("a").await;
-        site.unplug(&["a", "b"]);
-        let waited = time_to_answer(&site.start("a").await).await;
-        assert!((9 * SECOND..11 * SECOND).contains(&waited), "{waited:?}");
-    });
-}
-
-#[test]
-fn members_agree_with_an_earlier_release_while_a_disk_is_missing() {
-    at_site(std::convert::identity, async |site| {
-        site.open(&NAMES).await;
-        site.unplug(&NAMES);
-        site.start("a").await;
-        run_release_0_1_2(site, "old");
-        site.caller("old").start().await.unwrap();
-        site.cluster.settle().await.unwrap();
-    });
-}

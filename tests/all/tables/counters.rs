@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use unisono::error::WriteError;
-use unisono::internal::engine::Features;
 use unisono::internal::id::ReplicaId;
 use unisono::internal::store::{Store, StoreConfig, StoredTable};
 use unisono::internal::time::{Instant, Now};
@@ -12,7 +11,7 @@ use unisono::internal::values::{
     replica_share_row_value,
 };
 use unisono::table::Merge;
-use unisono::testkit::{NodeOptions, Simulation, TableName};
+use unisono::testkit::{Simulation, TableName};
 use unisono::{Counter, Table};
 
 use super::*;
@@ -59,24 +58,6 @@ fn a_fold_forgets_its_authors_after_the_grace() {
         table.bytes()
     });
     assert!(bytes[0] == bytes[1] && bytes[2] < 50, "{bytes:?}");
-}
-
-#[cfg(feature = "slow-tests")]
-#[test]
-fn nothing_is_folded_while_a_released_node_is_a_member() {
-    let mut simulation = Simulation::new(1);
-    let [larry, pod] = ["larry", "pod"].map(|name| simulation.add(NodeOptions::named(name)));
-    let released = simulation.add(NodeOptions::named("released").features(Features::NONE));
-    simulation.run_for(5 * SECOND);
-    let (table, _) = open_counters(simulation.store(larry));
-    let (share, value) = share_of(simulation.store(pod).replica());
-    simulation.put(pod, table.name(), &share, &value).unwrap();
-    simulation.leave(pod, LONG);
-    simulation.run_for(UNTIL_FOLDED);
-    assert!(table.contains(&share) && table.len() == 1);
-    simulation.leave(released, LONG);
-    simulation.run_for(UNTIL_FOLDED);
-    assert!(!table.contains(&share) && table.len() == 1);
 }
 
 #[test]

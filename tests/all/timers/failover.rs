@@ -1,8 +1,7 @@
 //! Timers while nodes crash, leave, are split, or have wrong clocks.
 
-use unisono::internal::engine::Features;
 use unisono::security::Key;
-use unisono::testkit::{NodeOptions, Skew};
+use unisono::testkit::{Skew};
 
 use super::*;
 use crate::workloads::sample;
@@ -64,11 +63,10 @@ fn a_crash_before_done_repeats_the_slot_and_a_crash_after_it_does_not() {
 }
 
 #[test]
-fn a_slot_that_meets_an_outage_runs_late_also_if_only_a_released_node_remembers() {
+fn a_slot_that_meets_an_outage_runs_late_even_if_only_a_node_without_the_role_remembers() {
     TestCluster::run(1, |cluster| async move {
         let reporter = Reporter::every(10 * SECOND);
-        cluster.set_engine_options("released", NodeOptions::named("released").features(Features::NONE));
-        cluster.start("released", |builder| builder).await.unwrap();
+        cluster.start("other", |builder| builder).await.unwrap();
         cluster.start("n1", reporter.setup()).await.unwrap();
         let first = reporter.next_run(&cluster).await;
         cluster.advance(SECOND).await;

@@ -121,17 +121,16 @@ fn a_joiner_reports_only_what_it_published_before_its_join() {
 }
 
 /// Seed 77000241 of the trials with web nodes. The roster of `c` gives the name `a` to its former process. So when the
-/// rosters merge, `b` drops the new `a` and its interest for a moment. Only a cluster with an old node does so.
-#[cfg(feature = "slow-tests")]
+/// rosters merge, `b` drops the new `a` and its interest for a moment. The broken rule provokes that gap.
+#[cfg(all(feature = "slow-tests", feature = "sabotage"))]
 #[test]
 fn messages_that_skip_a_new_subscriber_during_a_merge_are_reported() {
-    use unisono::internal::engine::Features;
-    use unisono::testkit::NodeOptions;
+    use unisono::internal::sabotage::{Rule, break_rules};
 
+    let _broken = break_rules(&[Rule::ForeignEvictionsAdopted]);
     let mut gaps = 0;
     for seed in 0..12 {
         gaps += TestCluster::run(seed, |cluster| async move {
-            cluster.set_engine_options("a", NodeOptions::named("a").features(Features::RELEASE_0_1_5));
             let [_, _, survivor] = cluster.start_all(["a", "b", "c"], |builder| builder).await.unwrap();
             cluster.settle().await.unwrap();
             cluster.crash("a");

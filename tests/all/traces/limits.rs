@@ -4,8 +4,6 @@ use opentelemetry::Context;
 use opentelemetry::trace::{SpanContext, TraceContextExt as _, TraceFlags, TraceState};
 use tracing_opentelemetry::OpenTelemetrySpanExt as _;
 use unisono::error::{MessageError, TopicError};
-use unisono::internal::engine::Features;
-use unisono::testkit::NodeOptions;
 use unisono::{Cluster, RoleSpec};
 
 use super::*;
@@ -58,48 +56,6 @@ fn a_filter_that_hides_the_spans_fails_no_call() {
         let [_, other] = open_office(cluster).await;
         in_request(other.saved_entity::<Cart>("cart", &1).unwrap().call(CartCall::Add)).await.unwrap();
         assert_eq!(exported.trees(), ["request", "work"]);
-    });
-}
-
-async fn start_released(cluster: &TestCluster) -> Cluster {
-    cluster.set_engine_options("old", NodeOptions::named("old").features(Features::RELEASE_0_1_1));
-    let set_up = |builder: unisono::Builder| builder.role_kind("desk", desk).role(RoleSpec::new("desk"));
-    cluster.start("old", set_up).await.unwrap()
-}
-
-#[test]
-fn a_released_node_is_sent_none() {
-    traced(async |cluster, exported| {
-        let old = start_released(cluster).await;
-        let new = cluster.start("new", |builder| builder).await.unwrap();
-        cluster.settle().await.unwrap();
-        old.add_handler("ping", |(), _| async {}).unwrap();
-        let mut news = old.topic::<u8>("news").unwrap().subscribe().unwrap();
-        news.ready(LONG).await.unwrap();
-        in_request(async {
-            new.role::<Desk>("desk").call(Duration::ZERO).await.unwrap();
-            new.role::<Desk>("desk").cast(()).unwrap();
-            new.on_node(old.node()).call::<_, ()>("ping", &()).await.unwrap();
-            new.topic("news").unwrap().publish(&7_u8).unwrap();
-        })
-        .await;
-        assert_eq!(news.next().await, Some(Ok(7)));
-        drop(news);
-        assert_eq!(exported.trees(), ["request(call desk, call ping, send desk, send news)", "work", "work"]);
-    });
-}
-
-#[test]
-fn a_cast_that_waited_loses_its_context_on_the_way_to_a_released_successor() {
-    traced(async |cluster, exported| {
-        let new = cluster.start("new", move |it| it.role_kind("desk", idle).role(RoleSpec::new("desk"))).await.unwrap();
-        cluster.settle().await.unwrap();
-        in_request(async { new.role::<Desk>("desk").cast(()).unwrap() }).await;
-        start_released(cluster).await;
-        cluster.settle().await.unwrap();
-        new.leave().await.unwrap();
-        cluster.settle().await.unwrap();
-        assert_eq!(exported.trees(), ["request(send desk)", "work"]);
     });
 }
 

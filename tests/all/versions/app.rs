@@ -9,10 +9,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use unisono::entity::{EntityContext, EntitySpec};
 use unisono::error::MessageError;
-use unisono::internal::engine::Features;
 use unisono::presence::{Presence, Tracked};
 use unisono::role::{Message, RoleProtocol, RoleResult};
-use unisono::testkit::{NodeOptions, TestCluster};
+use unisono::testkit::{TestCluster};
 use unisono::topic::{Missed, Topic};
 use unisono::{Builder, Cluster, NodeId, RoleContext, RoleSpec};
 
@@ -23,7 +22,6 @@ pub(super) const INTERRUPTED: &str = "interrupted";
 
 pub(super) trait Version: Clone + Serialize + DeserializeOwned + Send + Sync + 'static {
     const NAMED: bool = false;
-    const IS_RELEASED: bool = false;
 
     fn new(number: u32) -> Self;
     fn number(&self) -> u32;
@@ -65,8 +63,6 @@ pub(super) struct App {
 
 impl App {
     pub(super) async fn start<V: Version>(cluster: &TestCluster, name: &str, log: &SharedLog) -> Self {
-        let features = if V::IS_RELEASED { Features::RELEASE_0_1_1 } else { Features::OURS };
-        cluster.set_engine_options(name, NodeOptions::named(name).features(features));
         let of_roles = Arc::clone(log);
         let node = cluster.start(name, move |builder| set_up::<V>(builder, &of_roles)).await.unwrap();
         node.wait_ready(LONG).await.unwrap();

@@ -8,10 +8,8 @@ use std::net::IpAddr;
 use bytesize::ByteSize;
 use serde_json::Value;
 use unisono::entity::{EntitySpec, SavedContext, SavedEntity};
-use unisono::internal::engine::Features;
 use unisono::role::{RoleError, RoleProtocol};
 use unisono::table::{Bag, Encoding as _, Named};
-use unisono::testkit::NodeOptions;
 use unisono::{Builder, Lww, RoleContext, RoleSpec};
 
 use super::*;
@@ -33,16 +31,15 @@ type Report = (Vec<ByteSize>, Option<IpAddr>, Option<Transfer>);
 #[test]
 fn a_size_whose_text_rounds_is_exact_in_calls_and_answers_of_handlers() {
     TestCluster::run(1, |cluster| async move {
-        cluster.set_engine_options("old", NodeOptions::named("old").features(Features::RELEASE_0_1_3));
         let setup = |builder: Builder| builder.handler("echo", |report: Report, _| async move { report });
-        let [larry, gary, old] = cluster.start_all(["larry", "gary", "old"], setup).await.unwrap();
+        let [larry, gary] = cluster.start_all(["larry", "gary"], setup).await.unwrap();
         cluster.settle().await.unwrap();
         let upload = Transfer::Upload { from: IP, size: SIZE };
         let mut cases: Vec<(_, Report)> = vec![
             (&gary, (vec![SIZE], None, None)),
             (&gary, (vec![SIZE], Some(IP), Some(upload.clone()))),
             (&larry, (vec![], None, Some(upload))),
-            (&old, (vec![ByteSize::mib(1)], Some(IP), Some(Transfer::Login { from: IP }))),
+            (&gary, (vec![ByteSize::mib(1)], Some(IP), Some(Transfer::Login { from: IP }))),
         ];
         if cfg!(feature = "slow-tests") {
             // Both forms would not fit into a message.

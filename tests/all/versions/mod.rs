@@ -18,9 +18,9 @@ use unisono::testkit::TestCluster;
 use self::app::{App, Version};
 use crate::workloads::{LONG, SECOND, sample};
 
-/// On a node of release 0.1.1. Its field has another name, so it reads positions only, as that release does.
+/// Its field has another name, so it cannot read the names of the other versions.
 #[derive(Clone, Serialize, Deserialize)]
-struct Released {
+struct Renamed {
     position: u32,
 }
 
@@ -47,18 +47,6 @@ struct NamedWithField {
     #[serde(default)]
     away: Option<u32>,
     number: u32,
-}
-
-impl Version for Released {
-    const IS_RELEASED: bool = true;
-
-    fn new(position: u32) -> Self {
-        Self { position }
-    }
-
-    fn number(&self) -> u32 {
-        self.position
-    }
 }
 
 macro_rules! version {

@@ -5,10 +5,8 @@ use std::sync::{Arc, Mutex};
 
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use unisono::entity::{EntitySpec, SavedContext, SavedEntity};
-use unisono::internal::engine::Features;
 use unisono::job::{JobContext, QueueSpec};
 use unisono::role::{Message, RoleError, RoleProtocol, RoleResult};
-use unisono::testkit::NodeOptions;
 use unisono::{Builder, Lww, RoleContext, RoleSpec, table};
 
 use super::shape::{Drawn, Shape};
@@ -199,24 +197,3 @@ fn every_shape_is_handed_over_equal_or_is_refused() {
     });
 }
 
-/// Its handler takes only the compact form, as that of release 0.1.2 does.
-#[test]
-fn a_released_node_gets_the_addresses_that_it_can_read() {
-    struct CompactOnly;
-    impl<'de> Deserialize<'de> for CompactOnly {
-        fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-            assert!(!deserializer.is_human_readable());
-            std::net::IpAddr::deserialize(deserializer).map(|_| Self)
-        }
-    }
-    let address = std::net::IpAddr::from([10, 0, 0, 7]);
-    TestCluster::run(1, |cluster| async move {
-        cluster.set_engine_options("old", NodeOptions::named("old").features(Features::RELEASE_0_1_2));
-        let set_up = move |builder: Builder| builder.handler("swap", move |_: CompactOnly, _| async move { address });
-        let [old, new] = cluster.start_all(["old", "new"], set_up).await.unwrap();
-        new.add_handler("tell", move |(): (), _| async move { address }).unwrap();
-        cluster.settle().await.unwrap();
-        new.on_node(old.node()).named().call::<_, std::net::IpAddr>("swap", &address).await.unwrap();
-        old.on_node(new.node()).named().call::<_, CompactOnly>("tell", &()).await.unwrap();
-    });
-}

@@ -84,16 +84,16 @@ impl Deployment {
 
 #[cfg(feature = "slow-tests")]
 #[test]
-fn a_released_cluster_gets_names_and_then_a_field_and_rolls_back_without_a_failed_message() {
+fn a_cluster_gets_names_and_then_a_field_and_rolls_back_without_a_failed_message() {
     for seed in sample(0..12) {
         TestCluster::run(seed, |cluster| async move {
             let is_lossy = seed % 2 == 1;
             let _loss = cluster.network().add(NetworkRule::loss(if is_lossy { 0.03 } else { 0.0 }));
-            let mut deployment = Deployment::start::<Released>(&cluster).await;
+            let mut deployment = Deployment::start::<Unnamed>(&cluster).await;
             deployment.update::<Named>(&cluster).await;
             deployment.update::<NamedWithField>(&cluster).await;
             deployment.update::<Named>(&cluster).await;
-            deployment.update::<Released>(&cluster).await;
+            deployment.update::<Unnamed>(&cluster).await;
             if is_lossy {
                 deployment.log.lock().unwrap().faults.retain(|fault| fault != INTERRUPTED);
                 deployment.assert_all_was_decoded().await;
@@ -102,16 +102,6 @@ fn a_released_cluster_gets_names_and_then_a_field_and_rolls_back_without_a_faile
             }
         });
     }
-}
-
-#[cfg(feature = "slow-tests")]
-#[test]
-fn nodes_that_have_not_declared_names_read_them() {
-    TestCluster::run(1, |cluster| async move {
-        let mut deployment = Deployment::start::<Unnamed>(&cluster).await;
-        deployment.update::<Named>(&cluster).await;
-        deployment.assert_nothing_failed().await;
-    });
 }
 
 #[test]
@@ -127,17 +117,3 @@ fn without_names_a_new_field_breaks_every_way() {
     });
 }
 
-#[cfg(feature = "slow-tests")]
-#[test]
-fn a_released_node_that_has_crashed_does_not_hold_names_back() {
-    TestCluster::run(1, |cluster| async move {
-        let mut deployment = Deployment::start::<Named>(&cluster).await;
-        let released = App::start::<Released>(&cluster, "old", &deployment.log).await;
-        cluster.settle().await.unwrap();
-        assert_eq!((released.count_online)(), 4, "entries with names are written again for it");
-        cluster.crash("old");
-        cluster.advance(LONG).await;
-        deployment.update::<NamedWithField>(&cluster).await;
-        deployment.assert_nothing_failed().await;
-    });
-}

@@ -90,9 +90,8 @@ impl DistrServer for JsonServer {
 }
 
 #[test]
-fn values_that_need_names_pass_between_new_nodes_beside_a_released_one() {
+fn values_that_need_names_pass_between_nodes() {
     TestCluster::run(1, |cluster| async move {
-        let _released = App::start::<Released>(&cluster, "old", &Default::default()).await;
         let serving = |builder: unisono::Builder| {
             builder.reachable_server_kind("json", |_| JsonServer).role(RoleSpec::new("json"))
         };
@@ -111,32 +110,6 @@ fn values_that_need_names_pass_between_new_nodes_beside_a_released_one() {
     });
 }
 
-#[test]
-fn an_entry_is_written_again_with_its_last_value_unless_it_was_dropped() {
-    TestCluster::run(1, |cluster| async move {
-        let larry = cluster.start("larry", |builder| builder).await.unwrap();
-        cluster.settle().await.unwrap();
-        let users = larry.presence::<(), Named>("users").unwrap().named();
-        let (_, mut changes) = users.watch(&());
-        let entry = users.track(&(), &Named::new(1)).unwrap();
-        entry.update(&Named::new(2)).unwrap();
-        drop(users.track(&(), &Named::new(3)).unwrap());
-        assert_eq!(changes.next().await.unwrap().unwrap().new.unwrap().number, 1);
-
-        let table = larry.table::<u8, Lww<u8>>("nested").unwrap();
-        let nested = |_| {
-            assert!(format!("{:?}", entry.update(&Named::new(4))).contains("Nested"));
-            Some(0)
-        };
-        table.update(&0, nested).unwrap();
-
-        let old = App::start::<Released>(&cluster, "old", &Default::default()).await.cluster;
-        cluster.settle().await.unwrap();
-        let listed = old.presence::<(), Released>("users").unwrap().list(&());
-        assert_eq!(listed.iter().map(|(_, user)| user.position).collect::<Vec<_>>(), [2]);
-    });
-}
-
 struct Slow<V>(std::marker::PhantomData<V>);
 
 impl<V: Version> RoleProtocol for Slow<V> {
@@ -148,36 +121,11 @@ impl<V: Version> RoleProtocol for Slow<V> {
 }
 
 #[test]
-fn a_call_that_waited_at_a_new_node_reaches_its_released_successor() {
-    TestCluster::run(1, |cluster| async move {
-        let host =
-            cluster.start("host", move |it| it.role_kind("slow", idle).role(RoleSpec::new("slow"))).await.unwrap();
-        let caller = cluster.start("caller", |builder| builder).await.unwrap();
-        cluster.settle().await.unwrap();
-        let call =
-            tokio::spawn(async move { caller.role::<Slow<Named>>("slow").call_within(Named::new(4), LONG).await });
-        let answering = |context: RoleContext| async move {
-            let mut mailbox = context.mailbox::<Slow<Released>>();
-            while let Some(Message::Call(call, responder)) = mailbox.next().await {
-                responder.reply(call.position);
-            }
-            Ok(())
-        };
-        let released = unisono::internal::engine::Features::RELEASE_0_1_1;
-        cluster.set_engine_options("old", unisono::testkit::NodeOptions::named("old").features(released));
-        cluster.start("old", move |builder| builder.role_kind("slow", answering)).await.unwrap();
-        cluster.settle().await.unwrap();
-        host.leave().await.unwrap();
-        assert_eq!(call.await.unwrap(), Ok(4));
-    });
-}
-
-#[test]
-fn a_node_that_still_joins_reaches_a_released_one() {
+fn a_node_that_still_joins_sends_names() {
     for seed in sample(0..10) {
         TestCluster::run(seed, |cluster| async move {
             let log = app::SharedLog::default();
-            let old = App::start::<Released>(&cluster, "old", &log).await.cluster;
+            let old = App::start::<NamedWithField>(&cluster, "old", &log).await.cluster;
             cluster.settle().await.unwrap();
             let new = cluster.start("new", |builder| builder).await.unwrap();
             let desk = new.role::<app::Desk<Named>>("desk");

@@ -145,6 +145,9 @@ const CANARIES: &[Canary] = &[
         "agrees on a fingerprint that",
     ),
     canary(Rule::AllRolesWait, Workload::Scenario(handover_under_churn), "held up"),
+    canary(Rule::NoRoomMade, Workload::Scenario(crate::anti_affinity::drawn_histories), "fit as"),
+    canary(Rule::EventsBeforeStatus, Workload::Scenario(crate::event_order::read_status_at_events), "are stale"),
+    canary(Rule::ForeignEvictionsAdopted, Workload::Scenario(crate::long_partitions::heal_on_slow_links), "runs twice"),
     canary(Rule::AnswerBeforeCopy, Nodes(Entities, saved::host_dies_before_its_row_has_left), "is lost"),
     canary(Rule::WitnessNeverRefuses, Nodes(Entities, saved::host_is_frozen), "is lost"),
     canary(Rule::GuardedReplyBeforeCopy, Nodes(Failover, guarded_replies::reply_arrives_without_its_row), "is lost"),
@@ -184,7 +187,7 @@ const CANARIES: &[Canary] = &[
     canary(Rule::EmptyDiskVotes, Nodes(MajorityColdStart, starts::old_disk_meets_empty_ones), "is lost"),
     canary(Rule::FreshVersionWins, Nodes(Entities, starts::joiner_is_behind_a_firewall), "is lost"),
     canary(Rule::SurvivorIsFresh, Nodes(Failover, starts::two_of_three_fail_before_the_first_save), "is lost"),
-    // As on release 0.1.2, whose survivors do not mark their versions.
+    // As with versions that release 0.1.2 stored, whose survivors did not mark them.
     Canary {
         also_broken: &[Rule::SurvivorIsFresh],
         ..canary(

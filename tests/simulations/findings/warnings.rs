@@ -3,9 +3,8 @@
 use tracing::subscriber::NoSubscriber;
 use unisono::Lww;
 use unisono::entity::{EntityContext, EntitySpec};
-use unisono::internal::engine::Features;
 use unisono::security::Key;
-use unisono::testkit::{NodeOptions, Skew};
+use unisono::testkit::{Skew};
 
 use super::conditions::{Cart, try_provoke};
 use super::*;
@@ -26,7 +25,6 @@ const WARNINGS: &[(&str, &str)] = &[
     ("MajorityLost", "no majority without gary"),
     ("EvictedStillCount", "evicted nodes still count"),
     ("VotersWithoutDisk", "members without a data directory count towards the majority"),
-    ("NonVotersVote", "non-voting members still count as voters"),
     ("TablesDiffer", "some rows have differed"),
     ("StorageFailed", "cannot write to its data directory"),
     ("HostDiskFails", "is failing or hanging"),
@@ -95,11 +93,6 @@ async fn simulate(event: &str, site: Site) -> bool {
                 cluster.advance(7 * SECOND).await;
                 assert_eq!(larry.story().to_string().matches("without a data directory count").count(), warnings);
             }
-        }
-        "NonVotersVote" => {
-            cluster.set_engine_options("larry", NodeOptions::named("larry").features(Features::RELEASE_0_1_3));
-            site.start("larry").await;
-            join(&site, non_voter(&site, "web")).await;
         }
         "DirectoryCopied" => {
             site.open(&["larry"]).await;

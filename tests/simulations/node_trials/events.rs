@@ -7,7 +7,6 @@ use super::hosts::{Process, World};
 impl World {
     pub(super) fn check_order_of_events(&self) {
         for Process { node, mirror, .. } in self.processes() {
-            let Some(mirror) = mirror else { continue };
             assert_eq!(mirror.early_events(), [], "{} reports events before its status shows them", node.node());
         }
     }
@@ -16,7 +15,7 @@ impl World {
     pub(super) fn check_members_from_events(&self) {
         for Process { node, mirror, .. } in self.processes().filter(|process| process.is_ready()) {
             let is_calm = node.members().iter().all(|member| member.in_view || member.liveness == Liveness::Down);
-            let Some(mirror) = mirror.as_ref().filter(|_| is_calm) else { continue };
+            if !is_calm { continue; }
             assert_eq!(mirror.wrong_members(node), [], "the events of {} do not give its view", node.node());
         }
     }

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use unisono::config::FoundingConfig;
-use unisono::internal::engine::Features;
 use unisono::member::{Events, Phase};
 use unisono::testkit::{DiskImage, NodeOptions, Rng, RuleGuard, Simulation, TestCluster};
 use unisono::{Cluster, Event};
@@ -58,8 +57,7 @@ pub(super) struct Process {
     pub(super) node: Cluster,
     pub(super) number: u32,
     pub(super) user: TableUser,
-    /// `None` on a node of an earlier release.
-    pub(super) mirror: Option<EventMirror>,
+    pub(super) mirror: EventMirror,
     /// Whether it has taken part in the last calm, and has not been hurt since.
     pub(super) holds_all: bool,
     pub(super) pause: Option<Pause>,
@@ -236,10 +234,9 @@ impl World {
     fn draw_program(&mut self, host: usize) -> Program {
         self.hosts[host].program = Program::Whole;
         let are_all_whole = self.hosts.iter().all(|other| other.program == Program::Whole);
-        let is_released = host == 0 && self.setup.has_released_node;
         if self.setup.may_have_witness_only() && self.setup.has_disk(host) && are_all_whole && self.rng.percent(30) {
             Program::WitnessOnly
-        } else if self.job_workers() > 0 && !is_released && self.rng.percent(25) {
+        } else if self.job_workers() > 0 && self.rng.percent(25) {
             Program::WithoutJobHandler
         } else {
             Program::Whole
@@ -266,9 +263,7 @@ impl World {
         self.note_start(host);
         let mut options = NodeOptions::named(NAMES[host]).departed_authors(self.setup.departed_authors);
         if host == 0 && self.setup.has_released_node {
-            options = options.features(Features::RELEASE_0_1_2);
-        } else if host == 0 && self.setup.has_previous_release {
-            options = options.features(Features::RELEASE_0_1_3);
+            options = options.last_release();
         }
         self.cluster.set_engine_options(&self.hosts[host].machine, options);
         let mut founding = FoundingConfig::default();
@@ -293,7 +288,7 @@ impl World {
         let node = self.cluster.start_on(&self.hosts[host].machine, NAMES[host], configure).await.unwrap();
         self.log(format_args!("n{host} starts as {}", node.replica()));
         self.follow_events(&node);
-        let mirror = (host != 0 || !self.setup.is_mixed()).then(|| EventMirror::follow(&node));
+        let mirror = EventMirror::follow(&node);
         if self.setup.has_entities {
             self.topics_and_timers.subscribe(&node, number);
         }
@@ -329,7 +324,7 @@ impl World {
         }
         // A disk that is missing since a stop of all counts like a member that is Down.
         let is_awaited = self.cold_start.as_ref().is_some_and(|it| it.awaits(&self.setup, host, &self.hosts[host]));
-        if is_awaited && self.setup.needs_majority && !self.setup.has_released_node {
+        if is_awaited && self.setup.needs_majority {
             self.faults.note_return();
         } else {
             self.faults.note_new_members();
@@ -490,12 +485,6 @@ impl World {
             let step = if self.checks_entities { 2 * LONG } else { SECOND / 2 };
             if self.is_calm_within(step).await && self.hosts.iter().all(Host::runs) {
                 break;
-            }
-            let has_old_node = self.setup.has_released_node || self.setup.has_previous_release;
-            if began.elapsed() >= 2 * LONG && has_old_node && self.steady_writes.take().is_some() {
-                self.faults.require(Some(known_anomalies::RELEASED_NODE_MAKES_NO_AUDITS), String::new);
-                self.cluster.settle_within(5 * SECOND).await.unwrap();
-                continue;
             }
             assert!(began.elapsed() < 2 * LONG, "{:?}", self.cluster.settle_within(Duration::ZERO).await);
             self.cluster.advance(SECOND / 10).await;

@@ -149,11 +149,11 @@ impl World {
         }
     }
 
-    /// In a calm, each worker reaches each shard owner. Beside a released node, a worker takes only some jobs.
+    /// In a calm, each worker reaches each shard owner.
     pub(super) async fn check_no_worker_idles(&mut self) {
         let is_sick = |host: &Host| host.has_disk_fault || host.process.as_ref().is_some_and(|it| it.pause.is_some());
         let Some(node) = self.processes().map(|process| process.node.clone()).next() else { return };
-        if !self.checks_entities || self.setup.has_released_node || self.hosts.iter().any(is_sick) {
+        if !self.checks_entities || self.hosts.iter().any(is_sick) {
             return;
         }
         let places = self.job_workers() * self.setup.job_concurrency;

@@ -27,7 +27,7 @@ impl World {
         }
         histories.retain(|(_, deposits)| !deposits.is_empty());
         self.recover().await;
-        if self.setup.disks == Disks::Awaited && !self.setup.has_released_node && self.rng.percent(50) {
+        if self.setup.disks == Disks::Awaited && self.rng.percent(50) {
             self.cluster.advance(SECOND).await;
             self.cut_all_power().await;
         }

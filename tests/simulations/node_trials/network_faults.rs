@@ -63,11 +63,10 @@ impl World {
         }
     }
 
-    /// An earlier release adopts the evictions of the other side, and may start such a role in a heal.
     pub(super) fn check_starts_of_majority_roles(&self) {
-        self.faults.note_check("a majority role starts only with a majority", !self.setup.is_mixed());
+        self.faults.note_check("a majority role starts only with a majority", true);
         let start = self.cluster.with_simulation(|simulation| simulation.start_without_majority().map(str::to_owned));
-        assert_eq!(start.filter(|_| !self.setup.is_mixed()), None);
+        assert_eq!(start, None);
     }
 
     /// A split outlasts restarts, so nodes also start as islands.

@@ -120,10 +120,8 @@ pub(crate) struct Setup {
     pub(super) departed_authors: usize,
     pub(super) has_token_role: bool,
     pub(super) has_wrong_clocks: bool,
-    /// Whether n0 has the features of release 0.1.2.
+    /// Whether n0 runs the last release.
     pub(super) has_released_node: bool,
-    /// Otherwise: whether it has those of 0.1.3.
-    pub(super) has_previous_release: bool,
     /// Whether all nodes write through the last heal and the last checks.
     pub(super) is_busy: bool,
     /// Whether so many roles run that placement is batched.
@@ -184,10 +182,9 @@ impl Setup {
             departed_authors: if has_entities { 64 } else { *rng.pick(&[0, 0, 0, 2, 64]) },
             has_token_role: !has_entities && rng.percent(50),
             has_wrong_clocks: focus == Focus::WrongClocks || rng.percent(if focus == Focus::Tables { 40 } else { 10 }),
-            has_released_node: rng.percent(10),
+            has_released_node: rng.percent(25),
             is_patient: rng.percent(if needs_majority { 20 } else { 75 }),
             evicts_soon: rng.percent(if has_entities { 65 } else { 20 }),
-            has_previous_release: false,
             is_busy: false,
             has_many_roles: false,
             zone_latency: Duration::ZERO,
@@ -206,16 +203,15 @@ impl Setup {
         setup
     }
 
-    /// The recipe "One history". Beside a released node, all would vote.
+    /// The recipe "One history".
     pub(crate) fn draw_with_web_nodes(rng: &mut Rng) -> Self {
         let fits = |setup: &Self| setup.disks == Disks::Awaited && setup.nodes >= 3 && setup.kinds.is_empty();
         let setup = std::iter::repeat_with(|| Self::draw(rng)).find(|it| it.needs_majority && fits(it)).unwrap();
-        Self { has_web_nodes: true, has_released_node: false, callers: 0, ..setup }
+        Self { has_web_nodes: true, callers: 0, ..setup }
     }
 
     /// These choices go by turns, so that each run has its share of them.
     pub(super) fn with_turn_of(self, seed: u64) -> Self {
-        let has_previous_release = seed.is_multiple_of(7) && !self.has_web_nodes;
         let commit_interval = Duration::from_secs(u64::from(seed.is_multiple_of(3)));
         let has_many_roles = seed % 5 == 1;
         let zone_latency = Duration::from_millis(if seed % 11 >= 8 { 20 } else { 0 });
@@ -225,14 +221,9 @@ impl Setup {
             has_many_roles,
             zone_latency,
             has_long_split,
-            has_previous_release,
             commit_interval,
             ..self
         }
-    }
-
-    pub(super) fn is_mixed(&self) -> bool {
-        self.has_released_node || self.has_previous_release
     }
 
     pub(super) fn is_caller(&self, host: usize) -> bool {

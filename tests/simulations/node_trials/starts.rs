@@ -113,15 +113,14 @@ impl World {
         let is_apart = self.has_network_fault();
         let lacks_disk = is_apart || self.hosts.iter().any(|host| !host.runs() && !host.knows_no_cluster);
         let mut since = if is_apart { cold_start.first_start } else { cold_start.last_start };
-        let has_list = !self.setup.has_released_node;
-        if self.setup.needs_majority && has_list {
+        if self.setup.needs_majority {
             since = cold_start.may_have_majority_since.and_then(|majority| since.max(Some(majority)));
         }
-        let bound = if self.setup.is_patient && has_list { FIVE_MINUTES } else { SHORT_WAIT };
+        let bound = if self.setup.is_patient { FIVE_MINUTES } else { SHORT_WAIT };
         if !lacks_disk || since.is_none_or(|since| since.elapsed() + SECOND <= bound) {
             return;
         }
-        if self.setup.needs_majority && has_list {
+        if self.setup.needs_majority {
             self.faults.note_late_minority(cold_start.stopped);
         } else {
             self.faults.note_old_state(known_anomalies::LATE_DISK);
@@ -157,7 +156,7 @@ impl World {
             self.wipe_disk(host);
         }
         for host in 0..self.hosts.len() {
-            if self.checks_entities && !self.setup.has_released_node && self.rng.percent(7) {
+            if self.checks_entities && self.rng.percent(7) {
                 self.move_to_new_address(host);
                 are_addresses_stored = false;
             }
@@ -372,8 +371,7 @@ impl World {
     }
 
     async fn check_majority_role(&mut self) {
-        let is_promised = self.checks_entities && !self.setup.has_released_node;
-        if !is_promised || self.cold_start.is_none() {
+        if !self.checks_entities || self.cold_start.is_none() {
             return;
         }
         let has_added_nodes = self.faults.has_new_member_in_split() || self.faults.has_two_majorities;

@@ -153,8 +153,8 @@ impl World {
         for host in self.hosts_where(Host::runs) {
             self.note_stale_disk(host);
         }
-        // A released node takes no notes of removals, and tells no joining node to. They last for the grace.
-        let keeps_notes = !self.setup.is_mixed() && !self.tables.has_stale_disks;
+        // Notes of removals last for the grace.
+        let keeps_notes = !self.tables.has_stale_disks;
         for host in self.hosts_where(Host::is_ready) {
             self.check_first_look(host);
             let Host { machine, process: Some(process), promises, .. } = &mut self.hosts[host] else { continue };

@@ -5,7 +5,6 @@
 use std::collections::BTreeMap;
 
 use unisono::config::TimingConfig;
-use unisono::internal::engine::Features;
 use unisono::internal::store::GRACE;
 use unisono::testkit::{NetworkRule, NodeOptions, Rng};
 
@@ -41,8 +40,6 @@ struct Fleet {
     /// Those that are not away, oldest first.
     pods: Vec<Cluster>,
     has_disks: bool,
-    /// The pod with the features of release 0.1.3.
-    released: Option<String>,
     last_number: u32,
     live_rows: BTreeSet<u32>,
     /// For each removed row, the processes that remember its removal.
@@ -57,15 +54,10 @@ impl Fleet {
         self.last_number
     }
 
-    fn is_released(&self, pod: &Cluster) -> bool {
-        self.released.as_deref() == Some(pod.node().as_str())
-    }
-
     async fn start_pod(&mut self) {
         let name = format!("pod-{}", self.next_number());
-        if self.released.is_none() && self.rng.percent(4) {
-            self.cluster.set_engine_options(&name, NodeOptions::named(&name).features(Features::RELEASE_0_1_3));
-            self.released = Some(name.clone());
+        if self.rng.percent(4) {
+            self.cluster.set_engine_options(&name, NodeOptions::named(&name).last_release());
         }
         let has_disk = self.has_disks;
         let setup = move |builder| {
@@ -109,7 +101,7 @@ impl Fleet {
     /// Adds some rows, overwrites some, and removes some.
     async fn change_rows(&mut self) {
         let pod = self.rng.pick(&self.pods).clone();
-        let witnesses: Vec<_> = self.pods.iter().filter(|it| !self.is_released(it)).map(Cluster::replica).collect();
+        let witnesses: Vec<_> = self.pods.iter().map(Cluster::replica).collect();
         for plate in plates(&pod) {
             if self.rng.percent(20) {
                 if self.rng.percent(50) {
@@ -193,14 +185,8 @@ impl Fleet {
     }
 
     async fn check_under_writes(&mut self) {
-        let writes = SteadyWrites::start(&self.cluster, 40 * MS, &self.pods);
-        let mut settled = self.cluster.settle_within(30 * SECOND).await;
-        if settled.is_err() && self.pods.iter().any(|pod| self.is_released(pod)) {
-            // That pod makes no audits.
-            drop(writes);
-            settled = self.cluster.settle_within(30 * SECOND).await;
-        }
-        println!("equal after {:?}", settled.unwrap());
+        let _writes = SteadyWrites::start(&self.cluster, 40 * MS, &self.pods);
+        println!("equal after {:?}", self.cluster.settle_within(30 * SECOND).await.unwrap());
         let counts_only_pods = || roster(&self.cluster, &self.pods[0]).len() == self.pods.len();
         assert!(holds_within(30 * SECOND, counts_only_pods).await, "pods that have left count again");
         let held = plates(&self.pods[0]);
@@ -229,7 +215,6 @@ pub(crate) async fn run_on(cluster: TestCluster) -> TestCluster {
         has_disks: rng.percent(40),
         rng,
         pods: Vec::new(),
-        released: None,
         last_number: 0,
         live_rows: BTreeSet::new(),
         removed_rows: BTreeMap::new(),

@@ -6,9 +6,8 @@ pub(crate) mod trial;
 
 use std::time::Duration;
 
-use unisono::internal::engine::Features;
 use unisono::role::{Balance, Handover, InstanceId, Restarts};
-use unisono::testkit::{NodeOptions, StateError, TestCluster};
+use unisono::testkit::{StateError, TestCluster};
 use unisono::{Builder, RoleContext, RoleSpec};
 
 use self::invariants::{assert_bounded_downtime, assert_bounded_moves, missing_instances};
@@ -163,18 +162,12 @@ fn standbys_move_after_a_minute_and_active_instances_after_five() {
 }
 
 #[test]
-fn standbys_reach_their_places_by_hash_once_all_members_are_upgraded() {
+fn standbys_reach_their_places_by_hash() {
     TestCluster::run(1, async |cluster| {
-        cluster.set_engine_options("f", NodeOptions::named("f").features(Features::RELEASE_0_1_5));
         let standbys = Standbys::new(Balance::Rendezvous);
         standbys.start(&cluster, &HOSTS[..3]).await;
         cluster.advance(5 * SECOND).await;
         standbys.start(&cluster, &HOSTS[3..]).await;
-        cluster.advance(6 * LONG).await;
-        assert!(cluster.node("f").status().agreed && standbys.imbalance(&cluster) == 12);
-        cluster.node("f").leave().await.unwrap();
-        cluster.set_engine_options("f", NodeOptions::named("f"));
-        standbys.start(&cluster, &["f"]).await;
         cluster.advance(20 * LONG).await;
         for role in cluster.node("a").roles() {
             let mut ranking = cluster.node("a").rendezvous_ranking(&role.spec.name);

@@ -1,7 +1,6 @@
 //! Random services lose their database on one node or on all, while the cluster scales, is deployed, or loses a node.
 
 use tokio::time::{Instant, sleep};
-use unisono::internal::engine::Features;
 use unisono::role::Balance;
 use unisono::testkit::{NodeOptions, Rng, TestCluster};
 
@@ -62,10 +61,8 @@ pub(crate) async fn run_trial(cluster: &TestCluster) {
     let rng = &mut Rng::new(cluster.seed());
     let service = draw_service(rng);
     let hosts = &HOSTS[..rng.between(3, 4)];
-    let has_released_node = rng.percent(20);
-    if has_released_node {
-        let release = if cluster.seed().is_multiple_of(2) { Features::RELEASE_0_1_4 } else { Features::RELEASE_0_1_5 };
-        cluster.set_engine_options("b", NodeOptions::named("b").features(release));
+    if rng.percent(20) {
+        cluster.set_engine_options("b", NodeOptions::named("b").last_release());
     }
     service.start(cluster, &hosts[..2]).await;
     let began = Instant::now();
@@ -77,7 +74,7 @@ pub(crate) async fn run_trial(cluster: &TestCluster) {
     // The faults meet moves that are in flight.
     service.start(cluster, &hosts[2..]).await;
     let span = *rng.pick(&[12, 20, 35]) * SECOND;
-    if has_released_node || service.is_unguarded {
+    if service.is_unguarded {
         sleep(span).await;
     } else {
         assert_bounded_moves(&service, span).await;

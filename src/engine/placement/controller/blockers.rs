@@ -82,7 +82,7 @@ impl PlacementController {
             role,
         )?;
         let mut claims = input.claims_of(role).iter();
-        if crate::roles::raises_fencing_tokens(&input.placement_input(), role, !view.has_role_agreement())
+        if crate::roles::raises_fencing_tokens(&input.placement_input(), role)
             && let Some(low) = claims.find(|holding| ended > holding.claim.token && running.contains(&holding.holder))
             && let Some(node) = input.node_name_of(low.holder)
         {

@@ -67,21 +67,19 @@ impl PlacementController {
         parts: &mut PlacementParts<'_>,
     ) -> ViewChange {
         let next = View::of_live_members(cx, members, parts.system);
-        parts.voters.update_voting_rule(members, parts.system, &next);
+        parts.voters.update_non_voters(members, parts.system, &next);
         let had_majority_only_with_joiners = parts.voters.has_majority_only_with_joiners();
         let candidates = build_candidates(parts.system, &next, parts.voters);
         let is_calm = parts.local.is_rebalancing_allowed(cx, members, parts.system, &candidates);
         parts.voters.update_electorate(cx, members, parts.system, parts.view, &next);
 
-        let has_same_rules = next.has_role_agreement() == parts.view.has_role_agreement()
-            && parts.voters.has_majority_only_with_joiners() == had_majority_only_with_joiners
+        let has_same_rules = parts.voters.has_majority_only_with_joiners() == had_majority_only_with_joiners
             // The first member removes the obsolete tokens of all roles.
             && (!next.is_first(cx) || parts.view.is_first(cx));
         let changed = parts.view.members_that_differ_in(&next);
         if next.member_set() != parts.view.member_set() {
             self.failover_catch_up.on_view_changed();
         }
-        let has_same_rules = self.input.update_rules(next.common_features()) && has_same_rules;
         self.input.queue_hosts =
             candidates.iter().filter_map(|candidate| queue_host(parts.system, candidate)).collect();
         let roster = parts.voters.electorate().protocol_size();
@@ -123,7 +121,6 @@ fn build_candidates(system: &SystemTables, view: &View, voters: &Voters) -> Vec<
         let mut others = ready.clone().filter(|(other, _)| voters.is_voter(*other) || !voters.is_voter(unready));
         others.any(|(_, info)| info.kinds.contains(kind))
     };
-    let obeys_cordons = view.common_features().contains(Features::REVISION_0_1_6);
     let candidate = |&(replica, info): &(ReplicaId, &MemberInfo)| {
         let builds = |kind: &&String| !info.is_leaving && !info.late && (!info.unready || !is_offered(kind, replica));
         Candidate {
@@ -133,7 +130,7 @@ fn build_candidates(system: &SystemTables, view: &View, voters: &Voters) -> Vec<
             labels: (*info.labels).clone(),
             load: system.member_load_bucket(replica),
             is_voter: voters.is_voter(replica),
-            is_cordoned: obeys_cordons && system.is_member_cordoned(replica),
+            is_cordoned: system.is_member_cordoned(replica),
         }
     };
     living.iter().map(candidate).collect()
@@ -157,6 +154,5 @@ fn queue_host(system: &SystemTables, candidate: &Candidate) -> Option<QueueHost>
     if kinds.is_empty() {
         return None;
     }
-    let serves_workers = system.protocol_features_of(candidate.replica).contains(Features::JOB_WORKERS);
-    Some(QueueHost { replica: candidate.replica, serves_workers, kinds, labels: candidate.labels.clone() })
+    Some(QueueHost { replica: candidate.replica, kinds, labels: candidate.labels.clone() })
 }

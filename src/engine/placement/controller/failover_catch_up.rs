@@ -8,7 +8,7 @@ use crate::engine::context::Context;
 use crate::engine::placement::controller::PlacementController;
 use crate::engine::placement::system_tables::SystemTables;
 use crate::engine::placement::view::View;
-use crate::engine::{Event, Features};
+use crate::engine::{Event};
 use crate::id::ReplicaId;
 use crate::roles::AffectedRoles;
 use crate::time::Instant;
@@ -41,7 +41,6 @@ impl PlacementController {
         if self.failover_catch_up.is_fetched
             || !self.input.assignment().wants(role, cx.own_id)
             || self.supervisor.has_instance(role)
-            || !cx.config.features.contains(Features::WITNESS)
         {
             return;
         }

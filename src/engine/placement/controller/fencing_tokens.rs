@@ -10,6 +10,7 @@ use crate::engine::placement::view::View;
 use crate::roles::{ENDED_INSTANCE_MARKER, FENCING_TOKEN_RETENTION, FencingToken, InstanceId, fencing_token_row_key};
 use crate::time::Stamp;
 use crate::wire;
+use crate::sabotage::{Rule, is_broken};
 
 /// How often the node looks for tokens of roles without a spec. This
 /// reads all roles, and such tokens are kept for an hour anyway.
@@ -39,7 +40,7 @@ impl PlacementController {
         view: &View,
     ) -> bool {
         let waited = cx.now.instant.since(*self.tokens_wait_since.get_or_insert(cx.now.instant));
-        let is_overdue = waited >= cx.config.timing.agreement_timeout && cx.uses_per_role_agreement();
+        let is_overdue = waited >= cx.config.timing.agreement_timeout && !is_broken(Rule::AllRolesWait);
         if !(self.is_converged() || is_overdue) || cx.is_leaving() {
             return false;
         }
@@ -99,7 +100,7 @@ impl PlacementController {
         view: &View,
     ) {
         let is_due = cx.now.instant.since(self.tokens_pruned_at) >= FENCING_TOKEN_PRUNE_INTERVAL;
-        if !is_due || !(self.is_converged() || cx.uses_per_role_agreement()) || cx.is_leaving() {
+        if !is_due || !(self.is_converged() || !is_broken(Rule::AllRolesWait)) || cx.is_leaving() {
             return;
         }
         self.tokens_pruned_at = cx.now.instant;

@@ -23,6 +23,7 @@ use crate::membership::SwimState;
 use crate::roles::{AffectedRoles, AllowedRoleActions, Assignment, PartitionPolicy, PlacementInput, SupervisorInput};
 use crate::time::Instant;
 use crate::util::sorted_map::SortedMap;
+use crate::sabotage::{Rule, is_broken};
 
 /// Whether Down members cost this node's side the majority.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -55,7 +56,6 @@ fn supervisor_input<'a>(
         outside: view.live_outside(),
         assignment,
         issued_tokens: system.seen_fencing_tokens(),
-        has_first_release: !view.has_role_agreement(),
     }
 }
 
@@ -68,7 +68,7 @@ impl PlacementController {
         members: &Members,
         parts: &mut PlacementParts<'_>,
     ) -> bool {
-        let voted = self.vote_on_proposals(cx, members, parts.system, parts.view);
+        let voted = self.vote_on_proposals(cx, members, parts.system);
         let approved = self.count_votes(cx, parts.system, parts.view);
         let common = self.actions_permitted_for_all_roles();
         let asked = self.input.roles.iter().map(|spec| &spec.name);
@@ -85,7 +85,7 @@ impl PlacementController {
             };
             let permit = if must_wait {
                 AllowedRoleActions::Wait
-            } else if common < AllowedRoleActions::Move && self.should_stop_without_agreement(cx, parts.system, &role) {
+            } else if common < AllowedRoleActions::Move && self.should_stop_without_agreement(parts.system, &role) {
                 AllowedRoleActions::Move
             } else {
                 approved.get(&role).map_or(common, |approved| common.max(*approved))
@@ -153,8 +153,8 @@ impl PlacementController {
     }
 
     /// Whether a role must stop here, whatever the other members know.
-    fn should_stop_without_agreement(&self, cx: &Context, system: &SystemTables, role: &str) -> bool {
-        if !cx.uses_per_role_agreement() || !self.supervisor.has_instance(role) {
+    fn should_stop_without_agreement(&self, system: &SystemTables, role: &str) -> bool {
+        if is_broken(Rule::AllRolesWait) || !self.supervisor.has_instance(role) {
             return false;
         }
         match self.input.placement_input().spec(role) {
@@ -184,7 +184,7 @@ impl PlacementController {
         let lost =
             members.down_or_unknown_roster_peers().iter().filter(is_down).count() + voters.counted_evicted_voters();
         self.majority_loss = match self.majority_loss {
-            _ if !voters.electorate().is_blocked_by(lost) || !cx.uses_per_role_agreement() => MajorityLoss::None,
+            _ if !voters.electorate().is_blocked_by(lost) || is_broken(Rule::AllRolesWait) => MajorityLoss::None,
             MajorityLoss::None => MajorityLoss::Settling(cx.now.instant + cx.config.timing.settle),
             lasting => lasting,
         };

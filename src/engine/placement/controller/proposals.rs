@@ -16,8 +16,7 @@
 //! that approves a step withdraws its own step for that role, unless its assignment is still the one that it proposed
 //! on (as in Ricart and Agrawala, 1981).
 //!
-//! Proposals and votes are owner rows in the table of fingerprints. A cluster without further changes writes none. No
-//! node proposes while a member of its view lacks [`Features::ROLE_AGREEMENT`](crate::engine::Features).
+//! Proposals and votes are owner rows in the table of fingerprints. A cluster without further changes writes none.
 
 use std::time::Duration;
 
@@ -37,6 +36,7 @@ use crate::roles::AllowedRoleActions;
 use crate::time::Instant;
 use crate::util::sorted_map::SortedMap;
 use crate::wire;
+use crate::sabotage::{Rule, is_broken};
 
 /// Maximum number of steps in a proposal.
 const MAX_ROLE_ACTIONS_PER_PROPOSAL: usize = 2_048;
@@ -153,9 +153,8 @@ impl PlacementController {
         cx: &mut Context,
         members: &Members,
         system: &mut SystemTables,
-        view: &View,
     ) -> bool {
-        if !uses_proposals(cx, view) {
+        if is_broken(Rule::AllRolesWait) {
             return false;
         }
         let view = self.input.fingerprints.view_without_roles;
@@ -242,7 +241,7 @@ impl PlacementController {
         parts: &mut PlacementParts<'_>,
     ) -> bool {
         self.proposals.steps.retain(|_, step| !step.is_expired(cx));
-        if self.proposals.open.is_some() || !uses_proposals(cx, parts.view) {
+        if self.proposals.open.is_some() || is_broken(Rule::AllRolesWait) {
             return false;
         }
         let (now, view) = (cx.now.instant, self.input.fingerprints.view_without_roles);
@@ -294,10 +293,6 @@ impl PlacementController {
         next.into_iter().for_each(|at| self.proposals.schedule_wakeup(at));
         ripe
     }
-}
-
-fn uses_proposals(cx: &Context, view: &View) -> bool {
-    view.has_role_agreement() && cx.uses_per_role_agreement()
 }
 
 impl RoleActionAwaitingPermit {

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::agreement::FingerprintAgreement;
-use crate::engine::Features;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::placement::local_member::LocalMember;
@@ -50,8 +49,6 @@ impl LocalMember {
         if members.is_very_large_cluster() && (holds || cx.coalescer.are_many_joining(now)) {
             return;
         }
-        publisher.allows_headroom =
-            members.common_features.intersection(cx.config.features).contains(Features::HEADROOM);
         let Some(load) = publisher.load_to_publish(now, &parts, holds) else { return };
         if !holds {
             *held = None;

@@ -29,6 +29,7 @@ use crate::store::RowKey;
 use crate::time::Stamp;
 use crate::util::sorted_map::SortedMap;
 use crate::wire;
+use crate::sabotage::{Rule, is_broken};
 
 #[derive(Debug)]
 pub(in crate::engine) struct RoleRegistry {
@@ -204,7 +205,7 @@ impl RoleRegistry {
         agreement: &FingerprintAgreement,
     ) {
         let is_first = view.is_first(cx);
-        if cx.is_leaving() || !is_first || !(agreement.is_converged() || cx.uses_per_role_agreement()) {
+        if cx.is_leaving() || !is_first || !(agreement.is_converged() || !is_broken(Rule::AllRolesWait)) {
             return self.superfluous.clear();
         }
         let all_agree = agreement.is_agreed() && members.roster.members().all(|member| view.contains(member));

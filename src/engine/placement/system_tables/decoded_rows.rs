@@ -55,7 +55,6 @@ pub(super) struct DecodedSystemRows {
     pub(super) proposals: SortedMap<ReplicaId, RoleStepsProposal>,
     pub(super) votes: SortedMap<ReplicaId, VotesByProposer>,
     pub(super) absent: BTreeSet<NodeId>,
-    pub(super) absent_that_count_all: BTreeSet<NodeId>,
     pub(super) withdrawn: BTreeSet<ReplicaId>,
     pub(super) disks: SortedMap<u64, ListedDisk>,
     pub(super) directories: SortedMap<ReplicaId, u64>,
@@ -67,11 +66,6 @@ pub(super) struct DecodedSystemRows {
 }
 
 impl DecodedSystemRows {
-    /// Whether a member was accepted without features. Later gaps in its writes must not take it out of the view.
-    pub(super) fn is_of_first_release(&self, member: ReplicaId) -> bool {
-        self.members.contains_key(&member) && !self.features.contains_key(&member)
-    }
-
     pub(super) fn read_all(
         tables: &SystemTableNames,
         store: &Store,
@@ -107,10 +101,6 @@ impl DecodedSystemRows {
         if *table == tables.absent {
             let Some(node) = std::str::from_utf8(key).ok().and_then(|name| NodeId::new(name).ok()) else { return };
             self.absent.remove(&node);
-            self.absent_that_count_all.remove(&node);
-            if value.is_some_and(<[u8]>::is_empty) {
-                self.absent_that_count_all.insert(node.clone());
-            }
             return self.absent.extend(value.map(|_| node));
         }
         if *table == tables.withdrawn {

@@ -30,7 +30,7 @@ use crate::store::{RowKey, TableName};
 
 pub(in crate::engine) use early_release::EarlyRelease;
 pub(in crate::engine) use invalidation::PlacementDirtyLevel;
-pub(in crate::engine) use names::{KNOWS_NON_VOTERS, ROLE_PROPOSAL_ROW_KEY, ROLE_VOTES_ROW_KEY, SystemTable};
+pub(in crate::engine) use names::{ABSENT_ROW_VALUE, ROLE_PROPOSAL_ROW_KEY, ROLE_VOTES_ROW_KEY, SystemTable};
 
 pub(in crate::engine) struct SystemTables {
     tables: names::SystemTableNames,
@@ -46,7 +46,7 @@ pub(in crate::engine) struct SystemTables {
     unobserved_tokens: Vec<(String, FencingToken, InstanceId)>,
     early_releases: Vec<EarlyRelease>,
     /// The members whose `MemberInfo` is not in `decoded`, because their features may be late. They count as still
-    /// joining. Taken for release 0.1.0, they would give non-voters a vote, and end the wait for disks.
+    /// joining, or placement would miss that they are cordoned or do not vote.
     deferred_members: BTreeSet<ReplicaId>,
     /// The authors of the specs and claims that wait for the `Coalescer`.
     unprocessed_authors: BTreeSet<ReplicaId>,

@@ -13,8 +13,8 @@ pub(in crate::engine) const ROLE_VOTES_ROW_KEY: &[u8] = b"votes";
 /// The name of the table of evicted nodes that still count for a majority. The key is the name.
 const EVICTED_VOTERS_TABLE: &str = "_absent";
 
-/// The value of such a row if the node has [`Features::NON_VOTERS`]. Otherwise it is empty.
-pub(in crate::engine) const KNOWS_NON_VOTERS: &[u8] = &[1];
+/// The value of such a row. Release 0.1.6 lets all members vote while a row is empty.
+pub(in crate::engine) const ABSENT_ROW_VALUE: &[u8] = &[1];
 
 /// The name of the table of members that have [lost their vote](crate::engine::placement::voters). The key is the
 /// replica id.

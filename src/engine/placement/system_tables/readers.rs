@@ -52,18 +52,14 @@ impl SystemTables {
         self.decoded.features.get(&member).copied().unwrap_or_default()
     }
 
+    /// Whether a member has announced its features. It does so when its initial sync is over.
+    pub(in crate::engine) fn has_features_row(&self, member: ReplicaId) -> bool {
+        self.decoded.features.contains_key(&member)
+    }
+
     /// `None` without the member's row of features.
     pub(in crate::engine) fn is_non_voting(&self, member: ReplicaId) -> Option<bool> {
         Some(self.decoded.features.get(&member)?.contains(Features::IS_NON_VOTER))
-    }
-
-    /// The protocol features that all of these members announce.
-    pub(in crate::engine) fn common_protocol_features<'a>(
-        &self,
-        members: impl IntoIterator<Item = &'a ReplicaId>,
-    ) -> Features {
-        let features = members.into_iter().map(|member| self.protocol_features_of(*member));
-        features.fold(Features::OURS, Features::intersection)
     }
 
     /// The members of the roster that announce a feature.
@@ -89,11 +85,6 @@ impl SystemTables {
     /// The nodes that a side without a majority has evicted.
     pub(in crate::engine) fn evicted_voters(&self) -> &BTreeSet<NodeId> {
         &self.decoded.absent
-    }
-
-    /// Those of them that may lack [`Features::NON_VOTERS`].
-    pub(in crate::engine) fn evicted_voters_that_count_all(&self) -> &BTreeSet<NodeId> {
-        &self.decoded.absent_that_count_all
     }
 
     pub(in crate::engine) fn withdrawn_votes(&self) -> &BTreeSet<ReplicaId> {

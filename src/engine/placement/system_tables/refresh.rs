@@ -43,7 +43,6 @@ impl SystemTables {
                 for (table, key) in rows {
                     if table == self.tables.members
                         && let Some((member, b"")) = split_owner_key(&key)
-                        && !self.decoded.is_of_first_release(member)
                     {
                         declaring.push(member);
                     }
@@ -58,7 +57,7 @@ impl SystemTables {
             }
             StaleRows::All => {
                 let all = DecodedSystemRows::read_all(&self.tables, store, &mut see);
-                declaring.extend(all.members.keys().filter(|member| !self.decoded.is_of_first_release(**member)));
+                declaring.extend(all.members.keys());
                 self.decoded = all;
                 self.changed_roles = ChangedRoles::all();
             }

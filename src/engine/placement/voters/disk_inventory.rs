@@ -5,7 +5,6 @@
 use std::collections::BTreeSet;
 
 use crate::crdt::Roster;
-use crate::engine::Features;
 use crate::engine::placement::system_tables::SystemTables;
 use crate::engine::protocol::listed_disk::{DiskVoteStatus, ListedDisk};
 use crate::id::{NodeId, ReplicaId};
@@ -71,8 +70,6 @@ impl InventoryEntry {
 #[derive(Debug, Default)]
 pub(super) struct DiskInventory {
     pub(super) entries: Vec<InventoryEntry>,
-    /// Whether all members of the view have [`Features::DISK_LIST`]. Otherwise placement ignores the list.
-    pub(super) is_kept_by_view: bool,
 }
 
 impl DiskInventory {
@@ -90,7 +87,7 @@ impl DiskInventory {
         let mut holders = SortedMap::new();
         for (member, directory) in system.directories() {
             let keeps_list =
-                system.protocol_features_of(*member).contains(Features::DISK_LIST) && !non_voters.contains(member);
+                system.has_features_row(*member) && !non_voters.contains(member);
             if keeps_list && view.contains(member) {
                 holders.insert(*directory, DiskPresence::Present);
             } else if keeps_list && roster.is_admitted(*member) {
@@ -117,7 +114,7 @@ impl DiskInventory {
                 is_current: if has_stopped { view.contains(&disk.writer) } else { is_known },
             });
         }
-        Self { entries, is_kept_by_view: system.common_protocol_features(view).contains(Features::DISK_LIST) }
+        Self { entries }
     }
 
     pub(super) fn current_rows(&self) -> impl Iterator<Item = &ListedDisk> {
@@ -142,8 +139,7 @@ impl DiskInventory {
     /// Whether no disk that counts is missing, or most of them are here.
     pub(super) fn has_quorum(&self) -> bool {
         let counted = || self.entries.iter().filter(|entry| entry.counts());
-        !self.is_kept_by_view
-            || !counted().any(InventoryEntry::is_missing)
+        !counted().any(InventoryEntry::is_missing)
             || Electorate::Voters(counted().count()).is_majority(counted().filter(|entry| entry.votes()).count())
             || is_broken(Rule::MajorityIgnoresDisks)
     }

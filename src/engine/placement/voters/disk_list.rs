@@ -6,7 +6,6 @@
 use super::disk_inventory::{DiskPresence, InventoryEntry};
 use super::disk_wait::DiskWait;
 use crate::agreement::FingerprintAgreement;
-use crate::engine::Features;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::placement::system_tables::{SystemTable, SystemTables};
@@ -98,9 +97,8 @@ impl Voters {
             None => DiskVoteStatus::NonVoter,
         };
         let node = &members.swim.identity().node;
-        let is_list_complete = view.features_of_declared_members().contains(Features::DISK_LIST);
         let is_wait_over = self.disks.wait == DiskWait::Over;
-        let disk = ListedDisk { node: node.clone(), writer: cx.own_id, vote_status, is_list_complete, is_wait_over };
+        let disk = ListedDisk { node: node.clone(), writer: cx.own_id, vote_status, is_list_complete: true, is_wait_over };
         if listed == Some(&disk) || !write_disk_row(cx, system, directory, Some(&disk)) {
             return false;
         }
@@ -119,8 +117,7 @@ impl Voters {
         agreement: &FingerprintAgreement,
     ) -> bool {
         let keeps_list = |member: &ReplicaId| {
-            system.protocol_features_of(*member).contains(Features::DISK_LIST)
-                && self.is_voter(*member)
+            self.is_voter(*member)
                 && system.member_info(*member).is_some_and(|info| !info.is_leaving)
         };
         !matches!(self.disks.wait, DiskWait::Waiting(_))

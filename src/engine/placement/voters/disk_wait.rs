@@ -109,13 +109,11 @@ impl DiskWait {
                 progress.lists = ListFetch::ChecksOthers;
             }
         }
-        // Members of earlier releases store no list. If they alone have brought it, their cluster has not stopped.
-        let has_no_list = inventory.entries.is_empty() || (!inventory.is_kept_by_view && progress.arrived.is_empty());
         let has_lists = progress.lists == ListFetch::Done || is_broken(Rule::ListsNotFetched);
         let has_last_save = has_lists && seen.is_view_complete && !inventory.has_missing();
         let stage_at_bound = if inventory.has_quorum() { DiskWait::Over } else { DiskWait::MajorityWaits(()) };
         let mut gives_up = false;
-        if has_no_list || has_last_save || is_broken(Rule::TakeoverBeforeDisks) {
+        if inventory.entries.is_empty() || has_last_save || is_broken(Rule::TakeoverBeforeDisks) {
             stage = DiskWait::Over;
         } else if deadline <= now && progress.lists != ListFetch::ChecksOthers && stage < stage_at_bound {
             stage = if is_broken(Rule::MajorityBoundUsedUp) { DiskWait::Over } else { stage_at_bound };

@@ -11,7 +11,6 @@ use crate::engine::placement::view::View;
 use crate::engine::placement::voters::Voters;
 use crate::engine::{AwaitedDisks, Event, Features};
 use crate::id::{NodeId, ReplicaId};
-use crate::roles::VotingRule;
 use crate::time::Instant;
 use crate::util::sorted_map::SortedMap;
 
@@ -34,9 +33,8 @@ pub(in crate::engine) struct Disks {
 impl Disks {
     /// Call this before the node becomes a member. `directory` is the id of its data directory.
     pub(in crate::engine) fn set_directory(&mut self, cx: &Context, directory: Option<u64>) {
-        let is_listed = cx.config.features.contains(Features::DISK_LIST) && !cx.config.founding.non_voting;
-        self.own_directory = directory.filter(|_| is_listed);
-        self.announced_directory = directory.filter(|_| cx.config.features.contains(Features::DIRECTORY_IDS));
+        self.own_directory = directory.filter(|_| !cx.config.founding.non_voting);
+        self.announced_directory = directory;
     }
 
     pub(in crate::engine) fn is_own_disk_listable(&self) -> bool {
@@ -117,9 +115,6 @@ impl Voters {
         view: &View,
         has_view_changed: bool,
     ) {
-        if !cx.config.features.contains(Features::DISK_LIST) {
-            return;
-        }
         let view = view.member_set();
         let has_stopped = self.has_outlived_last_voter(cx, system, view);
         self.disks.inventory = DiskInventory::take(system, &members.roster, view, &self.non_voters, has_stopped);
@@ -141,7 +136,7 @@ impl Voters {
 
     /// Whether the cluster has had non-voting members, and no voter in the view has finished its wait.
     fn has_outlived_last_voter(&self, cx: &Context, system: &SystemTables, view: &BTreeSet<ReplicaId>) -> bool {
-        if !system.has_met_non_voter() || self.rule == VotingRule::AllVote {
+        if !system.has_met_non_voter() {
             return false;
         }
         let has_finished = |member: ReplicaId| {
@@ -158,7 +153,7 @@ impl Voters {
         for entry in inventory.entries.iter().filter(|it| it.presence == DiskPresence::Replaced && !it.is_current) {
             let node = &entry.disk.node;
             let Some(holder) = entry.name_holder else { continue };
-            let has_other_disk = system.protocol_features_of(holder).contains(Features::DISK_LIST)
+            let has_other_disk = system.has_features_row(holder)
                 && system.directories().get(&holder) != Some(&entry.directory);
             if has_other_disk && replaced.insert(entry.directory, (node.clone(), cx.now.instant)).is_none() {
                 cx.emit_event(Event::DiskReplaced { node: node.clone() });

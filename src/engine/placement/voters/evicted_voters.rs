@@ -7,8 +7,7 @@
 //! A row does not count while a member has that name, and is removed when that member is in the view and in the rosters
 //! of live members, or leaves. An operator can remove it with `forget`. A side that has had a majority for
 //! `evict_after` removes all rows, as it would evict Down members. So the rows that a returning minority brings to such
-//! a side go at once: they may name nodes that have left long ago. No row is written or counted while a member of the
-//! view lacks [`Features::ROLE_AGREEMENT`]: that member would compute another assignment.
+//! a side go at once: they may name nodes that have left long ago.
 //!
 //! A node whose disk is [listed](super::disk_list) counts in the same way while it is not in the roster.
 
@@ -18,10 +17,10 @@ use std::time::Duration;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::placement::assignment_input::RoleAssignmentInput;
-use crate::engine::placement::system_tables::{KNOWS_NON_VOTERS, SystemTable, SystemTables};
+use crate::engine::placement::system_tables::{ABSENT_ROW_VALUE, SystemTable, SystemTables};
 use crate::engine::placement::view::View;
 use crate::engine::placement::voters::Voters;
-use crate::engine::{Event, Features};
+use crate::engine::{Event};
 use crate::id::{NodeId, ReplicaId};
 use crate::time::{Instant, Stopwatch};
 use crate::wire::MAX_MEMBERS;
@@ -83,9 +82,8 @@ fn recently_alive<'a>(cx: &Context, members: &'a Members) -> BTreeSet<&'a NodeId
 }
 
 impl Voters {
-    pub(super) fn update_evicted_voters(&mut self, members: &Members, system: &SystemTables, view: &View) {
-        let mut counted = self.nodes_counted_beside_roster(members, system, self.disks.inventory.is_kept_by_view);
-        counted.retain(|_| view.has_role_agreement());
+    pub(super) fn update_evicted_voters(&mut self, members: &Members, system: &SystemTables) {
+        let counted = self.nodes_counted_beside_roster(members, system);
         self.absent.counted = counted.into_iter().take(MAX_MEMBERS).cloned().collect();
     }
 
@@ -93,10 +91,9 @@ impl Voters {
         &'a self,
         members: &Members,
         system: &'a SystemTables,
-        with_disks: bool,
     ) -> BTreeSet<&'a NodeId> {
         let evicted = system.evicted_voters().iter().filter(|node| !is_name_admitted(members, node));
-        evicted.chain(self.disks.inventory.nodes_counted_beside_roster().filter(|_| with_disks)).collect()
+        evicted.chain(self.disks.inventory.nodes_counted_beside_roster()).collect()
     }
 
     /// The absent nodes that count, without those whose disks are missing since a stop of all.
@@ -131,7 +128,7 @@ impl Voters {
         system.refresh(cx);
         let peers = members.live_roster_peers().iter().filter(|member| view.contains(**member) && counts(**member));
         let present = peers.chain([&cx.own_id]).filter(|member| self.is_voter(**member)).count();
-        let absent = self.nodes_counted_beside_roster(members, system, true).len();
+        let absent = self.nodes_counted_beside_roster(members, system).len();
         self.count_electorate(members, absent, present).is_majority(present)
     }
 
@@ -145,7 +142,7 @@ impl Voters {
         view: &View,
         replica: ReplicaId,
     ) -> bool {
-        let applies = cx.is_ready() && view.has_role_agreement() && self.is_voter(replica);
+        let applies = cx.is_ready() && self.is_voter(replica);
         // Non-voters can outlive all voters, so its Down timer may have run through a full-cluster shutdown. A missing
         // disk then gets all of `evict_after` anew.
         let may_have_stopped = system.has_met_non_voter() && !self.has_lasting_majority(cx, members, system, view);
@@ -158,9 +155,7 @@ impl Voters {
         // A member that never declared itself ready, or that only a datagram names, may not exist.
         let exists = system.member_info(replica).is_some() && !members.unverified.contains(&replica);
         let Some(admission) = members.roster.get(replica).filter(|_| exists) else { return false };
-        let knows_non_voters = system.protocol_features_of(replica).contains(Features::NON_VOTERS);
-        let value = if knows_non_voters { KNOWS_NON_VOTERS } else { &[] };
-        write_absent_node_row(cx, system, &admission.node, Some(value));
+        write_absent_node_row(cx, system, &admission.node, Some(ABSENT_ROW_VALUE));
         true
     }
 
@@ -188,7 +183,7 @@ impl Voters {
         system: &mut SystemTables,
         evicted: &[ReplicaId],
     ) {
-        if !cx.is_ready() || !cx.config.features.contains(Features::REVISION_0_1_6) {
+        if !cx.is_ready() {
             return;
         }
         for &member in evicted {
@@ -242,7 +237,7 @@ impl Voters {
         // The first may be the member that has just returned.
         if is_first || is_over {
             // A member that got the removal of the row before the readmission would count one voter too few.
-            let may_be_back = !cx.config.features.contains(Features::REVISION_0_1_6) || is_roster_shared();
+            let may_be_back = is_roster_shared();
             let is_back = |node: &NodeId| {
                 may_be_back
                     && members.roster.replica_holding_node_name(node).is_some_and(|holder| view.contains(holder))

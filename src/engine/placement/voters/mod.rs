@@ -6,8 +6,8 @@
 //!   disks: listed, and not here ────┘
 //! ```
 //!
-//! 1. **Each roster member votes, also while it is Down**, unless it is in `non_voters`: by its own setting if the
-//!    [`VotingRule`] allows that, or because its vote was withdrawn in [`moved_directories`].
+//! 1. **Each roster member votes, also while it is Down**, unless it is in `non_voters`: by its own setting, or
+//!    because its vote was withdrawn in [`moved_directories`].
 //! 2. **Eviction gives a minority no majority**: [`evicted_voters`] keeps its evicted voters counted.
 //! 3. **After a full-cluster restart, a majority needs most listed disks**: see [`disks`] and [`disk_list`].
 //! 4. **`electorate` follows only from replicated rows, the roster and the `View`**, so members that agree on these
@@ -29,13 +29,12 @@ use crate::engine::placement::system_tables::SystemTables;
 use crate::engine::placement::view::View;
 use crate::engine::{Features, MemberSets};
 use crate::id::{MemberSetId, NodeId, ReplicaId};
-use crate::roles::{Electorate, VotingRule};
+use crate::roles::{Electorate, is_voter};
 use crate::time::Instant;
 use crate::util::sorted_map::SortedMap;
 
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Voters {
-    rule: VotingRule,
     /// The members of the roster that do not vote.
     non_voters: BTreeSet<ReplicaId>,
     electorate: Electorate,
@@ -86,22 +85,15 @@ impl Voters {
     }
 
     /// Decides which members vote. `view` is about to be published.
-    pub(super) fn update_voting_rule(&mut self, members: &mut Members, system: &SystemTables, view: &View) {
+    pub(super) fn update_non_voters(&mut self, members: &mut Members, system: &SystemTables, view: &View) {
         members.set_withdrawn(moved_directories::withdrawn_voters(system, view));
-        self.rule = if !nodes_that_count_all(system).is_empty() {
-            VotingRule::AllVote
-        } else if view.features_of_declared_members().contains(Features::NON_VOTER_IDS) {
-            VotingRule::ByFeaturesOrId
-        } else {
-            VotingRule::ByFeatures
-        };
         let known = members.roster.members().chain(system.members_with(Features::IS_NON_VOTER));
-        self.non_voters = known.filter(|member| !self.rule.is_voter(*member, system.is_non_voting(*member))).collect();
+        self.non_voters = known.filter(|member| !is_voter(*member, system.is_non_voting(*member))).collect();
         self.non_voters.extend(&members.withdrawn);
         debug_assert!(members.withdrawn.is_disjoint(view.member_set()), "a member of the view has lost its vote");
     }
 
-    /// Counts the voters. Call this after [`Self::update_voting_rule`], with the same `view`.
+    /// Counts the voters. Call this after [`Self::update_non_voters`], with the same `view`.
     pub(super) fn update_electorate(
         &mut self,
         cx: &mut Context,
@@ -111,7 +103,7 @@ impl Voters {
         view: &View,
     ) {
         self.take_disk_inventory(cx, members, system, view, former.member_set() != view.member_set());
-        self.update_evicted_voters(members, system, view);
+        self.update_evicted_voters(members, system);
         let in_view = view.members().filter(|member| self.is_voter(*member)).count();
         self.electorate = self.count_electorate(members, self.absent.counted.len(), in_view);
         self.islanders.retain(|member, _| view.live_outside().contains(member));
@@ -174,13 +166,3 @@ impl Voters {
     }
 }
 
-/// The nodes of earlier releases, also those that a minority has evicted.
-fn nodes_that_count_all(system: &SystemTables) -> BTreeSet<&NodeId> {
-    let mut nodes = BTreeSet::from_iter(system.evicted_voters_that_count_all());
-    for (member, info) in system.members() {
-        if !system.protocol_features_of(*member).contains(Features::NON_VOTERS) {
-            nodes.insert(&info.node);
-        }
-    }
-    nodes
-}

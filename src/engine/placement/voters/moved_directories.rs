@@ -9,14 +9,11 @@
 //!    booted from one image are separate voters. Only a holder declares that, and only after a datagram from the other
 //!    one: a third member may just not have found the former holder Down yet.
 //! 4. **A member that is in the view votes**, and removes its own row.
-//! 5. **Earlier releases ignore the rows**, so none counts while such a member is in the view. If that costs the
-//!    majority, the members without a vote are evicted.
 
 use std::collections::BTreeSet;
 
 use crate::agreement::FingerprintAgreement;
 use crate::crdt::DepartureProof;
-use crate::engine::Features;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::placement::system_tables::{SystemTable, SystemTables};
@@ -28,7 +25,7 @@ use crate::id::ReplicaId;
 const SHARED_DIRECTORY_ROW_KEY: &[u8] = b"shared-directory";
 
 impl Voters {
-    /// Returns the members to evict. Called once a second.
+    /// Called once a second.
     pub(in crate::engine) fn maintain_moved_directories(
         &self,
         cx: &Context,
@@ -36,30 +33,19 @@ impl Voters {
         system: &mut SystemTables,
         view: &View,
         agreement: &FingerprintAgreement,
-    ) -> Vec<ReplicaId> {
-        if !cx.config.features.contains(Features::MOVED_DIRECTORIES) || system.is_view_stale() {
-            return Vec::new();
+    ) {
+        if system.is_view_stale() {
+            return;
         }
         let moved = self.member_with_moved_directory(cx, members, system, view, agreement);
-        if !cx.config.features.contains(Features::REVISION_0_1_6) {
-            // For the recordings of release 0.1.5, and for its nodes in simulations.
-            return Vec::from_iter(moved);
-        }
         self.declare_shared_directory(cx, members, system, view);
         if let Some(member) = moved {
             write_withdrawal(cx, system, member, true);
         }
-        let (mut withdrawn, obsolete): (Vec<_>, Vec<_>) =
-            system.withdrawn_votes().iter().partition(|it| **it != cx.own_id && members.roster.is_admitted(**it));
+        let mut obsolete = system.withdrawn_votes().clone();
+        obsolete.retain(|member| *member == cx.own_id || !members.roster.is_admitted(*member));
         for member in obsolete {
             write_withdrawal(cx, system, member, false);
-        }
-        withdrawn.retain(|member| self.is_voter(*member) && is_down(cx, members, *member));
-        let is_mixed = !members.common_features.contains(Features::REVISION_0_1_6);
-        if is_mixed && !withdrawn.is_empty() && !self.has_majority(cx, members, system, view) {
-            withdrawn
-        } else {
-            Vec::new()
         }
     }
 
@@ -75,9 +61,8 @@ impl Voters {
         let directories = system.directories();
         let has_had_twin = |member| cx.member_rows(SHARED_DIRECTORY_ROW_KEY).iter().any(|(it, _)| *it == member);
         let is_exempt = |member: ReplicaId, directory: u64| {
-            cx.config.features.contains(Features::REVISION_0_1_6)
-                && (system.withdrawn_votes().contains(&member)
-                    || holders_in_view(system, view, directory).chain([member]).any(has_had_twin))
+            system.withdrawn_votes().contains(&member)
+                    || holders_in_view(system, view, directory).chain([member]).any(has_had_twin)
         };
         let has_moved = |member: ReplicaId, directory: &u64| {
             !view.contains(member)
@@ -112,9 +97,6 @@ fn write_withdrawal(cx: &Context, system: &mut SystemTables, member: ReplicaId, 
 
 /// The members whose withdrawal counts for this view.
 pub(super) fn withdrawn_voters(system: &SystemTables, view: &View) -> BTreeSet<ReplicaId> {
-    if !view.common_features().contains(Features::REVISION_0_1_6) {
-        return BTreeSet::new();
-    }
     system.withdrawn_votes() - view.member_set()
 }
 

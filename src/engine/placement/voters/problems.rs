@@ -3,8 +3,8 @@
 use crate::engine::context::Context;
 use crate::engine::placement::assignment_input::RoleAssignmentInput;
 use crate::engine::placement::system_tables::SystemTables;
-use crate::engine::placement::voters::{Voters, nodes_that_count_all};
-use crate::engine::{AwaitedDisks, Event, Features};
+use crate::engine::placement::voters::Voters;
+use crate::engine::{AwaitedDisks, Event};
 use crate::roles::{PartitionPolicy, RoleSpec, first_shard_role_name, has_shards};
 
 impl Voters {
@@ -68,11 +68,6 @@ impl Voters {
 
 /// Members that vote, and should not.
 fn unwanted_voter_problem(cx: &Context, system: &SystemTables, input: &RoleAssignmentInput) -> Option<Event> {
-    let released = nodes_that_count_all(system);
-    if !released.is_empty() {
-        let has_non_voter = system.members_with(Features::IS_NON_VOTER).next().is_some();
-        return has_non_voter.then(|| Event::NonVotersVote { released: released.into_iter().cloned().collect() });
-    }
     let entity = cx.config.disk_types.iter().find(|entity| input.needs_majority(&first_shard_role_name(entity)))?;
     let mut nodes = Vec::new();
     for candidate in &input.candidates {

@@ -53,7 +53,6 @@ fn assign_with_balance(
         roster: 0,
         balance,
         calm,
-        start_wait: crate::roles::StartWait::Bounded,
         makes_room: true,
     });
     roles.iter().map(|spec| (spec.name.clone(), assignment.hosts(&spec.name)[0])).collect()

@@ -27,7 +27,6 @@ const EMPTY_STICKY_INPUT: PlacementInput<'static> = PlacementInput {
     roster: 0,
     balance: Balance::Sticky,
     calm: true,
-    start_wait: crate::roles::StartWait::Bounded,
     makes_room: true,
 };
 

@@ -88,7 +88,6 @@ impl SupervisorHarness {
             roster: 0,
             balance: Balance::Sticky,
             calm: true,
-            start_wait: crate::roles::StartWait::Bounded,
             makes_room: true,
         };
         let (now, stamp) = (self.now(), &mut self.stamp);
@@ -103,7 +102,6 @@ impl SupervisorHarness {
             outside: &BTreeSet::new(),
             assignment: &assign_roles(&input),
             issued_tokens: &self.issued_tokens,
-            has_first_release: false,
         };
         self.supervisor.reconcile(now, &placement_input, &mut draw);
         self.drain_outputs()
@@ -184,7 +182,6 @@ impl SupervisorHarness {
             roster: 0,
             balance: Balance::Sticky,
             calm: true,
-            start_wait: crate::roles::StartWait::Bounded,
             makes_room: true,
         };
         self.supervisor.on_task_report(self.now(), event, &without_free_host);
