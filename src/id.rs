@@ -189,7 +189,6 @@ impl ReplicaId {
         }
     }
 
-    /// A voter of release 0.1.4 or earlier may have it by chance.
     pub(crate) fn has_non_voter_prefix(self) -> bool {
         self.0 & Self::PREFIX_MASK == Self::NON_VOTER_PREFIX
     }

@@ -178,8 +178,10 @@ impl EngineChannels {
     pub(crate) fn emit_event(&self, event: Event) {
         let address = member_address(&self.status.get(), &self.former_members, &event);
         log_event(&self.log, address, &self.event_log, &event);
-        if matches!(event, Event::DirectoryCopied { .. }) {
-            self.end.set_membership_ended(Ended::DirectoryCopied);
+        match &event {
+            Event::DirectoryCopied { .. } => self.end.set_membership_ended(Ended::DirectoryCopied),
+            Event::MemberTooOld { node, ends: true } => self.end.end_for_too_old_member(node),
+            _ => {}
         }
         self.events.send(event);
     }

@@ -78,7 +78,7 @@
 //! | A role keeps failing (`RoleGaveUp`). | Read its error. A role that returns `Ok` without being asked to stop also counts as failed. | `role_fails` |
 //! | A role hangs during startup (`RoleStartSlow`). | Find what it is waiting for, or set `role_start_deadline`. | `role_start_slow` |
 //! | Quorum is lost because nodes are missing (`MajorityLost`, `EvictedStillCount`). | Start them, or run `unisono forget` for permanently lost nodes. | `majority_lost`, `evicted_still_count` |
-//! | Diskless or non-voting nodes count towards the quorum (`VotersWithoutDisk`, `NonVotersVote`). | Upgrade all nodes, and set `founding.non_voting` on diskless nodes. | `unwanted_voters` |
+//! | Diskless nodes count towards the quorum (`VotersWithoutDisk`). | Set `founding.non_voting` on diskless nodes. | `unwanted_voters` |
 //! | A timer is overdue (`timer_overdue_seconds`). | Look for a tick handler that hangs or never calls `done`. | `timer_overdue` |
 //! | A node has reached its entity limit (`entities_active`). | Raise `max_active`, or add nodes. | `entities_full` |
 //! | An entity hangs (`EntityStartSlow`). | Run `unisono end-entity TYPE KEY`. Look for entities that call each other, and set timeouts and `start_deadline`. | `entities_hang` |
@@ -105,6 +105,7 @@
 //! | Problem | Remedy | Check |
 //! |---|---|---|
 //! | Two nodes share no protocol version (`NoCommonProtocol`). | Upgrade the older nodes. | `no_common_protocol` |
+//! | A member runs a release older than 0.1.6, so new nodes stop at startup (`MemberTooOld`). | Upgrade all members to 0.1.6 first. | `no_common_protocol` |
 //! | Changing a role's configuration or the balancing mode has no effect (`RoleSpecDiffers`, `RoleRemoved`, `BalanceDiffers`). | Use the same value on all nodes. To change a role, raise its `revision`. | `setting_differs` |
 //! | A role removed from the configuration still runs, or ignores a configuration rollback (`RolesUndeclared`). | Run `unisono reset-role NAME`. Set `declarative_roles` on all nodes. | `role_undeclared` |
 //! | Nodes disagree on an entity type's shard count (`EntityShardsDiffer`). | Correct this node's setting. Changing the count requires a full-cluster shutdown. | `setting_differs` |

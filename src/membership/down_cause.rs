@@ -40,9 +40,6 @@ pub enum DownCause {
     },
     /// Another process is listening on the member's address, so the member's process has exited.
     Replaced,
-    /// The member announced that it is leaving. Only events from earlier versions have this cause; a graceful shutdown
-    /// is now reported as [`Event::Left`](crate::Event::Left).
-    Left,
     /// The named member reported the failure, and this node has no evidence of its own.
     ///
     /// In a large cluster, the named member may only be forwarding another member's report.
@@ -57,7 +54,6 @@ impl DownCause {
             Self::NoAnswer { .. } => "no_answer",
             Self::Refused { .. } => "refused",
             Self::Replaced => "replaced",
-            Self::Left => "left",
             Self::ToldBy(_) => "told_by",
         }
     }
@@ -80,7 +76,6 @@ impl fmt::Display for DownCause {
                 f.write_str("this node")
             }
             Self::Replaced => f.write_str("another process runs at its address"),
-            Self::Left => f.write_str("it left"),
             Self::ToldBy(node) => write!(f, "reported by {node}"),
         }
     }
@@ -109,7 +104,6 @@ mod tests {
                 format!("{refused} gary, harry and this node"),
             ),
             (DownCause::Replaced, "replaced", "another process runs at its address".to_owned()),
-            (DownCause::Left, "left", "it left".to_owned()),
             (DownCause::ToldBy(gary), "told_by", "reported by gary".to_owned()),
         ] {
             assert_eq!((cause.name(), cause.to_string()), (name, text));

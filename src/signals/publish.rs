@@ -188,7 +188,7 @@ mod tests {
                 now += pause;
                 if let Some(load) = publisher.load_to_publish(at_ms(now), &parts, false) {
                     prop_assert!(last.is_none_or(|last| now - last >= 1_000));
-                    prop_assert_eq!(load, load_bucket(total_load_score(&parts)));
+                    prop_assert_eq!(load, load_bucket(parts.iter().map(Part::score_beyond_headroom).sum()));
                     publisher.mark_published(at_ms(now), load, &parts);
                     last = Some(now);
                 } else if last.is_none_or(|last| now - last >= 1_000) {

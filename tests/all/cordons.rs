@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use unisono::entity::{EntityContext, EntitySpec};
 use unisono::job::{JobContext, QueueSpec};
 use unisono::role::Balance;
-use unisono::testkit::{TestCluster};
+use unisono::testkit::TestCluster;
 use unisono::{Builder, Cluster, Lww, Member, RoleSpec};
 
 use crate::workloads::{MINUTE, SECOND, idle, sample};

@@ -55,6 +55,7 @@ mod readme;
 mod recipes;
 mod recorder;
 mod recordings;
+mod releases;
 mod roles;
 mod row_groups;
 #[cfg(feature = "storage")]

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use tokio::time::{sleep, timeout};
 use unisono::role::{Handover, RoleResult};
-use unisono::testkit::{TestCluster};
+use unisono::testkit::TestCluster;
 use unisono::{Builder, Cluster, RoleContext, RoleSpec};
 
 use crate::workloads::{MINUTE, SECOND, idle};
@@ -40,19 +40,19 @@ fn hosted(node: &Cluster, kind: &str) -> usize {
 
 #[test]
 fn rebalancing_moves_other_roles_and_a_leave_still_moves_pinned_ones() {
-        TestCluster::run(1, |cluster| async move {
-            let a = cluster.start("a", set_up).await.unwrap();
-            cluster.settle().await.unwrap();
-            add_roles(&a, "session", 6, 3_600).await;
-            add_roles(&a, "idle", 2, 0).await;
-            let b = cluster.start("b", set_up).await.unwrap();
-            cluster.converged_state().pedantic().within(30 * SECOND).await.unwrap();
-            assert_eq!((hosted(&a, "session"), hosted(&b, "idle")), (6, 2));
-            assert!(b.explain("session-0").await.unwrap().to_string().contains("running, pinned"));
-            a.leave().await.unwrap();
-            cluster.converged_state().pedantic().await.unwrap();
-            assert_eq!(hosted(&b, "session"), 6);
-        });
+    TestCluster::run(1, |cluster| async move {
+        let a = cluster.start("a", set_up).await.unwrap();
+        cluster.settle().await.unwrap();
+        add_roles(&a, "session", 6, 3_600).await;
+        add_roles(&a, "idle", 2, 0).await;
+        let b = cluster.start("b", set_up).await.unwrap();
+        cluster.converged_state().pedantic().within(30 * SECOND).await.unwrap();
+        assert_eq!((hosted(&a, "session"), hosted(&b, "idle")), (6, 2));
+        assert!(b.explain("session-0").await.unwrap().to_string().contains("running, pinned"));
+        a.leave().await.unwrap();
+        cluster.converged_state().pedantic().await.unwrap();
+        assert_eq!(hosted(&b, "session"), 6);
+    });
 }
 
 #[test]

@@ -18,11 +18,9 @@
 //! A replay compares hashes of the encoded outputs. So an earlier recording diverges at the first output that has
 //! changed, even if it has only gained a field. The remaining steps are then listed, and the tests accept that.
 
-use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use unisono::recorder::{RecordingEnd, ReplayError, ReplayedStep, replay};
-use unisono::testkit::Trace;
 
 use crate::support::scratch::ScratchDir;
 
@@ -96,15 +94,5 @@ fn a_recording_that_diverges_names_its_version_and_lists_the_rest() {
         bytes[at] = b'm';
         std::fs::write(scratch.join(name), bytes).unwrap();
         assert!(lists_all_steps(&scratch.join(name), name, version).is_some_and(|step| step < 20), "{name}");
-    }
-}
-
-/// The file has the first steps of `simulate --nodes 2 --seeds 1 --trace FILE`.
-#[test]
-fn a_trace_of_the_first_release_is_read() {
-    let trace = Trace::read(File::open(fixture("0.1.0", "trace")).unwrap()).unwrap();
-    assert_eq!((trace.seed, trace.records.len()), (0, 200));
-    for part in ["boots", "hears a datagram", "hears a frame", "Running"] {
-        assert!(trace.records.iter().any(|record| record.to_string().contains(part)), "{part}");
     }
 }

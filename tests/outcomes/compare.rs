@@ -11,7 +11,7 @@ const SEEDS: u32 = 3;
 /// In real time. No workload needs more than a few seconds.
 const MAX_RUN_TIME: Duration = Duration::from_secs(60);
 
-/// Where this tree is worse than one of the last two releases on purpose, and why.
+/// Where this tree is worse than the last release on purpose, and why.
 const INTENDED: &[(&str, Metric, &str)] = &[];
 
 #[derive(Debug)]

@@ -316,9 +316,9 @@ fn proposals(site: &ChurnFixture) -> usize {
 fn removed_roles_stop() {
     let _guard = break_rules(&crate::workloads::broken_rules());
     let mut site = ChurnFixture::with_gate(1, Churn::Jobs, &gate());
-        site.run_for(&[site.nodes[0]], 4 * SECOND);
-        let tasks = tasks_of_jobs(&site);
-        assert!((JOBS as usize - 1..=JOBS as usize + 1).contains(&tasks), "{tasks} tasks for {JOBS} roles");
+    site.run_for(&[site.nodes[0]], 4 * SECOND);
+    let tasks = tasks_of_jobs(&site);
+    assert!((JOBS as usize - 1..=JOBS as usize + 1).contains(&tasks), "{tasks} tasks for {JOBS} roles");
 }
 
 #[test]

@@ -125,18 +125,18 @@ pub(crate) fn heal_on_slow_links(seed: u64) -> Result<(), String> {
 /// The removal of the minority's rows of absent nodes must not overtake the readmissions.
 #[test]
 fn a_second_partition_during_the_heal_leaves_one_majority() {
-        for seed in 0..20 {
-            let mut scene = Scene::new(seed, Link::Wan);
-            let cuts = scene.split(&[2]);
-            scene.simulation.run_for(EVICT_AFTER * 3 / 2);
-            drop(cuts);
-            let minority = scene.nodes[0];
-            scene.simulation.run_until(EVICT_AFTER, |simulation| members(simulation, minority) > 2).unwrap();
-            scene.simulation.run_for(Duration::from_millis(100 * seed));
-            let _cuts = scene.split(&[2]);
-            scene.simulation.run_for(3 * EVICT_AFTER);
-            let instances = ROLES.map(|role| scene.simulation.running(role).len());
-            assert_eq!(instances, [1; 4], "seed {seed}");
+    for seed in 0..20 {
+        let mut scene = Scene::new(seed, Link::Wan);
+        let cuts = scene.split(&[2]);
+        scene.simulation.run_for(EVICT_AFTER * 3 / 2);
+        drop(cuts);
+        let minority = scene.nodes[0];
+        scene.simulation.run_until(EVICT_AFTER, |simulation| members(simulation, minority) > 2).unwrap();
+        scene.simulation.run_for(Duration::from_millis(100 * seed));
+        let _cuts = scene.split(&[2]);
+        scene.simulation.run_for(3 * EVICT_AFTER);
+        let instances = ROLES.map(|role| scene.simulation.running(role).len());
+        assert_eq!(instances, [1; 4], "seed {seed}");
     }
 }
 

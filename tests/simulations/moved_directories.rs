@@ -47,18 +47,18 @@ fn the_original_votes_again_when_it_returns_and_never_loses_its_vote_again() {
 
 #[test]
 fn a_withdrawal_survives_restarts_in_turn_and_a_rollback() {
-        with_one_history(async |site| {
-            site.open(&NAMES).await;
-            move_all_volumes(site).await;
-            for name in ["x", "y", "z"] {
-                site.cluster.node(name).leave().await.unwrap();
-                site.cluster.set_engine_options(name, NodeOptions::named(name).last_release());
-                join(site, site.host(name)).await;
-                site.cluster.advance(5 * SECOND).await;
-                assert_eq!((voters(site, name).await, site.gate_hosts().len()), (3, 1));
-            }
-            site.audit("x").await;
-        });
+    with_one_history(async |site| {
+        site.open(&NAMES).await;
+        move_all_volumes(site).await;
+        for name in ["x", "y", "z"] {
+            site.cluster.node(name).leave().await.unwrap();
+            site.cluster.set_engine_options(name, NodeOptions::named(name).last_release());
+            join(site, site.host(name)).await;
+            site.cluster.advance(5 * SECOND).await;
+            assert_eq!((voters(site, name).await, site.gate_hosts().len()), (3, 1));
+        }
+        site.audit("x").await;
+    });
 }
 
 #[test]

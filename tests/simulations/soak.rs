@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use unisono::internal::engine::{Timing};
+use unisono::internal::engine::Timing;
 use unisono::internal::store::TableName;
 use unisono::testkit::{NodeIndex, NodeOptions, Simulation};
 
@@ -53,4 +53,3 @@ fn tombstones_are_collected_while_some_member_is_always_down() {
         assert!(peak_of_tombstones(end) <= EVICT_AFTER + 10);
     }
 }
-

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use unisono::RoleSpec;
-use unisono::internal::engine::{Timing};
+use unisono::internal::engine::Timing;
 use unisono::role::PartitionPolicy;
 use unisono::testkit::{NodeIndex, NodeOptions, RuleGuard, Simulation};
 

@@ -6,10 +6,10 @@ use std::time::Duration;
 use unisono::doctor::Check;
 use unisono::testkit::{Skew, TestCluster};
 use unisono::timer::Every;
-use unisono::{Builder, Cluster, Event, Lww, RoleContext, RoleSpec, Table, TableConfig};
+use unisono::{Builder, Cluster, Lww, RoleContext, RoleSpec, Table, TableConfig};
 
 use super::backups::export;
-use super::durable::{flush_and_unplug, settings, start, store_of, with_disk};
+use super::durable::{flush_and_unplug, settings, start, with_disk};
 use super::folds::checked;
 use super::{LONG, SECOND};
 

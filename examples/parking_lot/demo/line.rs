@@ -12,7 +12,6 @@ use unisono::{
     security::{KeyId, MemberKeys},
 };
 
-
 /// One line.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(tag = "line", rename_all = "snake_case")]

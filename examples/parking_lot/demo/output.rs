@@ -14,9 +14,7 @@ const ERASE_LINE: &str = "\r\x1b[K";
 pub(crate) enum Output {
     Json,
     Text,
-    Terminal {
-        prompt: String,
-    },
+    Terminal { prompt: String },
 }
 
 impl Output {

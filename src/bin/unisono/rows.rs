@@ -22,7 +22,8 @@ pub(crate) struct RowListRequest {
 pub(crate) async fn run_list(request: RowListRequest, client: &InspectorClient, out: CliOutputPrinter) -> CliResult {
     let mut list = read_pages(&request, client).await?;
     if out.json && request.search.is_none() && request.from.is_none() {
-        let mut encoded = client.get("rows", &[("table", &request.table), ("limit", &request.limit.to_string())]).await?;
+        let mut encoded =
+            client.get("rows", &[("table", &request.table), ("limit", &request.limit.to_string())]).await?;
         (list["total"], list["rows"]) = (encoded["total"].take(), encoded["rows"].take());
     }
     out.print(&list, format_list)

@@ -113,8 +113,7 @@ impl Cluster {
     ///
     /// The node keeps its roles, but gets new roles, entity shards and [load-balanced requests](crate::load) only if no
     /// other node can take them. Calls to its role instances, its job workers, and roles that run on every node are
-    /// unaffected. To move its roles away, call [`leave`](Self::leave). Role placement respects a cordon once all
-    /// members in the view run release 0.1.6 or later.
+    /// unaffected. To move its roles away, call [`leave`](Self::leave).
     ///
     /// Other members learn of the cordon shortly after this returns. A cordon does not survive a restart; to start
     /// cordoned, use [`Builder::cordoned`](crate::Builder::cordoned).

@@ -261,8 +261,7 @@ impl Cluster {
     /// If no member's configuration has the role, the role stops. A shard of an entity type is not reset.
     ///
     /// Use this method after a [deployment](crate::role#deployments) has dropped a role or was rolled back, or to undo
-    /// a run-time change. The role may restart. A node that runs a release before 0.1.4 declares the role again only at
-    /// its next start.
+    /// a run-time change. The role may restart.
     ///
     /// # Errors
     ///

@@ -27,6 +27,7 @@ impl Cluster {
     ///
     /// - [`WaitError::NameTaken`] as soon as a member reports that a live node has this node's name, which takes less
     ///   than two seconds.
+    /// - [`WaitError::MemberTooOld`] if a live member runs a release older than 0.1.6.
     /// - [`WaitError::Timeout`] if the timeout expires, or [`WaitError::Stopped`] if this node has stopped.
     ///
     /// # Cancel safety
@@ -48,7 +49,7 @@ impl Cluster {
             Ok(status) if ready(&status) => Ok(()),
             Ok(status) => match status.name_taken_by {
                 Some(address) => Err(WaitError::NameTaken { node: self.node().clone(), address }),
-                None => Err(WaitError::Stopped { why: self.node.context.node_end_reason() }),
+                None => Err(self.node.context.stopped_error()),
             },
             Err(WaitError::Timeout { after, .. }) => {
                 Err(WaitError::Timeout { after, blocker: self.current_wait_reason().await })
@@ -108,7 +109,7 @@ impl Cluster {
     ) -> Result<Arc<Status>, WaitError> {
         let statuses = self.node.status_receiver();
         let (gone, out) = (self.node.context.node_gone_signal(), self.node.context.membership_end_signal());
-        let is_gone = || WaitError::Stopped { why: self.node.context.node_end_reason() };
+        let is_gone = || self.node.context.stopped_error();
         let wait = async {
             tokio::select! {
                 biased;
@@ -209,7 +210,7 @@ impl Cluster {
     async fn await_convergence(&self, command: fn(RequestId) -> Command, timeout: Duration) -> Result<(), WaitError> {
         let converged = |reply| matches!(reply, Reply::Converged).then_some(());
         self.query_engine(timeout, command, converged).await.map_err(|unanswered| match unanswered {
-            EngineRequestError::Gone => WaitError::Stopped { why: self.node.context.node_end_reason() },
+            EngineRequestError::Gone => self.node.context.stopped_error(),
             EngineRequestError::Timeout { blocker } => WaitError::Timeout { after: timeout, blocker },
         })
     }

@@ -10,10 +10,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
 
-use crate::values::codec::message::MessageEncoding;
 use super::router::MessageRouter;
 use super::{MessageError, NodeRef};
 use crate::id::NodeId;
+use crate::values::codec::message::MessageEncoding;
 
 /// A handle for calling a handler on every node of the cluster. Created by
 /// [`Cluster::on_all_nodes`](crate::Cluster::on_all_nodes).

@@ -47,7 +47,6 @@ impl MessageBody {
         let Self::Value(value) = self else { return Ok(()) };
         value.downcast_ref::<T>().map_or(Ok(()), |value| encoding.encode(value, ValueUsage::DecodedMessage).map(drop))
     }
-
 }
 
 /// The value of a call, which its caller keeps between two attempts. It is boxed only for an inbox on this node.

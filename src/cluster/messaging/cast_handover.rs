@@ -59,11 +59,9 @@ impl MessageRouter {
             let casts = self.pending_casts.lock().ignore_poison().peek_batch(&role, most);
             let offer = CastHandoverBatch { role: role.clone(), is_handed_over: true, casts };
             let offered = match (self.inbox(MessageTarget::Role(&role)), find_role_successor_node(&status, known)) {
-                (None, Some(peer)) => {
-                    tokio::time::timeout_at(until, self.send_casts_to_successor(peer, &offer, until))
-                        .await
-                        .unwrap_or(Ok(None))
-                }
+                (None, Some(peer)) => tokio::time::timeout_at(until, self.send_casts_to_successor(peer, &offer, until))
+                    .await
+                    .unwrap_or(Ok(None)),
                 (inbox, _) => offer.push_into_inbox(inbox.as_deref(), status.replica).map(Some),
             };
             match offered {

@@ -39,16 +39,9 @@ pub(super) struct Delivery<'a> {
 }
 
 enum DeliveryKind<'a> {
-    Call {
-        value: &'a mut dyn CallValue,
-        encoding: MessageEncoding,
-    },
-    Cast {
-        body: Option<MessageBody>,
-        encoded: Bytes,
-    },
+    Call { value: &'a mut dyn CallValue, encoding: MessageEncoding },
+    Cast { body: Option<MessageBody>, encoded: Bytes },
 }
-
 
 /// The answer to a call, and the member that gave it.
 pub(super) struct Delivered {
@@ -216,11 +209,7 @@ impl<'a> Delivery<'a> {
     }
 
     /// `None` if this node is gone.
-    async fn send_to_peer(
-        &mut self,
-        route: &Route,
-        peer: ReplicaId,
-    ) -> Result<Option<CallOutcome>, MessageError> {
+    async fn send_to_peer(&mut self, route: &Route, peer: ReplicaId) -> Result<Option<CallOutcome>, MessageError> {
         let router = &route.router;
         self.is_sent = true;
         let sent = match &self.kind {
@@ -233,11 +222,9 @@ impl<'a> Delivery<'a> {
             DeliveryKind::Cast { encoded, .. } => {
                 let casts = vec![encoded.clone()];
                 let offer = CastHandoverBatch { role: route.role.to_string(), is_handed_over: false, casts };
-                Box::pin(router.send_casts_to_successor(peer, &offer, self.until)).await.map(|taken| {
-                    match taken {
-                        Some(_) => Some(cast_is_taken()),
-                        None => router.local_node.status().map(|_| CallOutcome::Interrupted),
-                    }
+                Box::pin(router.send_casts_to_successor(peer, &offer, self.until)).await.map(|taken| match taken {
+                    Some(_) => Some(cast_is_taken()),
+                    None => router.local_node.status().map(|_| CallOutcome::Interrupted),
                 })
             }
         };

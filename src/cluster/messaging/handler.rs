@@ -27,8 +27,7 @@ const MAX_CONCURRENT_HANDLER_CALLS: usize = 256;
 type HandlerFuture = Pin<Box<dyn Future<Output = Result<Bytes, String>> + Send>>;
 
 /// A handler of the application, with its types erased. It gets a request and its sender.
-pub(crate) type ErasedHandler =
-    Arc<dyn Fn(Bytes, ReplicaId) -> Result<HandlerFuture, DecodeError> + Send + Sync>;
+pub(crate) type ErasedHandler = Arc<dyn Fn(Bytes, ReplicaId) -> Result<HandlerFuture, DecodeError> + Send + Sync>;
 
 /// Erases the types of a handler.
 pub(crate) fn erase_handler_types<Q, R, F, Fut>(handler: F) -> ErasedHandler

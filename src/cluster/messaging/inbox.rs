@@ -397,9 +397,9 @@ impl Inbox {
         if let Some(dispatcher) = state.dispatcher.clone() {
             drop(state);
             if let Some(key) = key {
- dispatcher.cancel_call(key, tag);
-}
-return;
+                dispatcher.cancel_call(key, tag);
+            }
+            return;
         }
         state.shedder.on_cancel(tag, Instant::now());
         state.bytes -= remove_cancelled_call(&mut state.items, tag);

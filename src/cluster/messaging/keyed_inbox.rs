@@ -41,7 +41,6 @@ use super::timed_call::CallTag;
 use crate::engine::CastDropReason;
 use crate::util::sync::IgnorePoison as _;
 
-
 /// The queues of a shard.
 pub(crate) struct KeyedInbox {
     router: Arc<MessageRouter>,

@@ -43,10 +43,7 @@ pub trait RoleProtocol: 'static {
 }
 
 /// Encodes a cast, and checks that it can be decoded.
-pub(super) fn encode_cast<P: RoleProtocol>(
-    cast: &P::Cast,
-    span: &MessageSpan,
-) -> Result<Bytes, String> {
+pub(super) fn encode_cast<P: RoleProtocol>(cast: &P::Cast, span: &MessageSpan) -> Result<Bytes, String> {
     let bytes = MessageEncoding::names_if(P::NAMED).encode(cast, ValueUsage::DecodedMessage)?;
     Ok(span.inject(bytes.into_vec(), MAX_TRACED_BODY_BYTES).into())
 }

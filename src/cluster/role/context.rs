@@ -327,7 +327,8 @@ impl RoleContext {
     /// Returns [`MessageError::TooLarge`] if the encoded value is larger than [`RoleContext::MAX_HANDED_OVER`], or
     /// [`MessageError::NotUnderstood`] if the value cannot be serialized.
     pub fn hand_over_named<T: Serialize + DeserializeOwned>(&self, state: &T) -> Result<(), MessageError> {
-        let state = MessageEncoding::Names.encode(state, ValueUsage::DecodedMessage)
+        let state = MessageEncoding::Names
+            .encode(state, ValueUsage::DecodedMessage)
             .map_err(|why| MessageError::NotUnderstood { why })?;
         self.hand_over(state.into_vec())
             .map_err(|error| MessageError::TooLarge { bytes: error.bytes, limit: Self::MAX_HANDED_OVER })

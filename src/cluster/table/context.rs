@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::error::WriteError;
+use super::error::{WaitError, WriteError};
 use super::open_tables::OpenTables;
 use crate::driver::channels::end_state::NodeShutdownState;
 use crate::driver::{Clock, Ended, NodeSpawner, WatchReceiver};
@@ -66,6 +66,14 @@ impl TableContext {
     /// Why the node has ended. Call this only after it has.
     pub(crate) fn node_end_reason(&self) -> Ended {
         self.end.refusal_reason()
+    }
+
+    /// The error of a wait that the end of the node has cut short.
+    pub(crate) fn stopped_error(&self) -> WaitError {
+        match self.end.too_old_member() {
+            Some(node) => WaitError::MemberTooOld { node: node.clone() },
+            None => WaitError::Stopped { why: self.node_end_reason() },
+        }
     }
 
     /// Becomes true when the node ends or loses its name.

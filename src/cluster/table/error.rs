@@ -136,6 +136,16 @@ pub enum WaitError {
         /// The address of the other node.
         address: SocketAddr,
     },
+    /// This node has stopped before it became ready, because a live member runs a release older than 0.1.6.
+    #[error(
+        "member {node} runs a release older than 0.1.6; upgrade all members to 0.1.6 first",
+        node = Escaped(.node)
+    )]
+    #[non_exhaustive]
+    MemberTooOld {
+        /// The member that needs an upgrade.
+        node: NodeId,
+    },
     /// Some members went Down or left before they acknowledged the writes. All other members have the writes.
     #[error(
         "{} went Down or left before they confirmed the writes; all other members hold the writes",

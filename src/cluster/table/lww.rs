@@ -136,8 +136,7 @@ where
     /// - if anti-entropy repair delivers them, after packet loss, a send queue overflow or a join, because repair can
     ///   split a batch anywhere;
     /// - if that node reads while it merges the rows. A table snapshot waits until a datagram is fully merged, but can
-    ///   fall between rows sent over TCP, which replaces datagrams under heavy write load;
-    /// - if a node running an earlier release forwards them, in a cluster of more than 257 nodes.
+    ///   fall between rows sent over TCP, which replaces datagrams under heavy write load.
     ///
     /// Conflicts with concurrent writes are still resolved separately for each key.
     ///

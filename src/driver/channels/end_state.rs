@@ -11,6 +11,7 @@
 use std::sync::{Arc, OnceLock};
 
 use super::ordered_watch::{WatchReceiver, WatchSender};
+use crate::id::NodeId;
 
 /// The reason why a node has stopped.
 ///
@@ -33,6 +34,9 @@ pub enum Ended {
     /// The node's data directory is a copy of a live member's directory; see
     /// [`Event::DirectoryCopied`](crate::Event::DirectoryCopied).
     DirectoryCopied,
+    /// A member runs a release older than 0.1.6, so the node did not become ready.
+    /// [`Cluster::wait_ready`](crate::Cluster::wait_ready) and the log name that member.
+    MemberTooOld,
 }
 
 impl std::fmt::Display for Ended {
@@ -44,6 +48,7 @@ impl std::fmt::Display for Ended {
             Self::DirectoryCopied => {
                 "the node's data directory is a copy of a live member's directory; see `storage.detach`"
             }
+            Self::MemberTooOld => "a member runs a release older than 0.1.6; upgrade all members to 0.1.6 first",
             Self::Runtime => "the node's tokio runtime was shut down",
             Self::Panicked => "the node's event loop panicked (see the log for details)",
         })
@@ -59,6 +64,7 @@ pub(crate) struct NodeShutdownState(Arc<NodeShutdownStateInner>);
 #[derive(Debug)]
 struct NodeShutdownStateInner {
     why: OnceLock<Ended>,
+    too_old_member: OnceLock<NodeId>,
     membership_ended: WatchSender<bool>,
     gone: WatchSender<bool>,
 }
@@ -67,6 +73,7 @@ impl NodeShutdownState {
     pub(crate) fn new() -> Self {
         Self(Arc::new(NodeShutdownStateInner {
             why: OnceLock::new(),
+            too_old_member: OnceLock::new(),
             membership_ended: WatchSender::new(false),
             gone: WatchSender::new(false),
         }))
@@ -84,6 +91,17 @@ impl NodeShutdownState {
     pub(crate) fn set_membership_ended(&self, why: Ended) {
         self.set_reason(why);
         self.0.membership_ended.set(true);
+    }
+
+    /// Records that the node has ended because of this member.
+    pub(crate) fn end_for_too_old_member(&self, member: &NodeId) {
+        self.0.too_old_member.get_or_init(|| member.clone());
+        self.set_membership_ended(Ended::MemberTooOld);
+    }
+
+    /// The member behind [`Ended::MemberTooOld`].
+    pub(crate) fn too_old_member(&self) -> Option<&NodeId> {
+        self.0.too_old_member.get()
     }
 
     /// Records the reason, and wakes no task.

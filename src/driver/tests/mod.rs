@@ -148,8 +148,6 @@ fn joining_status(replica: ReplicaId) -> Arc<Status> {
         member_sets: Default::default(),
         readmissions: Default::default(),
         resumed_at: Default::default(),
-        plain_readers: Default::default(),
-        member_features: Default::default(),
         queue_hosts: Default::default(),
         awaited_disks: Default::default(),
         missing_voters: Default::default(),

@@ -777,12 +777,14 @@ pub enum Event {
         /// The name of one affected entity type or job queue.
         entity: String,
     },
-    /// [Non-voting members](crate::guide#non-voting-members) still count as voters, because some nodes run a release
-    /// older than 0.1.4. Reported after 10 s.
+    /// A live member runs a release older than 0.1.6, which this release does not support. The two may disagree on
+    /// majorities, and fail to read each other's messages.
     #[non_exhaustive]
-    NonVotersVote {
-        /// The nodes that run a release older than 0.1.4, which counts all members as voters.
-        released: Vec<NodeId>,
+    MemberTooOld {
+        /// The member that needs an upgrade.
+        node: NodeId,
+        /// Whether this node shuts down, as it does if it finds the member before it is ready.
+        ends: bool,
     },
     /// The effective specs of some roles are no longer in any member's configuration, because a
     /// [deployment](crate::role#deployments) dropped them or was rolled back.

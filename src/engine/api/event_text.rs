@@ -304,9 +304,14 @@ impl Event {
                 let remedy = format!("set `founding.non_voting` or `storage.data_dir` on {nodes}");
                 EventDescription::new(WARN, problem).with_remedy(remedy)
             }
-            Self::NonVotersVote { released } => {
-                let problem = "non-voting members still count as voters while any node runs a release older than 0.1.4";
-                EventDescription::new(WARN, problem).with_remedy(format!("upgrade {}", format_node_name_list(released)))
+            Self::MemberTooOld { node, ends } => {
+                let problem = format!("member {node} runs a release older than 0.1.6");
+                let description = if *ends {
+                    EventDescription::new(WARN, "this node is shutting down").because(problem)
+                } else {
+                    EventDescription::new(WARN, problem)
+                };
+                description.with_remedy("upgrade all members to 0.1.6 first")
             }
             Self::DiskListLags { waited } => {
                 let problem = format!(

@@ -52,9 +52,6 @@ pub enum EvictionReason {
     /// The member was Down, and was evicted early to free memory: too many tombstones were being retained for its
     /// return.
     Quota,
-    /// The member was Down, and a member with a different name now uses its data directory. Occurs only if some members
-    /// run a release older than 0.1.6, and counting the Down member as a voter would have cost the majority.
-    DirectoryMoved,
 }
 
 /// Formats the reason as a clause about the member, without a final period.
@@ -67,7 +64,6 @@ impl fmt::Display for EvictionReason {
             Self::Forgotten => "an operator removed it with `forget`",
             Self::DownTooLong => "it was Down for too long",
             Self::Quota => "it was Down, and the tombstones retained for its return exceeded the quota",
-            Self::DirectoryMoved => "its data directory is now used by a node with a different name",
         })
     }
 }

@@ -9,7 +9,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::encryption::{KeyId, Protection};
 use crate::engine::MemberSets;
-use crate::engine::protocol::features::Features;
 use crate::id::{NodeId, ReplicaId};
 use crate::roles::{ClaimState, FencingToken, InstanceId, RoleOrigin, RoleSpec, first_shard_role_name, shard_count_of};
 use crate::time::{Instant, WallTime};
@@ -355,9 +354,6 @@ pub struct Status {
     /// When this process last resumed from a freeze.
     #[serde(skip)]
     pub(crate) resumed_at: Uncompared<Option<Instant>>,
-    /// The features of the members of the view, in order.
-    #[serde(skip)]
-    pub(crate) member_features: Uncompared<Vec<(ReplicaId, Features)>>,
     #[serde(skip)]
     pub(crate) awaited_disks: Uncompared<AwaitedDisks>,
     /// The voters whose absence costs this side the majority.
@@ -443,7 +439,6 @@ impl Status {
             && self.member_sets.0 == other.member_sets.0
             && self.readmissions.0 == other.readmissions.0
             && self.resumed_at.0 == other.resumed_at.0
-            && self.member_features.0 == other.member_features.0
             && self.awaited_disks.0 == other.awaited_disks.0
             && self.missing_voters.0 == other.missing_voters.0
             && self.may_stop_for_minority.0 == other.may_stop_for_minority.0

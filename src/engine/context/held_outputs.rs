@@ -9,8 +9,8 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
+use crate::engine::Output;
 use crate::engine::context::Context;
-use crate::engine::{Output};
 use crate::roles::InstanceId;
 use crate::sabotage::{Rule, is_broken};
 

@@ -44,6 +44,14 @@ impl Context {
             && self.dot_of_declaration(member).is_some_and(|dot| self.store.contiguous_seq(member) < dot.seq)
     }
 
+    /// Whether a member is known to lack [`Features::BASELINE`]. The first release writes no row of features.
+    pub(in crate::engine) fn is_too_old(&self, member: ReplicaId) -> bool {
+        match self.features_of(member) {
+            Features::NONE => self.dot_of_declaration(member).is_some() && !self.may_features_be_late(member),
+            features => !features.contains(Features::BASELINE),
+        }
+    }
+
     pub(in crate::engine) fn features_of(&self, member: ReplicaId) -> Features {
         let row = self.store.get(&members_table(), &encode_owner_row_key(member, PROTOCOL_FEATURES_ROW_KEY));
         row.and_then(|row| wire::decode(&row).ok()).unwrap_or_default()
@@ -59,5 +67,4 @@ impl Context {
         }
         is_new
     }
-
 }

@@ -26,7 +26,8 @@ impl Engine {
     /// Admits the joining nodes that have requested rows, unless the requests of others are about to arrive.
     pub(super) fn admit_joiners_unless_more_follow(&mut self) {
         let is_welcomed = |phase: &StreamPhase| matches!(phase, StreamPhase::AwaitingPull(Some(_)));
-        if self.members.is_joiner_announced_by_contact_node() && self.streams.open.values().any(|state| is_welcomed(&state.phase))
+        if self.members.is_joiner_announced_by_contact_node()
+            && self.streams.open.values().any(|state| is_welcomed(&state.phase))
         {
             let delay = self.cx.coalescer.scale_delay_by_cluster_size(Duration::ZERO, MAX_ADMISSION_DELAY_PER_MEMBER);
             self.cx.timers.set_if_earlier(EngineTimer::AdmitJoiners, self.cx.now.instant + delay);
@@ -69,7 +70,8 @@ impl Engine {
         // In a small cluster the pings cost little.
         let has_token = !admissions.is_empty() && self.members.is_joiner_announced_by_contact_node();
         let token = if has_token { self.transport.admission_tokens.for_announcement(&mut self.cx) } else { None };
-        let are_together = (admissions.len() > 1 || token.is_some()) && self.members.is_joiner_announced_by_contact_node();
+        let are_together =
+            (admissions.len() > 1 || token.is_some()) && self.members.is_joiner_announced_by_contact_node();
         let room = MAX_DATAGRAM_BODY_BYTES - token.map_or(0, |token| wire::encoded_len(&token));
         let mut batches: Vec<(Roster, Vec<MemberRecord>)> = Vec::new();
         for (delta, record) in admissions {

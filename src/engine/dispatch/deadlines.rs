@@ -174,6 +174,7 @@ impl Engine {
         }
         let mut problems = self.replication.audits.problems(&self.members);
         problems.extend(self.voters.majority_problems(&self.cx, &self.system, self.placement.assignment_input()));
+        problems.extend(self.too_old_member_problems());
         self.lasting_problems.update(&mut self.cx, problems);
     }
 

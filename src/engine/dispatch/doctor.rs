@@ -18,6 +18,7 @@ impl Engine {
         let mut problems: Vec<_> = transport.versions.recent_mismatches(cx.now.instant).collect();
         if cx.has_joined_or_founded_cluster() && !cx.is_leaving() {
             problems.extend(members.down_in_roster(cx));
+            problems.extend(self.too_old_member_problems());
             problems.extend(wrong_time_problem(cx, members));
             let input = self.placement.assignment_input();
             problems.extend(reporter.role_problems(cx, system, &self.local, &self.registry, input));

@@ -68,7 +68,7 @@ impl Engine {
         let applies = !self.view.member_set().is_empty()
             && self.cx.has_joined_or_founded_cluster()
             && !self.cx.has_announced_own_departure()
-&& !is_broken(Rule::ForeignEvictionsAdopted);
+            && !is_broken(Rule::ForeignEvictionsAdopted);
         let (roster, mut evicted) = (&self.members.roster, BTreeSet::new());
         for (replica, entry) in roster.news_in(other).filter(|_| applies) {
             let Some(member) = roster.replica_holding_node_name(&entry.node) else { continue };

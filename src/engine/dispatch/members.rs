@@ -18,7 +18,7 @@ impl Engine {
         while let Some(output) = self.members.swim.poll_output() {
             match output {
                 SwimOutput::Send { to, bytes } => {
-                    let bytes = self.compact_probe(to, &bytes).unwrap_or(bytes);
+                    let bytes = self.members.swim.compact_probe(to, &bytes).unwrap_or(bytes);
                     self.transport.send_swim(&mut self.cx, &self.members, to, &bytes);
                 }
                 SwimOutput::AddressConflict { rival, keeps_address: keeps } => {
@@ -92,11 +92,12 @@ impl Engine {
                 self.members.watchers.on_suspicion_refuted(self.cx.now.instant, identity.replica);
             }
             MemberChange::Down { identity, reported_by: told_by } => {
-                let cause = self.members.down_cause(&self.cx, identity.replica, told_by);
+                let has_left = told_by == Some(identity.replica);
+                let cause = (!has_left).then(|| self.members.down_cause(&self.cx, identity.replica, told_by));
                 self.on_member_down(&identity, cause);
             }
             MemberChange::Replaced { old, new } if old.replica != new.replica => {
-                self.on_member_down(&old, DownCause::Replaced);
+                self.on_member_down(&old, Some(DownCause::Replaced));
                 // Another process listens at its address, so the old one has ended.
                 // If this node is leaving, it may have to wait for the successor.
                 if self.cx.has_joined_or_founded_cluster() && !self.cx.is_leaving() {
@@ -146,9 +147,10 @@ impl Engine {
         }
     }
 
-    fn on_member_down(&mut self, identity: &Identity, cause: DownCause) {
+    /// A member that has left has no `cause`.
+    fn on_member_down(&mut self, identity: &Identity, cause: Option<DownCause>) {
         let replica = identity.replica;
-        if !self.members.mark_down(replica, self.cx.now.instant, &cause) {
+        if !self.members.mark_down(replica, self.cx.now.instant, cause.as_ref()) {
             return;
         }
         self.transport.known_addresses.insert(self.cx.now.instant, identity.address);

@@ -14,6 +14,7 @@ mod hello;
 mod lifecycle;
 mod members;
 mod new_replica_id;
+mod old_members;
 mod probes;
 mod restore;
 mod roster;

@@ -1,21 +1,11 @@
-//! Sends and receives the compact form of SWIM's pings and acks.
+//! Receives the compact form of SWIM's pings and acks.
 
-use std::net::SocketAddr;
-
-use bytes::Bytes;
-
-use crate::engine::{Engine};
+use crate::engine::Engine;
 use crate::id::ReplicaId;
 use crate::membership::CompactProbe;
 use crate::wire::Malformed;
 
 impl Engine {
-    /// The compact form of a datagram of SWIM, if it has one and both nodes have that feature.
-    pub(super) fn compact_probe(&self, to: SocketAddr, bytes: &[u8]) -> Option<Bytes> {
-        let Self { members, system, .. } = self;
-        members.swim.compact_probe(to, bytes, |member| system.has_features_row(member))
-    }
-
     /// Handles a datagram of SWIM, in either form.
     pub(super) fn on_swim_datagram(&mut self, sender: ReplicaId, body: &[u8]) -> Result<(), Malformed> {
         let Self { cx, members, transport, .. } = self;

@@ -60,6 +60,10 @@ impl Engine {
 
     /// Makes this node ready once its store has the rows of its disk: it has pulled everything, or has no contact node.
     pub(in crate::engine) fn restore_and_become_ready(&mut self, is_unconfirmed: bool) {
+        let has_begun = self.recovered.as_ref().is_some_and(|recovered| recovered.is_judged);
+        if !has_begun && !self.cx.is_leaving() && self.refuse_too_old_cluster() {
+            return;
+        }
         if let Some(recovered) = &mut self.recovered {
             recovered.ready_as_unconfirmed = Some(is_unconfirmed);
             if !recovered.is_judged {
@@ -110,7 +114,12 @@ impl Engine {
             return;
         }
         let Some(node) = self.members.node_id_of_replica(sender) else { return };
-        self.cx.emit_event(Event::DirectoryCopied { node });
+        self.withdraw_before_ready(Event::DirectoryCopied { node });
+    }
+
+    /// Ends a node that the members have admitted, and that must not become ready.
+    pub(super) fn withdraw_before_ready(&mut self, reason: Event) {
+        self.cx.emit_event(reason);
         net!(self).broadcast(&DatagramMessage::Leave, None);
         self.leave.withdraw_after_being_superseded(&mut self.cx, &mut self.members, &mut self.placement);
     }

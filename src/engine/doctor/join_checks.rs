@@ -7,8 +7,7 @@
 //!                  └─ show another source than the advertised address ─▶ CannotJoin: this node is not reached
 //! ```
 //!
-//! The ping of the other address also joins nodes of release 0.1.0, which ignore an announcement unless it names the
-//! address that they advertise. Questions go only to addresses that have answered a ping.
+//! Questions go only to addresses that have answered a ping.
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use crate::engine::SetAsideReason;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::protocol::listed_disk::{ListedDisk, decode_directory_id};
 use crate::engine::protocol::message::DIRECTORY_ROW_KEY;
-use crate::engine::{SetAsideReason};
 use crate::id::{NodeId, ReplicaId};
 use crate::sabotage::{Rule, is_broken};
 use crate::store::{DISK_LIST_TABLE, Restore, Row};

@@ -49,9 +49,6 @@ impl Members {
         told_by: Option<ReplicaId>,
     ) -> DownCause {
         let now = cx.now.instant;
-        if told_by == Some(member) {
-            return DownCause::Left;
-        }
         if let Some(seen) = self.watchers.observed_down_cause(now, member, told_by.is_some()) {
             return seen;
         }

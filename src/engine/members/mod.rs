@@ -16,10 +16,10 @@ use rand::RngExt;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::crdt::{DepartureProof, Roster};
+use crate::engine::HOUSEKEEPING_INTERVAL;
 use crate::engine::api::config::EngineConfig;
 use crate::engine::cluster_size::{LARGE_CLUSTER_THRESHOLD, VERY_LARGE_CLUSTER_THRESHOLD};
 use crate::engine::context::Context;
-use crate::engine::{HOUSEKEEPING_INTERVAL};
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::{Identity, MemberRecord, Swim, SwimState, TcpLivenessWatcher};
 use crate::replication;

@@ -9,9 +9,9 @@
 
 use std::collections::BTreeSet;
 
+use crate::engine::Event;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
-use crate::engine::{Event};
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::{DownCause, Identity};
 use crate::util::sorted_map::SortedMap;
@@ -40,7 +40,7 @@ impl Members {
         let mut namesakes = self.reports.up.iter().filter(|(other, name)| **other != replica && *name == node);
         if let Some((&predecessor, _)) = namesakes.next() {
             let cause = self.down_cause(cx, predecessor, None);
-            self.report_gone(cx, node.clone(), predecessor, cause);
+            self.report_gone(cx, node.clone(), predecessor, Some(cause));
             self.reports.left.insert(predecessor);
         }
         self.reports.up.insert(replica, node.clone());
@@ -50,8 +50,9 @@ impl Members {
         cx.emit_event(if was_down { Event::Rejoined { node, replica } } else { Event::Joined { node, replica } });
     }
 
-    /// Reports a replica that SWIM has found Down, if it is a member or was reported as one.
-    pub(in crate::engine) fn report_down(&mut self, cx: &mut Context, identity: &Identity, cause: DownCause) {
+    /// Reports a replica that SWIM has found Down, if it is a member or was reported as one. One that has left has no
+    /// `cause`.
+    pub(in crate::engine) fn report_down(&mut self, cx: &mut Context, identity: &Identity, cause: Option<DownCause>) {
         let replica = identity.replica;
         let is_known = self.roster.is_admitted(replica) || self.reports.up.contains_key(&replica);
         if is_known && !self.leavers.contains_key(&replica) {
@@ -59,13 +60,14 @@ impl Members {
         }
     }
 
-    fn report_gone(&mut self, cx: &mut Context, node: NodeId, replica: ReplicaId, cause: DownCause) {
+    fn report_gone(&mut self, cx: &mut Context, node: NodeId, replica: ReplicaId, cause: Option<DownCause>) {
         self.reports.up.remove(&replica);
-        if cause == DownCause::Left {
+        let Some(cause) = cause else {
             // Its goodbye has not arrived. Members that leave together do not wait for each other to acknowledge it.
             self.reports.left.insert(replica);
-            cx.emit_event(Event::Left { node, replica });
-        } else if !cx.has_announced_own_departure() {
+            return cx.emit_event(Event::Left { node, replica });
+        };
+        if !cx.has_announced_own_departure() {
             // After its goodbye, a node gets no more answers, which says nothing about the members.
             self.reports.down.insert(replica);
             cx.emit_event(Event::Down { node, replica, cause });
@@ -81,9 +83,8 @@ impl Members {
 
     /// The goodbye of such a member may never arrive.
     pub(in crate::engine) fn report_evicted_leaver(&mut self, cx: &mut Context, replica: ReplicaId) {
-        if let Some(node) = self.reports.up.get(&replica)
-        {
-            self.report_gone(cx, node.clone(), replica, DownCause::Left);
+        if let Some(node) = self.reports.up.get(&replica) {
+            self.report_gone(cx, node.clone(), replica, None);
         }
     }
 

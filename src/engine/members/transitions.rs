@@ -19,9 +19,9 @@ impl Members {
     }
 
     /// SWIM reports a member Down. Returns whether that is news.
-    pub(in crate::engine) fn mark_down(&mut self, member: ReplicaId, now: Instant, cause: &DownCause) -> bool {
+    pub(in crate::engine) fn mark_down(&mut self, member: ReplicaId, now: Instant, cause: Option<&DownCause>) -> bool {
         let is_news = self.down_since.insert(member, now).is_none();
-        if is_news && matches!(cause, DownCause::Refused { .. }) {
+        if is_news && matches!(cause, Some(DownCause::Refused { .. })) {
             self.known_dead.insert(member);
         }
         is_news

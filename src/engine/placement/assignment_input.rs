@@ -11,11 +11,11 @@ use crate::engine::placement::fingerprints::PlacementFingerprints;
 use crate::engine::placement::system_tables::SystemTables;
 use crate::engine::placement::view::View;
 use crate::id::{NodeId, ReplicaId};
-use crate::sabotage::{Rule, is_broken};
 use crate::roles::{
     self, AffectedRoles, Assignment, AssignmentComputationInfo, Balance, Candidate, Claim, ClaimState, ClaimWithHolder,
     PartitionPolicy, PlacementInput, RoleAssignmentCache, RoleSpec,
 };
+use crate::sabotage::{Rule, is_broken};
 use crate::util::suggest::closest_name;
 
 /// The assignment input of this node, updated role by role.
@@ -36,8 +36,7 @@ pub(in crate::engine) struct RoleAssignmentInput {
 
 impl RoleAssignmentInput {
     pub(in crate::engine) fn placement_input(&self) -> PlacementInput<'_> {
-        let Self { ref candidates, ref roles, ref holdings, balance, allows_rebalance, .. } =
-            *self;
+        let Self { ref candidates, ref roles, ref holdings, balance, allows_rebalance, .. } = *self;
         let roster = self.roster;
         let makes_room = !is_broken(Rule::NoRoomMade);
         PlacementInput { candidates, roles, holdings, roster, balance, calm: allows_rebalance, makes_room }
@@ -206,7 +205,6 @@ fn sabotaged_assignment(
     own: ReplicaId,
     placement_fingerprints: &mut PlacementFingerprints,
 ) -> Option<(Assignment, AssignmentComputationInfo)> {
-
     let (assignment, notes) = roles::assign_roles_with_injected_bug(placement_input, own)?;
     let nothing = Assignment::default();
     placement_fingerprints.update_assignment(if is_broken(Rule::UnsortedOrphans) { &nothing } else { &assignment });

@@ -3,7 +3,7 @@
 //! | Part | Knows |
 //! |---|---|
 //! | [`SystemTables`] | the decoded system rows, and what has changed in them |
-//! | [`View`] | which members take part, and their features |
+//! | [`View`] | which members take part |
 //! | [`Voters`] | who counts for a majority, also evicted voters and listed disks |
 //! | [`LocalMember`] | what this node declares about itself |
 //! | [`RoleRegistry`] | the roles that this node declares |

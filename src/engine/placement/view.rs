@@ -7,10 +7,10 @@
 
 use std::collections::BTreeSet;
 
+use crate::engine::Event;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::placement::system_tables::SystemTables;
-use crate::engine::{Event, Features};
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::SwimState;
 
@@ -21,8 +21,6 @@ pub(in crate::engine) struct View {
     live_outside: BTreeSet<ReplicaId>,
     /// The members whose applications are stalled.
     stalled: BTreeSet<ReplicaId>,
-    /// By replica id.
-    features: Vec<(ReplicaId, Features)>,
 }
 
 impl View {
@@ -42,7 +40,6 @@ impl View {
             by_name,
             live_outside: members.live_members_outside_view(&member_set),
             stalled: member_set.iter().copied().filter(|member| system.is_member_app_stalled(*member)).collect(),
-            features: member_set.iter().map(|member| (*member, system.protocol_features_of(*member))).collect(),
             member_set,
         }
     }
@@ -91,10 +88,4 @@ impl View {
     pub(in crate::engine) fn live_outside(&self) -> &BTreeSet<ReplicaId> {
         &self.live_outside
     }
-
-    /// The features of each member, by replica id.
-    pub(in crate::engine) fn features(&self) -> &[(ReplicaId, Features)] {
-        &self.features
-    }
-
 }

@@ -42,7 +42,7 @@ pub(in crate::engine) enum DatagramMessage {
     /// The state of the sender, as a question or as the answer to one.
     Digest(Box<DigestMessage>),
     /// The sender wrote rows that fit no datagram. The receiver has to fetch them. A dot of the receiver itself
-    /// asks it to send its later rows again; releases up to 0.1.2 ignore that.
+    /// asks it to send its later rows again.
     RowOffer(Vec<Dot>),
     /// What changed in the roster.
     RosterDelta(Roster),
@@ -93,14 +93,13 @@ pub(in crate::engine) enum DatagramMessage {
     Pong(u64),
     /// The sender admitted a joining node: what changed in the roster, and the record of the joining node.
     JoinerAdmitted(Roster, Box<MemberRecord>),
-    /// The same for several joining nodes. Only for members with [`Features::DIRECT_JOINS`](super::features::Features).
+    /// The same for several joining nodes.
     JoinersAdmitted(Roster, Vec<MemberRecord>),
     /// Asks a member to confirm writes and terms.
     WitnessQuery(Box<WitnessQuery>),
     /// Its answer.
     WitnessAnswer(Box<WitnessAnswer>),
-    /// `JoinersAdmitted` with the sender's token: see `transport/admission_tokens.rs`. This and the next two are only
-    /// for members with [`Features::ADMISSION_TOKENS`](super::features::Features).
+    /// `JoinersAdmitted` with the sender's token: see `transport/admission_tokens.rs`.
     JoinersValidated(Roster, Vec<MemberRecord>, u64),
     /// Asks for the receiver's token.
     TokenQuery {
@@ -114,11 +113,9 @@ pub(in crate::engine) enum DatagramMessage {
         /// The token of the sender.
         token: u64,
     },
-    /// A query for a copy, with replies to calls of the witness. Only for members with
-    /// [`Features::GUARDED_REPLIES`](super::features::Features).
+    /// A query for a copy, with replies to calls of the witness.
     GuardedReplies(Box<WitnessQuery>, Vec<GuardedReply>),
-    /// A joining node asks for [`InheritedTimers`]. Only for members with
-    /// [`Features::AGES`](super::features::Features).
+    /// A joining node asks for [`InheritedTimers`].
     InheritedTimersQuery,
     /// Its answer.
     InheritedTimers(Box<InheritedTimers>),
@@ -262,8 +259,7 @@ pub(in crate::engine) enum PullRequesterState {
     Context(CausalContext),
     /// Buckets with these hashes; contexts are ignored.
     Buckets(BucketHashes),
-    /// The same, of which the responder serves only a few: see `sync/audits.rs`. Only for members with
-    /// [`Features::AUDITS`](super::features::Features).
+    /// The same, of which the responder serves only a few: see `sync/audits.rs`.
     Audit(BucketHashes),
 }
 

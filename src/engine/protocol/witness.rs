@@ -1,5 +1,4 @@
-//! The messages of [witnesses](crate::engine::witnesses). Only members with
-//! [`Features::WITNESS`](super::features::Features) get them.
+//! The messages of [witnesses](crate::engine::witnesses).
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

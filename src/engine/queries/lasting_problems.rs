@@ -33,8 +33,8 @@ impl LastingProblems {
 fn is_same(one: &Event, other: &Event) -> bool {
     match (one, other) {
         (Event::TablesDiffer { node, .. }, Event::TablesDiffer { node: other, .. }) => node == other,
-        // Short-lived nodes keep changing the names in these.
-        (Event::VotersWithoutDisk { .. } | Event::NonVotersVote { .. }, _) => discriminant(one) == discriminant(other),
+        // Short-lived nodes keep changing the names in it.
+        (Event::VotersWithoutDisk { .. }, _) => discriminant(one) == discriminant(other),
         _ => one == other,
     }
 }

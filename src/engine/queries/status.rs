@@ -89,7 +89,6 @@ pub(in crate::engine) fn build_status(
         member_sets: Uncompared(voters.member_sets()),
         readmissions: Uncompared(members.roster.get(own.replica).map_or(0, |entry| entry.length / 2)),
         resumed_at: Uncompared(cx.status.resumed_at),
-        member_features: Uncompared(view.features().to_vec()),
         queue_hosts: Uncompared(input.queue_hosts.clone()),
         missing_voters: Uncompared(voters.missing().to_vec()),
         may_stop_for_minority: Uncompared(placement.may_stop_for_minority(voters)),

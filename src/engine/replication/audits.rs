@@ -12,13 +12,13 @@ use std::time::Duration;
 
 use rand::seq::SliceRandom;
 
+use crate::engine::Event;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::net_context::NetContext;
 use crate::engine::protocol::message::StreamPurpose;
 use crate::engine::replication::Replication;
 use crate::engine::transport::stream_table::{PullMode, Stream};
-use crate::engine::{Event};
 use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};
 use crate::store::{Bucket, BucketHashes, RepairSnapshot};

@@ -54,10 +54,7 @@ impl Replication {
         let (now, waiting) = (cx.now.instant, &mut self.gossip.slow_reports_at_hubs);
         waiting.retain(|(sent_at, _)| now.since(*sent_at) < slow_batch_delay(cx) * 2);
         let is_joining = cx.coalescer.join_burst_end(now).is_some() && !cx.is_leaving();
-        let may_wait = |row: &Row| {
-            is_slow_report(row)
-                && (is_joining || row.table.as_str() != MEMBERS_TABLE)
-        };
+        let may_wait = |row: &Row| is_slow_report(row) && (is_joining || row.table.as_str() != MEMBERS_TABLE);
         let reports = if rows.iter().all(|row| is_fingerprint_report(row) || may_wait(row)) {
             waiting.extend(rows.iter().filter(|row| may_wait(row)).map(|row| (now, row.clone())));
             std::mem::take(&mut rows)

@@ -13,9 +13,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::Replication;
+use crate::engine::Event;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
-use crate::engine::{Event};
 use crate::id::ReplicaId;
 use crate::roles::Electorate;
 use crate::sabotage::{Rule, is_broken};
@@ -117,9 +117,7 @@ impl Replication {
 
     /// Takes a skip that has arrived from another member.
     pub(in crate::engine) fn follow_skip(&mut self, cx: &Context) {
-        if cx.has_joined_or_founded_cluster()
-            && cx.store.follow_skip(cx.now)
-        {
+        if cx.has_joined_or_founded_cluster() && cx.store.follow_skip(cx.now) {
             self.adopt_time_of_store(cx);
         }
     }
@@ -196,7 +194,6 @@ impl Timekeeping {
             cx.emit_event(Event::TimeCorrected { from: before.wall_time(), to: reading.wall_time() });
         }
     }
-
 }
 
 impl ClockVote {

@@ -18,8 +18,8 @@ const NOWHERE: u8 = 9;
 struct TwoHosts {
     /// The joining node and the seed.
     engines: [Engine; 2],
-    /// Whether the seed ignores announcements to its virtual IP, as those of release 0.1.0 do.
-    is_seed_released: bool,
+    /// Whether the seed ignores announcements to its virtual IP, as if they were lost.
+    loses_announcements: bool,
     /// The events of the joining node about nodes that it cannot join.
     warnings: Vec<Event>,
     /// The lengths of the datagrams to addresses without a host.
@@ -36,7 +36,7 @@ impl TwoHosts {
             engine.set_subnets(vec!["10.0.0.0/24".parse().unwrap()]);
             engine
         });
-        Self { engines, is_seed_released: false, warnings: Vec::new(), stray_datagrams: BTreeMap::new() }
+        Self { engines, loses_announcements: false, warnings: Vec::new(), stray_datagrams: BTreeMap::new() }
     }
 
     /// Runs both for some seconds. The joining node's lookup names `peer` once a second.
@@ -63,7 +63,7 @@ impl TwoHosts {
                 }
                 Output::Datagram { to, bytes } if to == address(SEED) || to == address(VIRTUAL_IP) => {
                     let is_swim = wire::datagram_kind(&bytes) == Ok(kind::SWIM);
-                    if !(self.is_seed_released && is_swim && to == address(VIRTUAL_IP)) {
+                    if !(self.loses_announcements && is_swim && to == address(VIRTUAL_IP)) {
                         self.engines[1].handle(now, Input::Datagram { from, bytes });
                     }
                 }
@@ -86,11 +86,11 @@ impl TwoHosts {
 
 #[test]
 fn a_seed_behind_a_virtual_ip_is_listed_at_its_advertised_address() {
-    for (is_seed_released, seconds) in [(false, 1), (true, 2)] {
-        let hosts = TwoHosts { is_seed_released, ..TwoHosts::new(address(JOINER), address(SEED)) };
+    for (loses_announcements, seconds) in [(false, 1), (true, 2)] {
+        let hosts = TwoHosts { loses_announcements, ..TwoHosts::new(address(JOINER), address(SEED)) };
         let hosts = hosts.run(VIRTUAL_IP, seconds);
         let [joiner, seed] = &hosts.engines;
-        assert_eq!(joiner.members.address_of(PEER), Some(address(SEED)), "released: {is_seed_released}");
+        assert_eq!(joiner.members.address_of(PEER), Some(address(SEED)), "lost: {loses_announcements}");
         assert_eq!(seed.members.address_of(OWN), Some(address(JOINER)));
         assert!(joiner.status().live_addresses().contains(&address(VIRTUAL_IP)));
     }
@@ -98,8 +98,8 @@ fn a_seed_behind_a_virtual_ip_is_listed_at_its_advertised_address() {
 
 #[test]
 fn an_advertised_address_that_does_not_answer_is_reported_and_gets_only_pings() {
-    for is_seed_released in [false, true] {
-        let hosts = TwoHosts { is_seed_released, ..TwoHosts::new(address(JOINER), address(NOWHERE)) };
+    for loses_announcements in [false, true] {
+        let hosts = TwoHosts { loses_announcements, ..TwoHosts::new(address(JOINER), address(NOWHERE)) };
         let hosts = hosts.run(VIRTUAL_IP, 5);
         hosts.assert_warns(VIRTUAL_IP, JoinObstacle::PeerUnreachable { advertised: address(NOWHERE) });
         assert_eq!(hosts.engines[0].members.address_of(PEER), None);
@@ -111,7 +111,7 @@ fn an_advertised_address_that_does_not_answer_is_reported_and_gets_only_pings() 
 #[test]
 fn an_address_outside_the_subnets_that_only_a_report_names_gets_nothing() {
     let advertised = SocketAddr::from(([10, 8, 8, 8], 9));
-    let hosts = TwoHosts { is_seed_released: true, ..TwoHosts::new(address(JOINER), advertised) };
+    let hosts = TwoHosts { loses_announcements: true, ..TwoHosts::new(address(JOINER), advertised) };
     let hosts = hosts.run(VIRTUAL_IP, 5);
     hosts.assert_warns(VIRTUAL_IP, JoinObstacle::PeerUnreachable { advertised });
     assert!(hosts.stray_datagrams.is_empty(), "{:?}", hosts.stray_datagrams);

@@ -5,7 +5,7 @@
 
 use rand::seq::SliceRandom;
 
-use super::knowledge::{first_pause};
+use super::knowledge::first_pause;
 use crate::engine::context::Context;
 use crate::engine::net_context::NetContext;
 use crate::engine::placement::ClusterState;

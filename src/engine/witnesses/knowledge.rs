@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use crate::engine::Term;
 use crate::engine::context::Context;
 use crate::engine::placement::ClusterState;
 use crate::engine::protocol::witness::AbsentWrites;
-use crate::engine::{Term};
 use crate::sabotage::{Rule, is_broken};
 
 /// Whether this node knows a higher token of the role.

@@ -268,9 +268,7 @@ impl Witnesses {
         if self.has_caught_up {
             return false;
         }
-        let may_be_asked = view.member_set().len() > 1
-            && !net.members.is_large_cluster()
-            && has_shards;
+        let may_be_asked = view.member_set().len() > 1 && !net.members.is_large_cluster() && has_shards;
         (may_be_asked || self.held.has_query_for_copy()) && !self.has_fetched_view(view)
     }
 

@@ -54,15 +54,9 @@ impl Swim {
     }
 
     /// The compact form of a datagram that is about to be sent, if it has one and the receiver can expand it.
-    /// `has_feature` says whether a member knows that form.
-    pub fn compact_probe(
-        &self,
-        to: SocketAddr,
-        bytes: &[u8],
-        has_feature: impl FnOnce(ReplicaId) -> bool,
-    ) -> Option<Bytes> {
+    pub fn compact_probe(&self, to: SocketAddr, bytes: &[u8]) -> Option<Bytes> {
         let member = self.members.by_address(to)?.identity.replica;
-        if !self.responsive.contains(&member) || !has_feature(member) {
+        if !self.responsive.contains(&member) {
             return None;
         }
         Some(wire::encode(&CompactProbe::of_datagram(bytes)?).into())

@@ -42,7 +42,7 @@ impl Pair {
     }
 
     fn compact(&self, ping: &[u8]) -> Option<CompactProbe> {
-        self.larry.compact_probe(identity(1).address, ping, |_| true).map(|bytes| CompactProbe::decode(&bytes).unwrap())
+        self.larry.compact_probe(identity(1).address, ping).map(|bytes| CompactProbe::decode(&bytes).unwrap())
     }
 }
 
@@ -76,7 +76,7 @@ fn a_compact_probe_expands_to_the_same_bytes() {
     let compact = pair.compact(&ping).unwrap();
     assert_eq!(pair.gary.expand_probe(identity(0).replica, compact).unwrap(), ping);
     let ack = pair.answer(&ping);
-    let compact = pair.gary.compact_probe(identity(0).address, &ack, |_| true).unwrap();
+    let compact = pair.gary.compact_probe(identity(0).address, &ack).unwrap();
     assert_eq!(compact.len(), 11);
     assert_eq!(pair.larry.expand_probe(identity(1).replica, CompactProbe::decode(&compact).unwrap()).unwrap(), ack);
     assert_eq!([&ping[..], &compact[..10], &[&compact[..], &[0]].concat()].map(CompactProbe::decode), [None; 3]);
@@ -86,7 +86,6 @@ fn a_compact_probe_expands_to_the_same_bytes() {
 fn a_ping_is_compact_only_after_an_ack_in_time() {
     let mut pair = Pair::new();
     let ping = pair.next_ping();
-    assert_eq!(pair.larry.compact_probe(identity(1).address, &ping, |_| false), None, "gary lacks the feature");
     assert!(pair.compact(&ping).is_some());
     pair.now = pair.larry.poll_timeout().unwrap();
     pair.larry.on_deadline(pair.now, |_| true);

@@ -148,7 +148,8 @@ pub enum Check {
     /// This check also reports, with the severity `note`, rows that are hidden because they were stored with a
     /// different encoding than the table now uses.
     SchemaDiffers,
-    /// A node seen in the last 150 s has no protocol version in common with this node.
+    /// A node seen in the last 150 s has no protocol version in common with this node, or a member runs a release
+    /// older than 0.1.6.
     NoCommonProtocol,
     /// The cluster key file is unreadable or invalid.
     KeyFile,
@@ -201,7 +202,7 @@ pub enum Check {
     /// After a full-cluster restart, a node rejoined without its previous data directory, so state stored only there is
     /// missing.
     DiskReplaced,
-    /// Some members count towards a majority although they have no data directory, or are configured as non-voting.
+    /// Some members count towards a majority although they have no data directory.
     UnwantedVoters,
     /// A role still runs with a spec that is no longer in any member's configuration, for example after a rollback.
     RoleUndeclared,

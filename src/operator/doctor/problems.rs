@@ -31,11 +31,11 @@ pub(crate) fn problem_finding(event: &Event) -> Option<Finding> {
         Event::RolesUndeclared { ends: false, .. } => (Check::RoleUndeclared, Severity::Warning),
         Event::MajorityLost { .. } => (Check::MajorityLost, Severity::Error),
         Event::DiskReplaced { .. } => (Check::DiskReplaced, Severity::Warning),
-        Event::VotersWithoutDisk { .. } | Event::NonVotersVote { .. } => (Check::UnwantedVoters, Severity::Warning),
+        Event::VotersWithoutDisk { .. } => (Check::UnwantedVoters, Severity::Warning),
         Event::HostDiskFails { .. } => (Check::DiskFails, Severity::Warning),
         Event::TablesDiffer { .. } => (Check::TablesDiffer, Severity::Warning),
         Event::EntityShardsDiffer { .. } => (Check::SettingDiffers, Severity::Warning),
-        Event::NoCommonProtocol { .. } => (Check::NoCommonProtocol, Severity::Error),
+        Event::NoCommonProtocol { .. } | Event::MemberTooOld { .. } => (Check::NoCommonProtocol, Severity::Error),
         // The label may be meant.
         Event::SettingAsLabel { .. } => (Check::Config, Severity::Note),
         Event::AddressLost { .. } => (Check::Subnet, Severity::Error),

@@ -129,6 +129,6 @@ impl<'a> Backlog<'a> {
         let choices: Vec<_> = waiting(shard.index).take(choices).take_while(has_turn).collect();
         let (due, key) = choices[usize::try_from(draw % choices.len() as u64).unwrap_or(0)];
         taken.insert(Arc::clone(key));
-        Ok(DueJob { shard: shard.index, is_own: shard.is_own, due: *due, key: Arc::clone(key), direct_start: None })
+        Ok(DueJob { shard: shard.index, due: *due, key: Arc::clone(key), direct_start: None })
     }
 }

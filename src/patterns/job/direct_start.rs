@@ -25,7 +25,7 @@ impl Reservation {
     pub(super) fn try_start(self, start: DirectStart) -> bool {
         let Self { worker, key, permit } = self;
         let shard = worker.queue.saved.states.with_pending_effects(|pending_effects| pending_effects.shard_of(&key));
-        let job = DueJob { shard, is_own: true, due: WallTime::default(), key, direct_start: Some(start) };
+        let job = DueJob { shard, due: WallTime::default(), key, direct_start: Some(start) };
         worker.direct_starts.send((job, permit)).is_ok()
     }
 }

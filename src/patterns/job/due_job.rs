@@ -9,8 +9,6 @@ use crate::time::WallTime;
 
 pub(super) struct DueJob {
     pub(super) shard: u32,
-    /// Whether this node keeps it.
-    pub(super) is_own: bool,
     /// As the rows of this node show it.
     pub(super) due: WallTime,
     pub(super) key: Arc<[u8]>,

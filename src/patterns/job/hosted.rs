@@ -219,16 +219,11 @@ async fn report_returning_members(cluster: Cluster, mut events: Events, queue: S
         let has_returned = match event {
             Ok(Event::Evicted {
                 replica,
-                why:
-                    why @ (EvictionReason::DownTooLong
-                    | EvictionReason::Quota
-                    | EvictionReason::Forgotten
-                    | EvictionReason::DirectoryMoved),
+                why: EvictionReason::DownTooLong | EvictionReason::Quota | EvictionReason::Forgotten,
             }) => {
                 evicted.push_front(replica);
                 evicted.truncate(MAX_REMEMBERED_EVICTIONS);
-                // A node whose directory has moved has had its restart.
-                expected_merges = expected_merges.saturating_add(u32::from(why != EvictionReason::DirectoryMoved));
+                expected_merges = expected_merges.saturating_add(1);
                 false
             }
             Ok(Event::Joined { replica, .. } | Event::Rejoined { replica, .. }) if evicted.contains(&replica) => {

@@ -76,9 +76,7 @@ impl<'a> QueueMembers<'a> {
                 continue;
             }
             let is_worker = workers.contains(&shard_owner.replica);
-            if !shard_owners.contains(&shard_owner.replica)
-                || self.status.is_stalled(shard_owner)
-            {
+            if !shard_owners.contains(&shard_owner.replica) || self.status.is_stalled(shard_owner) {
                 continue;
             }
             let turn = (own_place + index as usize) % workers.len() + usize::from(is_worker);

@@ -241,7 +241,6 @@ impl PresenceEntryGuard {
         let former = self.presence.tables[0].get(&key).map_or(0, |former| former.len());
         self.presence.put(&self.name, value, value.len().saturating_sub(former))
     }
-
 }
 
 impl Drop for PresenceEntryGuard {
@@ -251,7 +250,7 @@ impl Drop for PresenceEntryGuard {
         }
         // Writes cannot nest, so a task removes the row when the present write is over.
         let presence = Arc::clone(&self.presence);
-let name = std::mem::take(&mut self.name);
+        let name = std::mem::take(&mut self.name);
         self.presence.spawner.spawn(async move { presence.remove(&name) });
     }
 }

@@ -19,7 +19,6 @@ pub(super) const MAX_GROUP_BYTES: usize = MAX_KEY - size_of::<ReplicaId>() - siz
 
 const TABLES_PER_PRESENCE: usize = 8;
 
-
 /// The cluster-wide identifier of one entry in a [`Presence`](super::Presence) collection.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[non_exhaustive]

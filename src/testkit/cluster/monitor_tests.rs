@@ -8,7 +8,7 @@ use crate::cluster::load::task::{HardwareMonitorSetup, start_with_fixed_usage};
 use crate::configuration::MonitorConfig;
 use crate::driver::Clock;
 use crate::roles::RoleSpec;
-use crate::testkit::{TestCluster};
+use crate::testkit::TestCluster;
 use crate::util::log_scope::LogScope;
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
@@ -53,4 +53,3 @@ fn nodes_with_room_get_equal_shares() {
 fn a_nearly_full_node_gets_nothing() {
     assert_eq!(shares([20.0, 79.0, 95.0]), [15, 15, 0]);
 }
-

@@ -36,14 +36,12 @@ fn encode_with_private_fields(status: &Status) -> Vec<u8> {
         (sets.view, sets.roster),
         status.readmissions.0,
         status.resumed_at.0,
-        Vec::<u8>::new(),
-        &status.member_features.0,
         (&disks.nodes, disks.holds_saved, disks.holds_majority),
         &status.missing_voters.0,
         status.may_stop_for_minority.0,
     ));
     for host in status.queue_hosts.0.iter() {
-        bytes = wire::encode_append(bytes, &(host.replica, true, &host.kinds, &host.labels));
+        bytes = wire::encode_append(bytes, &(host.replica, &host.kinds, &host.labels));
     }
     bytes
 }

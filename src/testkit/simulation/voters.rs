@@ -44,9 +44,6 @@ impl VoterLedger {
     pub(super) fn on_output(&mut self, now: Duration, process: ReplicaId, engine: &Engine, output: &Output) {
         match output {
             Output::Status(status) => self.on_status(status),
-            Output::Event(Event::Evicted { replica, why: EvictionReason::DirectoryMoved }) => {
-                self.strike_process(*replica);
-            }
             Output::Event(Event::Evicted { replica, why: EvictionReason::Replaced })
                 if self.names.get(replica).is_some_and(|node| self.holders.get(node) != Some(replica)) =>
             {

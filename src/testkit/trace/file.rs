@@ -5,12 +5,10 @@
 use std::io::{self, Read, Write};
 
 use super::Trace;
-use super::format_4::TraceEntryV4;
 use crate::recording::file::{RecordingReadError, append_recording_entry, read_recording_entry};
 use crate::recording::named::MessagePackEncoded;
 
 const TRACE_FILE_HEADER: &[u8] = b"unisono trace 5\n";
-const TRACE_FILE_HEADER_V4: &[u8] = b"unisono trace 4\n";
 
 /// An error from reading or writing a [`Trace`] file.
 #[derive(Debug, thiserror::Error)]
@@ -47,7 +45,7 @@ impl Trace {
         Ok(to.flush()?)
     }
 
-    /// Reads a trace that this or an earlier release wrote. A buffered reader is faster.
+    /// Reads a trace that [`write`](Self::write) wrote. A buffered reader is faster.
     ///
     /// # Errors
     ///
@@ -56,8 +54,7 @@ impl Trace {
         let mut first_line = [0; TRACE_FILE_HEADER.len()];
         let mut seed = [0; 8];
         from.read_exact(&mut first_line).map_err(|_| TraceError::NotATrace)?;
-        let is_format_4 = first_line == *TRACE_FILE_HEADER_V4;
-        if first_line != *TRACE_FILE_HEADER && !is_format_4 {
+        if first_line != *TRACE_FILE_HEADER {
             return Err(TraceError::NotATrace);
         }
         from.read_exact(&mut seed).map_err(|_| TraceError::NotATrace)?;
@@ -66,14 +63,9 @@ impl Trace {
             RecordingReadError::Io(error) => TraceError::Io(error),
             RecordingReadError::Truncated | RecordingReadError::Damaged => TraceError::Damaged { records },
         };
-        let mut next = || {
-            if is_format_4 {
-                read_recording_entry::<TraceEntryV4>(&mut from).map(|record| record.map(Into::into))
-            } else {
-                read_recording_entry(&mut from).map(|record| record.map(|MessagePackEncoded(record)| record))
-            }
-        };
-        while let Some(record) = next().map_err(|unread| error(unread, records.len()))? {
+        while let Some(MessagePackEncoded(record)) =
+            read_recording_entry(&mut from).map_err(|unread| error(unread, records.len()))?
+        {
             records.push(record);
         }
         Ok(Self { seed: u64::from_be_bytes(seed), records })

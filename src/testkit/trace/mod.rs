@@ -9,7 +9,6 @@
 //! reproduces an old bug after the simulated network has changed.
 
 mod file;
-mod format_4;
 mod replay;
 
 use std::fmt;

@@ -1,7 +1,5 @@
 //! Disks that return after a long time, together, or as copies.
 
-use unisono::testkit::{TestCluster};
-
 use crate::workloads::returning_disks::*;
 use crate::workloads::sample;
 

@@ -27,21 +27,21 @@ fn a_handler_can_give_up_and_can_snooze_without_using_an_attempt() {
 
 #[test]
 fn the_state_of_a_job_is_read_by_its_id() {
-        with_office(queue_spec().max_attempts(1), async |cluster, third| {
-            let jobs = queue(&third);
-            let work = Work::new(1).taking(2 * SECOND).failing(1);
-            jobs.enqueue_with(&work, keyed(1).delay(2 * SECOND)).await.unwrap();
-            let state = jobs.state("1").await.unwrap();
-            assert!(matches!(state, JobState::Waiting { due, attempts: 0, .. } if due > third.now()), "{state:?}");
-            cluster.advance(3 * SECOND).await;
-            let state = jobs.state("1").await.unwrap();
-            assert!(matches!(&state, JobState::Running { node, attempt: 1, .. } if node.as_str() == runs(1)[0].node));
-            cluster.advance(2 * SECOND).await;
-            assert!(matches!(jobs.state("1").await, Ok(JobState::Failed { error, .. }) if error == "out of paper"));
-            jobs.retry("1").await.unwrap();
-            cluster.advance(3 * SECOND).await;
-            assert_eq!([jobs.state("1").await, jobs.state("2").await], [Ok(JobState::Unknown), Ok(JobState::Unknown)]);
-        });
+    with_office(queue_spec().max_attempts(1), async |cluster, third| {
+        let jobs = queue(&third);
+        let work = Work::new(1).taking(2 * SECOND).failing(1);
+        jobs.enqueue_with(&work, keyed(1).delay(2 * SECOND)).await.unwrap();
+        let state = jobs.state("1").await.unwrap();
+        assert!(matches!(state, JobState::Waiting { due, attempts: 0, .. } if due > third.now()), "{state:?}");
+        cluster.advance(3 * SECOND).await;
+        let state = jobs.state("1").await.unwrap();
+        assert!(matches!(&state, JobState::Running { node, attempt: 1, .. } if node.as_str() == runs(1)[0].node));
+        cluster.advance(2 * SECOND).await;
+        assert!(matches!(jobs.state("1").await, Ok(JobState::Failed { error, .. }) if error == "out of paper"));
+        jobs.retry("1").await.unwrap();
+        cluster.advance(3 * SECOND).await;
+        assert_eq!([jobs.state("1").await, jobs.state("2").await], [Ok(JobState::Unknown), Ok(JobState::Unknown)]);
+    });
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use unisono::role::{FencingToken, NewNode, Obstacle, Restarts, Unplaced, WhatIf};
-use unisono::testkit::{TestCluster};
+use unisono::testkit::TestCluster;
 use unisono::{Builder, Cluster, Config, Event, RoleContext, RoleSpec};
 
 use super::{SECOND, drain_events, serve};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use unisono::error::{CallError, MessageError};
 use unisono::server::{Refusal, ServerConfig, ServerContext, ServerResult};
-use unisono::testkit::{TestCluster};
+use unisono::testkit::TestCluster;
 use unisono::{Builder, DistrServer, Lww, RoleSpec};
 
 /// Counts its good calls in a field, which a restart would reset.

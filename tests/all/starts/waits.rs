@@ -388,4 +388,3 @@ fn a_running_minority_regains_its_majority_by_a_new_node() {
         },
     );
 }
-

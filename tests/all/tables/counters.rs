@@ -11,7 +11,7 @@ use unisono::internal::values::{
     replica_share_row_value,
 };
 use unisono::table::Merge;
-use unisono::testkit::{Simulation, TableName};
+use unisono::testkit::TableName;
 use unisono::{Counter, Table};
 
 use super::*;

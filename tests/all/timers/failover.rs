@@ -1,7 +1,7 @@
 //! Timers while nodes crash, leave, are split, or have wrong clocks.
 
 use unisono::security::Key;
-use unisono::testkit::{Skew};
+use unisono::testkit::Skew;
 
 use super::*;
 use crate::workloads::sample;

@@ -4,10 +4,8 @@ use opentelemetry::Context;
 use opentelemetry::trace::{SpanContext, TraceContextExt as _, TraceFlags, TraceState};
 use tracing_opentelemetry::OpenTelemetrySpanExt as _;
 use unisono::error::{MessageError, TopicError};
-use unisono::{Cluster, RoleSpec};
 
 use super::*;
-use crate::workloads::idle;
 
 #[test]
 fn outside_a_span_there_are_no_more_bytes() {

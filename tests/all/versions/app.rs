@@ -11,7 +11,7 @@ use unisono::entity::{EntityContext, EntitySpec};
 use unisono::error::MessageError;
 use unisono::presence::{Presence, Tracked};
 use unisono::role::{Message, RoleProtocol, RoleResult};
-use unisono::testkit::{TestCluster};
+use unisono::testkit::TestCluster;
 use unisono::topic::{Missed, Topic};
 use unisono::{Builder, Cluster, NodeId, RoleContext, RoleSpec};
 

@@ -127,7 +127,7 @@ fn saved_entities_have_names_without_a_word() {
         let reply = newer.call(UnnamedWithField::new(3)).await.unwrap();
         assert_eq!((reply.number, reply.away), (3, None));
 
-        let renamed = gary.saved_entity::<Mirror<Renamed>>("mirror", &1).unwrap().call(Renamed { position: 3 }).await;
+        let renamed = gary.saved_entity::<Mirror<Renamed>>("mirror", &1).unwrap().call(Renamed::new(3)).await;
         assert!(matches!(renamed, Err(MessageError::NotUnderstood { why }) if why.contains("`number`")));
         let [finding] = &undecodable(&larry).await[..] else { panic!("one finding") };
         assert!(finding.problem.starts_with("larry failed to deserialize calls to the entity mirror that gary wrote"));

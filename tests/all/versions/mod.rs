@@ -49,6 +49,16 @@ struct NamedWithField {
     number: u32,
 }
 
+impl Version for Renamed {
+    fn new(position: u32) -> Self {
+        Self { position }
+    }
+
+    fn number(&self) -> u32 {
+        self.position
+    }
+}
+
 macro_rules! version {
     ($type:ident, $named:literal $(, $field:ident: $value:expr)?) => {
         impl Version for $type {

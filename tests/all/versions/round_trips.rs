@@ -196,4 +196,3 @@ fn every_shape_is_handed_over_equal_or_is_refused() {
         check("handover", &Shape::draw(seed), outcome.lock().unwrap().take().unwrap());
     });
 }
-

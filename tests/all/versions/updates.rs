@@ -116,4 +116,3 @@ fn without_names_a_new_field_breaks_every_way() {
         assert!(log.casts.len() < deployment.sent.get() as usize);
     });
 }
-

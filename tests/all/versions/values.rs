@@ -4,11 +4,9 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use unisono::role::{Message, RoleProtocol};
-use unisono::{DistrServer, Lww, RoleContext, RoleSpec};
+use unisono::{DistrServer, Lww, RoleSpec};
 
 use super::*;
-use crate::workloads::idle;
 
 /// What a handler that takes an `R` makes of a value.
 async fn read_as<R>(node: &Cluster, written: impl Serialize) -> Result<R, MessageError>
@@ -108,16 +106,6 @@ fn values_that_need_names_pass_between_nodes() {
             assert_eq!(node.presence::<(), Value>("json").unwrap().list(&()), [(entry.id(), value.clone())]);
         }
     });
-}
-
-struct Slow<V>(std::marker::PhantomData<V>);
-
-impl<V: Version> RoleProtocol for Slow<V> {
-    const NAMED: bool = V::NAMED;
-
-    type Call = V;
-    type Reply = u32;
-    type Cast = ();
 }
 
 #[test]

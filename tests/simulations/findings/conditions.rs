@@ -3,6 +3,7 @@
 use unisono::config::{FoundingConfig, Preset};
 use unisono::discovery::ask;
 use unisono::entity::{EntityContext, EntitySpec};
+use unisono::internal::engine::Features;
 use unisono::role::{Balance, Message, PartitionPolicy, RoleProtocol};
 use unisono::security::Key;
 use unisono::testkit::{Delay, DiskFault, NetworkRule, NodeOptions, Skew};
@@ -50,6 +51,7 @@ async fn simulate(condition: &str, cluster: &TestCluster) -> Option<DuringAndAft
         "EntityShardsDiffer" => reconfigured(cluster, carts(4), carts(8), carts(4)).await,
         "SchemaDiffers" => other_schema(cluster).await,
         "NoCommonProtocol" => other_protocol(cluster).await,
+        "MemberTooOld" => too_old_member(cluster).await,
         "NameTaken" => taken_name(cluster).await,
         "LinkBroken" => faulty_path(cluster, NetworkRule::no_streams(), true).await,
         "Unanswered" => faulty_path(cluster, NetworkRule::largest_datagram(1_000), false).await,
@@ -279,6 +281,17 @@ async fn other_protocol(cluster: &TestCluster) -> DuringAndAfter {
     cluster.crash("gary");
     cluster.set_engine_options("gary", NodeOptions::named("gary"));
     cluster.start("gary", plain).await.unwrap();
+    [during, findings_after(10, &larry).await]
+}
+
+async fn too_old_member(cluster: &TestCluster) -> DuringAndAfter {
+    let larry = cluster.start("larry", plain).await.unwrap();
+    cluster.settle().await.unwrap();
+    // As the first release, it announces no features.
+    cluster.set_engine_options("gary", NodeOptions::named("gary").features(Features::NONE));
+    let gary = cluster.start("gary", plain).await.unwrap();
+    let during = findings_after(15, &larry).await;
+    gary.leave().await.unwrap();
     [during, findings_after(10, &larry).await]
 }
 

@@ -4,12 +4,12 @@ use tracing::subscriber::NoSubscriber;
 use unisono::Lww;
 use unisono::entity::{EntityContext, EntitySpec};
 use unisono::security::Key;
-use unisono::testkit::{Skew};
+use unisono::testkit::Skew;
 
 use super::conditions::{Cart, try_provoke};
 use super::*;
 use crate::support::scratch::ScratchDir;
-use crate::web_nodes::{join, non_voter};
+use crate::web_nodes::join;
 use crate::workloads::jobs::{Reminder, Wish, Work, reminder, reminder_spec};
 use crate::workloads::saved::site::Site;
 
@@ -42,6 +42,7 @@ const WARNINGS: &[(&str, &str)] = &[
     ("EntityShardsDiffer", "keeps its 4 shards"),
     ("SchemaDiffers", "neither node reads"),
     ("NoCommonProtocol", "speaks protocol"),
+    ("MemberTooOld", "runs a release older than 0.1.6"),
     ("NameTaken", "the same name or address"),
     ("DirectoryCopied", "copies of the same data directory"),
     ("NotAuthentic", "which this node lacks"),

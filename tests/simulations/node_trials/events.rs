@@ -15,7 +15,9 @@ impl World {
     pub(super) fn check_members_from_events(&self) {
         for Process { node, mirror, .. } in self.processes().filter(|process| process.is_ready()) {
             let is_calm = node.members().iter().all(|member| member.in_view || member.liveness == Liveness::Down);
-            if !is_calm { continue; }
+            if !is_calm {
+                continue;
+            }
             assert_eq!(mirror.wrong_members(node), [], "the events of {} do not give its view", node.node());
         }
     }

@@ -216,14 +216,7 @@ impl Setup {
         let has_many_roles = seed % 5 == 1;
         let zone_latency = Duration::from_millis(if seed % 11 >= 8 { 20 } else { 0 });
         let has_long_split = seed % 13 >= 9 && self.evicts_soon && self.focus == Focus::Entities;
-        Self {
-            is_busy: seed.is_multiple_of(2),
-            has_many_roles,
-            zone_latency,
-            has_long_split,
-            commit_interval,
-            ..self
-        }
+        Self { is_busy: seed.is_multiple_of(2), has_many_roles, zone_latency, has_long_split, commit_interval, ..self }
     }
 
     pub(super) fn is_caller(&self, host: usize) -> bool {

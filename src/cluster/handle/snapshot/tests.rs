@@ -57,7 +57,6 @@ fn example_snapshot() -> ClusterSnapshot {
         member_sets: Default::default(),
         readmissions: Default::default(),
         resumed_at: Default::default(),
-        member_features: Default::default(),
         queue_hosts: Default::default(),
         awaited_disks: Default::default(),
         missing_voters: Default::default(),

@@ -4,11 +4,11 @@
 //! longer than for a [live predecessor](super::predecessors).
 
 use super::predecessors::role_handover_timeout;
+use crate::engine::Event;
 use crate::engine::context::Context;
 use crate::engine::placement::controller::PlacementController;
 use crate::engine::placement::system_tables::SystemTables;
 use crate::engine::placement::view::View;
-use crate::engine::{Event};
 use crate::id::ReplicaId;
 use crate::roles::AffectedRoles;
 use crate::time::Instant;

@@ -8,9 +8,9 @@ use crate::engine::placement::controller::PlacementController;
 use crate::engine::placement::system_tables::{SystemTable, SystemTables};
 use crate::engine::placement::view::View;
 use crate::roles::{ENDED_INSTANCE_MARKER, FENCING_TOKEN_RETENTION, FencingToken, InstanceId, fencing_token_row_key};
+use crate::sabotage::{Rule, is_broken};
 use crate::time::Stamp;
 use crate::wire;
-use crate::sabotage::{Rule, is_broken};
 
 /// How often the node looks for tokens of roles without a spec. This
 /// reads all roles, and such tokens are kept for an hour anyway.

@@ -21,9 +21,9 @@ use crate::engine::placement::voters::Voters;
 use crate::id::ReplicaId;
 use crate::membership::SwimState;
 use crate::roles::{AffectedRoles, AllowedRoleActions, Assignment, PartitionPolicy, PlacementInput, SupervisorInput};
+use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
 use crate::util::sorted_map::SortedMap;
-use crate::sabotage::{Rule, is_broken};
 
 /// Whether Down members cost this node's side the majority.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

@@ -33,10 +33,10 @@ use crate::engine::placement::system_tables::{ROLE_PROPOSAL_ROW_KEY, ROLE_VOTES_
 use crate::engine::placement::view::View;
 use crate::id::ReplicaId;
 use crate::roles::AllowedRoleActions;
+use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
 use crate::util::sorted_map::SortedMap;
 use crate::wire;
-use crate::sabotage::{Rule, is_broken};
 
 /// Maximum number of steps in a proposal.
 const MAX_ROLE_ACTIONS_PER_PROPOSAL: usize = 2_048;
@@ -148,12 +148,7 @@ impl PlacementController {
     }
 
     /// Answers the new proposals of members that have the same view. Returns whether it wrote a row.
-    pub(super) fn vote_on_proposals(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        system: &mut SystemTables,
-    ) -> bool {
+    pub(super) fn vote_on_proposals(&mut self, cx: &mut Context, members: &Members, system: &mut SystemTables) -> bool {
         if is_broken(Rule::AllRolesWait) {
             return false;
         }

@@ -209,8 +209,7 @@ impl RoleRegistry {
     ) -> SortedMap<String, Undeclared> {
         let rows = cx.member_rows(CONFIGURED_ROLES_ROW_KEY);
         let has_row = |member| rows.binary_search_by_key(&member, |(owner, _)| *owner).is_ok();
-        if !system.members_with(Features::HAS_CONFIGURED_ROLES).all(has_row)
-        {
+        if !system.members_with(Features::HAS_CONFIGURED_ROLES).all(has_row) {
             return SortedMap::new();
         }
         // Most members have the same configuration.

@@ -25,11 +25,11 @@ use crate::roles::{
     AffectedRoles, Outranked, RoleChange, RoleOrigin, RoleSpec, RoleSpecError, ShardName, entity_role_kind,
     first_shard_role_name, shard_count_of,
 };
+use crate::sabotage::{Rule, is_broken};
 use crate::store::RowKey;
 use crate::time::Stamp;
 use crate::util::sorted_map::SortedMap;
 use crate::wire;
-use crate::sabotage::{Rule, is_broken};
 
 #[derive(Debug)]
 pub(in crate::engine) struct RoleRegistry {

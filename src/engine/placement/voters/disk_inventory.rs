@@ -86,8 +86,7 @@ impl DiskInventory {
         }
         let mut holders = SortedMap::new();
         for (member, directory) in system.directories() {
-            let keeps_list =
-                system.has_features_row(*member) && !non_voters.contains(member);
+            let keeps_list = system.has_features_row(*member) && !non_voters.contains(member);
             if keeps_list && view.contains(member) {
                 holders.insert(*directory, DiskPresence::Present);
             } else if keeps_list && roster.is_admitted(*member) {

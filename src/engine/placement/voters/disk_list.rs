@@ -98,7 +98,8 @@ impl Voters {
         };
         let node = &members.swim.identity().node;
         let is_wait_over = self.disks.wait == DiskWait::Over;
-        let disk = ListedDisk { node: node.clone(), writer: cx.own_id, vote_status, is_list_complete: true, is_wait_over };
+        let disk =
+            ListedDisk { node: node.clone(), writer: cx.own_id, vote_status, is_list_complete: true, is_wait_over };
         if listed == Some(&disk) || !write_disk_row(cx, system, directory, Some(&disk)) {
             return false;
         }
@@ -117,8 +118,7 @@ impl Voters {
         agreement: &FingerprintAgreement,
     ) -> bool {
         let keeps_list = |member: &ReplicaId| {
-            self.is_voter(*member)
-                && system.member_info(*member).is_some_and(|info| !info.is_leaving)
+            self.is_voter(*member) && system.member_info(*member).is_some_and(|info| !info.is_leaving)
         };
         !matches!(self.disks.wait, DiskWait::Waiting(_))
             && self.disks.inventory.entries.iter().any(|entry| entry.presence != DiskPresence::Present)

@@ -15,7 +15,7 @@ const MISSING: Place = (DiskPresence::Away, false);
 const PLACES: [Place; 4] = [HERE, JOINING, MISSING, (DiskPresence::Replaced, false)];
 
 fn inventory(places: &[Place]) -> DiskInventory {
-    let mut inventory = DiskInventory { is_kept_by_view: true, ..DiskInventory::default() };
+    let mut inventory = DiskInventory::default();
     for (directory, (presence, is_current)) in (0..).zip(places.iter().copied()) {
         let node = format!("n{directory}").parse().unwrap();
         let writer = ReplicaId(directory);

@@ -153,8 +153,8 @@ impl Voters {
         for entry in inventory.entries.iter().filter(|it| it.presence == DiskPresence::Replaced && !it.is_current) {
             let node = &entry.disk.node;
             let Some(holder) = entry.name_holder else { continue };
-            let has_other_disk = system.has_features_row(holder)
-                && system.directories().get(&holder) != Some(&entry.directory);
+            let has_other_disk =
+                system.has_features_row(holder) && system.directories().get(&holder) != Some(&entry.directory);
             if has_other_disk && replaced.insert(entry.directory, (node.clone(), cx.now.instant)).is_none() {
                 cx.emit_event(Event::DiskReplaced { node: node.clone() });
             }

@@ -14,13 +14,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crate::engine::Event;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::placement::assignment_input::RoleAssignmentInput;
 use crate::engine::placement::system_tables::{ABSENT_ROW_VALUE, SystemTable, SystemTables};
 use crate::engine::placement::view::View;
 use crate::engine::placement::voters::Voters;
-use crate::engine::{Event};
 use crate::id::{NodeId, ReplicaId};
 use crate::time::{Instant, Stopwatch};
 use crate::wire::MAX_MEMBERS;
@@ -87,11 +87,7 @@ impl Voters {
         self.absent.counted = counted.into_iter().take(MAX_MEMBERS).cloned().collect();
     }
 
-    fn nodes_counted_beside_roster<'a>(
-        &'a self,
-        members: &Members,
-        system: &'a SystemTables,
-    ) -> BTreeSet<&'a NodeId> {
+    fn nodes_counted_beside_roster<'a>(&'a self, members: &Members, system: &'a SystemTables) -> BTreeSet<&'a NodeId> {
         let evicted = system.evicted_voters().iter().filter(|node| !is_name_admitted(members, node));
         evicted.chain(self.disks.inventory.nodes_counted_beside_roster()).collect()
     }

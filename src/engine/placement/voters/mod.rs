@@ -165,4 +165,3 @@ impl Voters {
         missing.into_iter().cloned().collect()
     }
 }
-

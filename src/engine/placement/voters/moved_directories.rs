@@ -62,7 +62,7 @@ impl Voters {
         let has_had_twin = |member| cx.member_rows(SHARED_DIRECTORY_ROW_KEY).iter().any(|(it, _)| *it == member);
         let is_exempt = |member: ReplicaId, directory: u64| {
             system.withdrawn_votes().contains(&member)
-                    || holders_in_view(system, view, directory).chain([member]).any(has_had_twin)
+                || holders_in_view(system, view, directory).chain([member]).any(has_had_twin)
         };
         let has_moved = |member: ReplicaId, directory: &u64| {
             !view.contains(member)
