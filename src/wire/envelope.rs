@@ -81,9 +81,9 @@ pub fn finish_datagram_in_version(version: u8, versions: Versions, mut datagram:
     datagram.into()
 }
 
-/// Completes a datagram in the highest version of this build.
+/// Completes a datagram in the lowest version of this build.
 pub fn finish_datagram(datagram: Vec<u8>) -> Bytes {
-    finish_datagram_in_version(Versions::OURS.high, Versions::OURS, datagram)
+    finish_datagram_in_version(Versions::OURS.low, Versions::OURS, datagram)
 }
 
 /// The preamble of a datagram, and the bytes after its checksum. Fails if the checksum is wrong.

@@ -21,8 +21,11 @@ impl Features {
     /// silently falls back to an older rule beside a member that lacks one.
     pub const BASELINE: Self = Self(0xf8cf_ffff);
 
+    /// All protocol behaviour that release 0.2 adds.
+    pub const RELEASE_0_2: Self = Self(1 << 33);
+
     /// The features of this build.
-    pub const OURS: Self = Self::BASELINE;
+    pub const OURS: Self = Self::BASELINE.union(Self::RELEASE_0_2);
 
     /// A state of the member: it is set not to vote.
     pub(in crate::engine) const IS_NON_VOTER: Self = Self(1 << 20);

@@ -15,11 +15,11 @@ fn is_versions_reply(bytes: &[u8]) -> bool {
 
 #[test]
 fn a_stream_in_an_unreadable_version_is_answered_and_closed() {
-    let theirs = Versions { low: 2, high: 2 };
+    let theirs = Versions { low: 3, high: 3 };
     let hello = wire::finish_datagram_in_version(
-        2,
+        3,
         theirs,
-        [&wire::begin_datagram(kind::MESSAGE)[..], b"a hello of version 2"].concat(),
+        [&wire::begin_datagram(kind::MESSAGE)[..], b"a hello of version 3"].concat(),
     );
     let mut engine = engine(true);
     let accepted = insert_stream(&mut engine.streams, false, StreamPhase::AwaitingHello);

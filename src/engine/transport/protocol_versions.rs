@@ -1,8 +1,9 @@
 //! The protocol versions of other nodes, and the version in which this node writes to each of them.
 //!
-//! To an unknown node, this node writes in the lowest version that it speaks. The front of each datagram
-//! names the versions of its sender, and can always be read. The answer to an unreadable datagram is only
-//! such a front. So two nodes with a common version find it, and two nodes without one both learn that.
+//! This node writes in the lowest version that it shares with the receiver, as far as it knows. A process that a
+//! rollback starts at the same address can then read the first datagram. The front of each datagram names the versions
+//! of its sender, and can always be read. The answer to an unreadable datagram is only such a front. So two nodes with
+//! a common version find it, and two nodes without one both learn that.
 //!
 //! A node is admitted only if it has a version in common with all members. Otherwise two members could not read each
 //! other's messages. They would hold each other as Down, and could share neither roles nor tables. (If two members
@@ -76,11 +77,11 @@ impl PeerProtocolVersions {
 
     /// The version in which to write to an address.
     pub(in crate::engine) fn version_for(&self, to: SocketAddr) -> u8 {
-        if self.own.low == self.own.high {
+        if !self.mixed {
             return self.own.low;
         }
         let shared = self.by_address.get(&to).and_then(|theirs| self.own.shared(*theirs));
-        shared.map_or(self.own.low, |shared| shared.high)
+        shared.map_or(self.own.low, |shared| shared.low)
     }
 
     /// The versions that the node at an address speaks, if it has sent anything.
@@ -322,13 +323,13 @@ mod tests {
     use crate::engine::tests::{EngineParts, engine_parts, now_plus_millis};
 
     #[test]
-    fn unknown_nodes_get_the_lowest_version_others_the_best_shared() {
+    fn unknown_nodes_get_the_lowest_version_others_the_lowest_shared() {
         let address = |port| SocketAddr::from(([10, 0, 0, 1], port));
         let mut versions = PeerProtocolVersions::new(Versions { low: 2, high: 5 });
         versions.record(address(1), Versions { low: 1, high: 3 });
         versions.record(address(2), Versions { low: 4, high: 9 });
         versions.record(address(3), Versions { low: 6, high: 9 });
-        assert_eq!([1, 2, 3, 4].map(|port| versions.version_for(address(port))), [3, 5, 2, 2]);
+        assert_eq!([1, 2, 3, 4].map(|port| versions.version_for(address(port))), [2, 4, 2, 2]);
         (0..u16::MAX).for_each(|port| versions.record(address(port), Versions::OURS));
         assert_eq!(versions.by_address.len(), MAX_MEMBERS + MAX_NON_MEMBER_VERSION_ENTRIES);
     }

@@ -191,7 +191,7 @@ fn datagrams() -> Vec<Sample> {
 
     let versions = wire::finish_datagram(wire::begin_datagram(wire::DATAGRAM_KIND_VERSIONS));
     let front =
-        WirePreamble { versions: Versions::OURS, version: Versions::OURS.high, kind: wire::DATAGRAM_KIND_VERSIONS };
+        WirePreamble { versions: Versions::OURS, version: Versions::OURS.low, kind: wire::DATAGRAM_KIND_VERSIONS };
     assert_eq!(wire::verify_datagram(&versions), Ok((front, &[][..])));
 
     let beacon =
