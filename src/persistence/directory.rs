@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize};
 
 use super::data_file::FORMAT;
 use super::error::StorageError;
-use super::redb_version::{REDB_FORMAT, newer_redb_format};
 use super::reserve::Reserve;
 use super::volume::Volume;
 use crate::util::directory_sync::sync_directory;
@@ -92,11 +91,6 @@ impl Directory {
         let lock = open_private(&path.join(LOCK_FILE)).map_err(io_error)?;
         if !try_lock(&lock).map_err(io_error)? {
             return Err(StorageError::InUse { path });
-        }
-        let data_file = path.join(DATA_FILE);
-        if let Some(format) = newer_redb_format(&data_file) {
-            let supported = REDB_FORMAT.into();
-            return Err(StorageError::NewerFormat { path: data_file, format: format.into(), supported });
         }
         Ok(Self { path, missing_label, reserve: Reserve::default(), _lock: lock })
     }

@@ -29,7 +29,7 @@ pub enum StorageError {
     #[error("{path:?} has format {format}, but this release only reads formats up to {supported}; run a later release")]
     #[non_exhaustive]
     NewerFormat {
-        /// The path of the data directory, or of its data file if a newer version of the redb database wrote that file.
+        /// The path of the data directory.
         path: PathBuf,
         /// The format version found on disk.
         format: u32,

@@ -24,7 +24,6 @@ mod full_disk;
 #[cfg(feature = "storage")]
 mod opened_volume;
 #[cfg(feature = "storage")]
-mod redb_version;
 #[cfg(feature = "storage")]
 mod reserve;
 #[cfg(feature = "storage")]

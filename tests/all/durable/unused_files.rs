@@ -1,13 +1,12 @@
-//! Data files that a node does not use: those that were set aside, and those of a later version of redb.
+//! Data files that a node does not use, because they were set aside.
 
 use std::fs;
 use std::path::Path;
 
 use unisono::Cluster;
 use unisono::doctor::Check;
-use unisono::error::{StartError, StorageError};
+use unisono::error::StartError;
 use unisono::testkit::TestCluster;
-use xxhash_rust::xxh3::xxh3_128;
 
 use crate::support::scratch::ScratchDir;
 use crate::workloads::LONG;
@@ -55,33 +54,20 @@ fn each_file_that_an_earlier_process_set_aside_is_a_finding() {
 }
 
 #[tokio::test]
-async fn a_later_version_of_redb_is_refused_and_a_damaged_version_is_set_aside() {
+async fn a_file_in_another_format_of_redb_is_set_aside_unchanged() {
     let directory = ScratchDir::new("unused-newer");
     start_in(&directory).await.unwrap().leave().await.unwrap();
     let file = directory.join("rows.redb");
-    let mut flipped = fs::read(&file).unwrap();
-    let checksum = |bytes: &[u8]| xxh3_128(&bytes[SLOTS[0]..SLOTS[1] - 16]).to_le_bytes();
-    assert_eq!(SLOTS.map(|slot| flipped[slot]), [3, 3], "update src/persistence/redb_version.rs");
-    assert!(flipped[..SLOTS[1]].ends_with(&checksum(&flipped)));
-    flipped[SLOTS[0]] = 4;
-
-    let mut both_slots = flipped.clone();
-    both_slots[SLOTS[1]] = 4;
-    let mut one_commit = flipped.clone();
-    one_commit[SLOTS[1] - 16..SLOTS[1]].copy_from_slice(&checksum(&flipped));
-    for bytes in [both_slots, one_commit] {
+    let mut bytes = fs::read(&file).unwrap();
+    assert_eq!(SLOTS.map(|slot| bytes[slot]), [3, 3], "redb's format has changed: see src/persistence/DESIGN.md");
+    for format in [2, 4] {
+        for slot in SLOTS {
+            bytes[slot] = format;
+        }
         fs::write(&file, &bytes).unwrap();
-        let Err(StartError::Storage(error)) = start_in(&directory).await else { panic!("the file is not refused") };
-        assert!(matches!(error, StorageError::NewerFormat { format: 4, supported: 3, .. }), "{error}");
-        assert!(fs::read(&file).unwrap() == bytes);
-    }
-
-    let mut filled = flipped.clone();
-    filled[SLOTS[0]..].fill(0xff);
-    for bytes in [flipped, filled] {
-        fs::write(&file, bytes).unwrap();
         let larry = start_in(&directory).await.unwrap();
-        assert!(larry.storage().unwrap().set_aside.is_some());
+        let (kept, _) = larry.storage().unwrap().set_aside.unwrap();
+        assert!(fs::read(kept).unwrap() == bytes, "format {format}");
         larry.leave().await.unwrap();
     }
 }
