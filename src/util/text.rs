@@ -53,35 +53,22 @@ pub(crate) fn read_text_file(
 }
 
 fn decode_text(bytes: &[u8], invalid: InvalidText) -> Result<Zeroizing<String>, TextFileError> {
-    let letters: Box<dyn Iterator<Item = Option<char>>> = match bytes {
-        [0xff, 0xfe, rest @ ..] => Box::new(decode_utf16(rest, u16::from_le_bytes)),
-        [0xfe, 0xff, rest @ ..] => Box::new(decode_utf16(rest, u16::from_be_bytes)),
-        [0xef, 0xbb, 0xbf, rest @ ..] | rest => Box::new(
-            rest.utf8_chunks()
-                .flat_map(|chunk| chunk.valid().chars().map(Some).chain((!chunk.invalid().is_empty()).then_some(None))),
-        ),
-    };
-    // A byte becomes at most three, so this does not reallocate either.
-    let mut text = Zeroizing::new(String::with_capacity(3 * bytes.len()));
-    let mut previous = None;
-    for letter in letters {
-        match letter {
-            Some('\n') if previous == Some('\r') => {}
-            Some('\r') => text.push('\n'),
-            None if invalid == InvalidText::Replace => text.push(char::REPLACEMENT_CHARACTER),
-            // Zero bytes are the sign of UTF-16 without a byte order mark.
-            None | Some('\0') => return Err(TextFileError::Encoding { line: text.split('\n').count() }),
-            Some(letter) => text.push(letter),
-        }
-        previous = letter;
-    }
-    Ok(text)
-}
+    // The decoder follows a byte order mark. It never grows the string, which would leave a copy of the keys.
+    let mut decoder = encoding_rs::UTF_8.new_decoder();
+    let capacity = decoder.max_utf8_buffer_length(bytes.len()).expect("the size of the file is limited");
+    let mut decoded = Zeroizing::new(String::with_capacity(capacity));
+    let (_, _, has_replaced) = decoder.decode_to_string(bytes, &mut decoded, true);
 
-/// `None` stands for bytes that are no character.
-fn decode_utf16(bytes: &[u8], to_unit: fn([u8; 2]) -> u16) -> impl Iterator<Item = Option<char>> {
-    let (pairs, odd) = bytes.as_chunks();
-    char::decode_utf16(pairs.iter().copied().map(to_unit)).map(Result::ok).chain(odd.iter().map(|_| None))
+    let mut text = Zeroizing::new(String::with_capacity(decoded.len()));
+    let mut letters = decoded.chars().peekable();
+    while let Some(letter) = letters.next() {
+        text.push(if letter == '\r' { letters.next_if_eq(&'\n').unwrap_or('\n') } else { letter });
+    }
+    let refuses_replaced = has_replaced && invalid == InvalidText::Refuse;
+    match text.find(|letter| letter == '\0' || (refuses_replaced && letter == char::REPLACEMENT_CHARACTER)) {
+        Some(offset) => Err(TextFileError::Encoding { line: text[..offset].split('\n').count() }),
+        None => Ok(text),
+    }
 }
 
 /// The items of a list of hosts or subnets. Commas, semicolons or white space separate them; each may be in quotes.
