@@ -24,7 +24,7 @@ use unisono::entity::{EntitySpec, SavedContext, SavedEntity};
 use unisono::inspector::Inspector;
 use unisono::job::{JobContext, JobOptions, QueueSpec};
 use unisono::role::RoleError;
-use unisono::{Cluster, Config, Counter, Lww, RoleContext, RoleSpec, Set, TableConfig};
+use unisono::{Cluster, Counter, Lww, RoleContext, RoleSpec, Set, TableConfig};
 
 unisono::signals! {
     /// What makes a node of this program busy, besides its CPU and its memory.
@@ -75,11 +75,11 @@ async fn main() -> Result<(), Box<dyn Error>> {
 
 /// The environment replaces these settings.
 fn settings() -> Result<Settings, Box<dyn Error>> {
-    let mut config = Config::from_toml_str("cluster = 'shop'\nlabels = { zone = 'a' }")?;
+    let mut settings = Settings::from_toml_str("cluster = 'shop'\nlabels = { zone = 'a' }")?;
     let role = |name| RoleSpec::new(name).kind("worker");
-    config.roles = ["billing", "indexer", "mailer", "reports", "scheduler", "thumbnails"].map(role).into();
-    config.roles.extend([role("cache").count(2), role("checkout").count(2).spread_over("zone")]);
-    Ok(Settings::from(config).with_env(env::vars_os())?)
+    settings.config.roles = ["billing", "indexer", "mailer", "reports", "scheduler", "thumbnails"].map(role).into();
+    settings.config.roles.extend([role("cache").count(2), role("checkout").count(2).spread_over("zone")]);
+    Ok(settings.with_env(env::vars_os())?)
 }
 
 /// Writes a row and changes the load once a second, so that there is something to see.

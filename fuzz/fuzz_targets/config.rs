@@ -15,20 +15,20 @@ use std::os::unix::ffi::OsStrExt;
 use libfuzzer_sys::fuzz_target;
 use unisono::internal::encryption::KeySet;
 use unisono::internal::store::TableName;
-use unisono::{Config, NodeId, error::ConfigError};
+use unisono::{NodeId, config::Settings, error::ConfigError};
 
 fuzz_target!(|data: &[u8]| {
     let mut parts = data.split(|byte| *byte == 0);
     let text = String::from_utf8_lossy(parts.next().unwrap_or_default());
     let variables: Vec<(&OsStr, &OsStr)> = parts.map(parse_variable).collect();
-    let file = Config::from_toml_str(&text);
+    let file = Settings::from_toml_str(&text);
     check_toml_round_trip(&file);
-    for below in [Config::default(), file.unwrap_or_default()] {
-        let config = below.with_env(variables.iter().copied());
-        check_toml_round_trip(&config);
-        if let Ok(config) = config {
+    for below in [Settings::default(), file.unwrap_or_default()] {
+        let settings = below.with_env(variables.iter().copied());
+        check_toml_round_trip(&settings);
+        if let Ok(settings) = settings {
             // Applying the same variables a second time changes nothing.
-            assert_eq!(config.clone().with_env(variables.iter().copied()).as_ref(), Ok(&config));
+            assert_eq!(settings.clone().with_env(variables.iter().copied()).as_ref(), Ok(&settings));
         }
     }
     if let Ok(keys) = KeySet::parse(&text) {
@@ -45,24 +45,24 @@ fn parse_variable(text: &[u8]) -> (&OsStr, &OsStr) {
 }
 
 /// Writes the configuration and reads it again. A configuration that passes the checks must still pass them.
-fn check_toml_round_trip(config: &Result<Config, ConfigError>) {
-    let config = match config {
-        Ok(config) => config,
+fn check_toml_round_trip(settings: &Result<Settings, ConfigError>) {
+    let settings = match settings {
+        Ok(settings) => settings,
         Err(error) => return check_error_message(error),
     };
     // TOML integers are signed, so a configuration that was not checked may hold numbers that cannot be written.
-    let written = toml::to_string(config);
+    let written = toml::to_string(settings);
     if let Ok(text) = &written {
         // Keys are not written, and their ids are not read.
-        let expected = config.security.keys.is_empty().then_some(config);
-        assert_eq!(Config::from_toml_str(text).ok().as_ref(), expected, "{text}");
+        let expected = settings.config.security.keys.is_empty().then_some(settings);
+        assert_eq!(Settings::from_toml_str(text).ok().as_ref(), expected, "{text}");
     }
     // The check would read any file of this machine.
-    if config.security.key_file.is_some() {
+    if settings.config.security.key_file.is_some() {
         return;
     }
-    match config.check() {
-        Ok(()) => assert!(written.is_ok(), "{config:?} passes and cannot be written: {written:?}"),
+    match settings.check() {
+        Ok(()) => assert!(written.is_ok(), "{settings:?} passes and cannot be written: {written:?}"),
         Err(error) => {
             assert!(!error.field().is_empty(), "{error}");
             check_error_message(&error);

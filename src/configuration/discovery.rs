@@ -230,10 +230,10 @@ fn check_lookup_timeout(timeout: Option<Duration>) -> Result<Option<Duration>, C
 #[cfg(all(test, feature = "config"))]
 mod tests {
     use super::*;
-    use crate::Config;
+    use crate::configuration::Settings;
 
     fn strategy_names(text: &str) -> Result<Vec<String>, ConfigError> {
-        let config = Config::from_toml_str(text)?;
+        let config = Settings::from_toml_str(text)?.config;
         config.check()?;
         Ok(config.strategies()?.iter().map(|strategy| strategy.name().to_owned()).collect())
     }

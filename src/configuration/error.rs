@@ -280,18 +280,6 @@ pub enum ConfigError {
         /// The configured value of `min_nodes`.
         value: usize,
     },
-    /// A [`Config`](crate::Config) loader encountered a setting that only [`Settings`](crate::config::Settings) has.
-    /// Load the configuration with `Settings` instead.
-    #[error(
-        "{key}: Config has no such setting; load the configuration with Settings::{loader}, and pass the result to \
-         Builder::settings"
-    )]
-    NeedsSettings {
-        /// The TOML key or environment variable that `Config` does not support.
-        key: String,
-        /// The name of the `Settings` method to use instead.
-        loader: &'static str,
-    },
     /// The TOML configuration exceeds 2 MiB, including the values of substituted variables.
     #[error(
         "the configuration exceeds the size limit of {} KiB; shorten it, or add roles in code with Builder::role",
@@ -329,7 +317,7 @@ impl ConfigError {
     pub fn field(&self) -> &str {
         match self {
             Self::File { .. } | Self::TomlTooLong => "",
-            Self::Toml { key, .. } | Self::NeedsSettings { key, .. } => key,
+            Self::Toml { key, .. } => key,
             Self::MinNodes { .. } => "founding.min_nodes",
             Self::DataDir { .. } => "storage.data_dir",
             Self::Variable { variable, .. } | Self::Unset { variable } => variable,

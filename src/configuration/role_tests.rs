@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::Config;
+use super::Settings;
 use crate::roles::{Handover, PartitionPolicy, Restarts, RoleSpec};
 
 #[test]
@@ -32,7 +32,7 @@ fn a_file_can_set_every_field_of_a_role() {
         kind = "siren"
         partition = "majority"
     "#;
-    let config = Config::from_toml_str(text).unwrap();
+    let config = Settings::from_toml_str(text).unwrap().config;
     config.check().unwrap();
     let gate = RoleSpec::new("gate-1").kind("gate").arguments("north").count(3).revision(2);
     let gate = gate.only_on("disk", "ssd").apart_from("siren").spread_over("zone");
@@ -64,7 +64,7 @@ fn a_wrong_field_of_a_role_or_a_label_is_named() {
         ("spread = \"zone\"", "spread", "unknown field"),
     ] {
         let text = format!("[[roles]]\nname = \"gate\"\nkind = \"gate\"\n{line}");
-        let error = Config::from_toml_str(&text).unwrap_err();
+        let error = Settings::from_toml_str(&text).unwrap_err();
         assert_eq!(error.field(), key, "{error}");
         assert!(error.to_string().contains(shown) && error.to_string().contains("line 4"), "{error}");
     }
@@ -82,11 +82,11 @@ fn a_wrong_field_of_a_role_or_a_label_is_named() {
         ),
     ] {
         let text = format!("[[roles]]\nname = \"gate\"\nkind = \"gate\"\n{line}");
-        let error = Config::from_toml_str(&text).unwrap().check().unwrap_err();
+        let error = Settings::from_toml_str(&text).unwrap().check().unwrap_err();
         assert_eq!(error.field(), "roles", "{error}");
         assert!(error.to_string().starts_with(shown), "{error}");
     }
-    let error = Config::from_toml_str("labels = { zone = \"\" }").unwrap().check().unwrap_err();
+    let error = Settings::from_toml_str("labels = { zone = \"\" }").unwrap().check().unwrap_err();
     assert_eq!(error.field(), "labels");
-    assert_eq!(Config::from_toml_str("labels = [\"zone\"]").unwrap_err().field(), "labels");
+    assert_eq!(Settings::from_toml_str("labels = [\"zone\"]").unwrap_err().field(), "labels");
 }

@@ -17,94 +17,19 @@ use toml::Spanned;
 use toml::de::DeTable;
 
 use super::error::{ConfigError, MAX_TOML_BYTES};
-use super::node_config::Config;
 use super::settings::Settings;
 use crate::util::text::{InvalidText, read_text_file};
 use document::{deserialize_toml_table, parse_toml_table, warn_of_missing_units};
 use substitution::substitute_variables;
 use unknown_variables::warn_of_unknown_variables;
-use variable_table::{apply_to_config, apply_to_settings, toml_keys_only_of_settings};
+use variable_table::{apply_to_settings, toml_keys_only_of_settings};
 use variables::read_env_variables;
-
-impl Config {
-    /// Parses a `Config` from a TOML string. **Prefer [`Settings::from_toml_str`]**, which accepts every setting and
-    /// documents the format.
-    ///
-    /// # Errors
-    ///
-    /// Fails like [`Settings::from_toml_str`]. Also returns [`ConfigError::NeedsSettings`] for a key that only
-    /// [`Settings`] has, such as `[founding]` or `[storage]`.
-    ///
-    /// # Examples
-    ///
-    /// ```
-    /// use unisono::Config;
-    ///
-    /// let config = Config::from_toml_str("cluster = 'parking'")?;
-    /// assert_eq!(config.cluster, "parking");
-    ///
-    /// let error = Config::from_toml_str("[founding]\nwait = '8s'").unwrap_err();
-    /// assert!(error.to_string().contains("Settings::from_toml_str"));
-    /// # Ok::<(), unisono::error::ConfigError>(())
-    /// ```
-    pub fn from_toml_str(text: &str) -> Result<Self, ConfigError> {
-        Self::from_toml(text, "from_toml_str")
-    }
-
-    /// `loader` is the method of [`Settings`] that the caller needs if the text has one of its keys.
-    fn from_toml(text: &str, loader: &'static str) -> Result<Self, ConfigError> {
-        let table = parse_toml_table(text)?;
-        if let Some(key) = toml_keys_only_of_settings().find(|key| table.get_ref().contains_key(*key)) {
-            return Err(ConfigError::NeedsSettings { key: key.to_owned(), loader });
-        }
-        deserialize_toml_table(text, table).inspect(|config| warn_of_missing_units(text, config))
-    }
-
-    /// Loads a `Config` from a TOML file. **Prefer [`Settings::from_toml_file`]**, which accepts every setting and
-    /// documents the format.
-    ///
-    /// # Errors
-    ///
-    /// Fails like [`Settings::from_toml_file`]. Also returns [`ConfigError::NeedsSettings`] for a key that only
-    /// [`Settings`] has, such as `[founding]` or `[storage]`.
-    pub fn from_toml_file(path: impl AsRef<Path>) -> Result<Self, ConfigError> {
-        read_config_file(path.as_ref(), |text| Self::from_toml(text, "from_toml_file"))
-    }
-
-    /// Overrides fields with `UNISONO_*` environment variables. **Prefer [`Settings::with_env`]**, which accepts every
-    /// variable and lists them.
-    ///
-    /// # Errors
-    ///
-    /// Fails like [`Settings::with_env`]. Also returns [`ConfigError::NeedsSettings`] for a variable that only
-    /// [`Settings`] has, such as `UNISONO_STORAGE_DATA_DIR`.
-    ///
-    /// # Examples
-    ///
-    /// ```
-    /// use unisono::Config;
-    ///
-    /// let config = Config::default().with_env([("UNISONO_NODE", "larry"), ("HOME", "/root")])?;
-    /// assert_eq!(config.node.as_deref(), Some("larry"));
-    /// # Ok::<(), unisono::error::ConfigError>(())
-    /// ```
-    pub fn with_env<N, V>(mut self, variables: impl IntoIterator<Item = (N, V)>) -> Result<Self, ConfigError>
-    where
-        N: AsRef<OsStr>,
-        V: AsRef<OsStr>,
-    {
-        let mut unknown = Vec::new();
-        read_env_variables(variables, |variable| apply_to_config(&mut self, variable, &mut unknown))?;
-        warn_of_unknown_variables(&unknown, &self);
-        Ok(self)
-    }
-}
 
 impl Settings {
     /// Parses settings from a TOML string of at most 2 MiB.
     ///
-    /// The keys are the fields of [`Config`] and the other fields of `Settings`. Missing keys keep their defaults. A
-    /// duration without a unit is read as milliseconds, and logs a warning. To validate the values, call
+    /// The keys are the fields of [`Config`](crate::Config) and the other fields of `Settings`. Missing keys keep their
+    /// defaults. A duration without a unit is read as milliseconds, and logs a warning. To validate the values, call
     /// [`check`](Self::check).
     ///
     /// # Errors
@@ -185,7 +110,16 @@ impl Settings {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn from_toml_file(path: impl AsRef<Path>) -> Result<Self, ConfigError> {
-        read_config_file(path.as_ref(), Self::from_toml_str)
+        let path = path.as_ref();
+        let text = read_text_file(path, MAX_TOML_BYTES, InvalidText::Refuse)
+            .map_err(|error| ConfigError::File { path: path.to_owned(), why: error.to_string() })?;
+        let text = substitute_variables(&text, |name| std::env::var_os(name));
+        text.and_then(|text| Self::from_toml_str(&text)).map_err(|error| match error {
+            ConfigError::Toml { key, message } => {
+                ConfigError::Toml { key, message: format!("{}: {message}", path.display()) }
+            }
+            other => other,
+        })
     }
 
     /// Overrides settings with `UNISONO_*` environment variables. Usually called with [`std::env::vars_os`].
@@ -201,11 +135,11 @@ impl Settings {
     /// - `_BROADCAST`, `_OWN_THREAD`: `true` or `false`; also `yes`, `on`, `1` and `no`, `off`, `0`
     /// - `_STOP_GRACE`, `_CONVERGE_TIMEOUT`, `_LEAVE_TIMEOUT`, `_STALL_TIMEOUT`: a duration such as `5s` or `1m 30s`,
     ///   or a number of milliseconds, which logs a warning
-    /// - for the [monitor](Config::monitor): `_MONITOR` (`true` or `false`), `_MONITOR_INTERVAL` (a duration),
+    /// - for the [monitor](crate::Config::monitor): `_MONITOR` (`true` or `false`), `_MONITOR_INTERVAL` (a duration),
     ///   `_MONITOR_HISTORY`, `_MONITOR_CPU_WEIGHT`, `_MONITOR_MEMORY_WEIGHT`
-    /// - for [security](Config::security): `_KEYS` or `_KEY` (separated by commas), `_KEY_FILE`, `_KEY_MODE` (`require`
-    ///   or `prefer`); an empty key or file name is an error
-    /// - for the [recorder](Config::recorder): `_RECORD` (a file), `_RECORD_MAX_BYTES`, `_RECORD_HASH_VALUES`,
+    /// - for [security](crate::Config::security): `_KEYS` or `_KEY` (separated by commas), `_KEY_FILE`, `_KEY_MODE`
+    ///   (`require` or `prefer`); an empty key or file name is an error
+    /// - for the [recorder](crate::Config::recorder): `_RECORD` (a file), `_RECORD_MAX_BYTES`, `_RECORD_HASH_VALUES`,
     ///   `_STORY_DIR`
     /// - `_ROLES`, `_DISCOVERY`, `_TIMING`: inline TOML on one line, such as `UNISONO_ROLES='[{ name = "gate-1", kind =
     ///   "gate" }]'`; each replaces all earlier values
@@ -243,19 +177,6 @@ impl Settings {
         warn_of_unknown_variables(&unknown, &self.config);
         Ok(self)
     }
-}
-
-/// Reads a file, fills in its variables, and parses it with `read`.
-fn read_config_file<T>(path: &Path, read: impl FnOnce(&str) -> Result<T, ConfigError>) -> Result<T, ConfigError> {
-    let text = read_text_file(path, MAX_TOML_BYTES, InvalidText::Refuse)
-        .map_err(|error| ConfigError::File { path: path.to_owned(), why: error.to_string() })?;
-    let text = substitute_variables(&text, |name| std::env::var_os(name));
-    text.and_then(|text| read(&text)).map_err(|error| match error {
-        ConfigError::Toml { key, message } => {
-            ConfigError::Toml { key, message: format!("{}: {message}", path.display()) }
-        }
-        other => other,
-    })
 }
 
 #[cfg(test)]

@@ -68,7 +68,8 @@ fn choices_and_units_in_a_file_have_any_case() {
         roles = [{ name = 'gate', partition = 'Majority', handover = 'MAKE_BEFORE_BREAK' }]\n\
         discovery = [{ kind = 'DNS', name = 'app', records = 'A+AAAA' }, { kind = 'Kubernetes', source = 'Pods' }]";
     assert_eq!(Settings::from_toml_str(text).unwrap(), Settings::from_toml_str(&text.to_lowercase()).unwrap());
-    let config = Config::from_toml_str("cluster = 'Shop'\nroles = [{ name = 'Gate', kind = 'Gate' }]").unwrap();
+    let config =
+        Settings::from_toml_str("cluster = 'Shop'\nroles = [{ name = 'Gate', kind = 'Gate' }]").unwrap().config;
     assert_eq!((config.cluster.as_str(), config.roles[0].kind.as_str()), ("Shop", "Gate"));
 }
 
@@ -92,7 +93,7 @@ fn a_variable_in_a_comment_is_not_read() {
 #[test]
 fn a_key_in_another_spelling_gets_the_right_proposal() {
     for key in ["own-port", "OWN_PORT", "ownPort", "onw_port", "my_own_port"] {
-        let error = Config::from_toml_str(&format!("{key} = 1")).unwrap_err().to_string();
+        let error = Settings::from_toml_str(&format!("{key} = 1")).unwrap_err().to_string();
         assert!(error.contains("did you mean `own_port`?"), "{error}");
     }
 }
@@ -201,8 +202,8 @@ fn a_doubtful_variable_keeps_its_meaning_and_gets_a_warning() {
         let (settings, log) = with_warnings(&scratch, || load_variable("CLUSTER", name).unwrap());
         assert!(settings.config.cluster == name && log.contains("UNISONO_CLUSTER"), "{log}");
     }
-    let (config, log) = with_warnings(&scratch, || Config::default().with_env([("unisono_port", "1")]).unwrap());
-    assert!(config == Config::default() && log.contains("UNISONO_PORT"), "{log}");
+    let (settings, log) = with_warnings(&scratch, || Settings::default().with_env([("unisono_port", "1")]).unwrap());
+    assert!(settings == Settings::default() && log.contains("UNISONO_PORT"), "{log}");
 }
 
 #[test]
@@ -317,9 +318,7 @@ fn a_wrong_setting_of_storage_is_named() {
         (in_file("[storage]\ncommit_interval = '2s'"), "storage.commit_interval"),
         (in_file("commit_interval = '1s'"), "into the `[storage]` table"),
         (in_file("[storage]\ndata_dir = 7"), "data_dir = 7"),
-        (Config::from_toml_str("[storage]\ndata_dir = '/data'").unwrap_err(), "Settings::from_toml_str"),
         (load_variable("STORAGE_ADOPT_STALE", "maybe").unwrap_err(), "`true` or `false`"),
-        (Config::default().with_env([("UNISONO_STORAGE_DATA_DIR", "/data")]).unwrap_err(), "Settings::with_env"),
     ];
     for (error, text) in errors {
         assert!(error.to_string().contains(text), "{error}");

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use unisono::config::RecorderConfig;
+use unisono::config::{RecorderConfig, Settings};
 use unisono::recorder::{ReplayError, replay};
 use unisono::testkit::TestCluster;
-use unisono::{Cluster, Config, Lww};
+use unisono::{Cluster, Lww};
 
 use crate::support::scratch::ScratchDir;
 use crate::workloads::LONG;
@@ -154,6 +154,6 @@ fn file_and_environment_set_the_same() {
     let file = "[recorder]\nfile = 'run'\nmax_bytes = 9000\nhash_values = true\nstory_dir = 'dumps'";
     let variables =
         [("RECORD", "run"), ("RECORD_MAX_BYTES", "9000"), ("RECORD_HASH_VALUES", "true"), ("STORY_DIR", "dumps")];
-    let config = Config::default().with_env(variables.map(|(name, value)| (format!("UNISONO_{name}"), value)));
-    assert_eq!(config.unwrap(), Config::from_toml_str(file).unwrap());
+    let settings = Settings::default().with_env(variables.map(|(name, value)| (format!("UNISONO_{name}"), value)));
+    assert_eq!(settings.unwrap(), Settings::from_toml_str(file).unwrap());
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::*;
-use crate::configuration::{MonitorConfig, Preset, TimingConfig};
+use crate::configuration::{Config, MonitorConfig, Preset, TimingConfig};
 use crate::roles::{Balance, RoleSpec};
 
 #[test]
@@ -16,7 +16,7 @@ fn a_file_sets_what_it_names_and_nothing_else() {
         peers = ["10.0.0.5:4871", "10.0.0.6:4871"]
         roles = [{ name = "gate-1", kind = "gate", count = 2 }, { name = "counter" }]
     "#;
-    let config = Config::from_toml_str(text).unwrap();
+    let config = Settings::from_toml_str(text).unwrap().config;
     let expected = Config {
         cluster: "parking".into(),
         preset: Some(Preset::Wan),
@@ -27,7 +27,7 @@ fn a_file_sets_what_it_names_and_nothing_else() {
         ..Config::default()
     };
     assert_eq!(config, expected);
-    assert_eq!(Config::from_toml_str("").unwrap(), Config::default());
+    assert_eq!(Settings::from_toml_str("").unwrap(), Settings::default());
 }
 
 #[test]
@@ -52,7 +52,7 @@ fn a_wrong_key_or_type_is_shown_with_its_line() {
         ("cluster = “shop”", "cluster", "a typographic quote"),
         ("port = 1\u{200b}", "port", "an invisible character"),
     ] {
-        let error = Config::from_toml_str(text).unwrap_err();
+        let error = Settings::from_toml_str(text).unwrap_err();
         assert!(matches!(error, ConfigError::Toml { .. }), "{error:?}");
         assert_eq!(error.field(), key, "{error}");
         assert!(error.to_string().contains(shown) && error.to_string().contains("fix that line"), "{error}");
@@ -65,11 +65,11 @@ fn lists_and_tables_are_written_as_in_toml() {
     let discovery = r#"[{ kind = "file", path = "peers" }]"#;
     let variables =
         [("UNISONO_ROLES", roles), ("UNISONO_DISCOVERY", discovery), ("UNISONO_TIMING", "{ settle = '70ms' }")];
-    let config = Config::default().with_env(variables).unwrap();
+    let config = Settings::default().with_env(variables).unwrap().config;
     assert_eq!((config.roles[0].count, config.discovery.len()), (2, 1));
     assert_eq!(config.timing.settle, Some(Duration::from_millis(70)));
     for wrong in ["gate-1", "[{ name = 1 }]", "[]\nport = 1"] {
-        assert_eq!(Config::default().with_env([("UNISONO_ROLES", wrong)]).unwrap_err().field(), "UNISONO_ROLES");
+        assert_eq!(Settings::default().with_env([("UNISONO_ROLES", wrong)]).unwrap_err().field(), "UNISONO_ROLES");
     }
 }
 
@@ -78,7 +78,7 @@ fn lists_and_tables_are_written_as_in_toml() {
 fn the_configuration_in_the_manual_is_valid() {
     let (_, from) = include_str!("../../../docs/operations.md").split_once("```toml\n").unwrap();
     let text = substitute_variables(from.split("```").next().unwrap(), |_| None).unwrap();
-    let config = Config::from_toml_str(&text).unwrap();
+    let config = Settings::from_toml_str(&text).unwrap().config;
     config.check().unwrap();
     let crate::configuration::DiscoveryKind::Dns { name, .. } = &config.discovery[0].kind else { panic!("{config:?}") };
     assert_eq!(name, "app.default.svc.cluster.local");
@@ -86,13 +86,13 @@ fn the_configuration_in_the_manual_is_valid() {
 
 #[test]
 fn a_missing_file_is_named() {
-    let error = Config::from_toml_file("no/such/unisono.toml").unwrap_err();
+    let error = Settings::from_toml_file("no/such/unisono.toml").unwrap_err();
     assert!(error.to_string().contains("no/such/unisono.toml"), "{error}");
 }
 
 #[test]
 fn every_variable_is_read() {
-    let config = Config::default()
+    let config = Settings::default()
         .with_env([
             ("UNISONO_CLUSTER", "parking"),
             ("UNISONO_NODE", "larry"),
@@ -119,7 +119,8 @@ fn every_variable_is_read() {
             ("UNISONO_STALL_TIMEOUT", "4ms"),
             ("PATH", "/bin"),
         ])
-        .unwrap();
+        .unwrap()
+        .config;
     let expected = Config {
         security: Default::default(),
         recorder: Default::default(),
@@ -167,18 +168,18 @@ fn a_wrong_variable_is_named_and_an_empty_one_is_unset() {
         "UNISONO_MONITOR_CPU_WEIGHT",
     ] {
         // `f64` would accept `nan`.
-        let error = Config::default().with_env([(variable, "nan")]).unwrap_err();
+        let error = Settings::default().with_env([(variable, "nan")]).unwrap_err();
         assert_eq!(error.field(), variable);
-        assert_eq!(Config::default().with_env([(variable, " ")]).unwrap(), Config::default());
+        assert_eq!(Settings::default().with_env([(variable, " ")]).unwrap(), Settings::default());
     }
     for labels in ["zone", "zone=", "=a", "zone=a,zone=b", "zone=a,,disk"] {
-        let error = Config::default().with_env([("UNISONO_LABELS", labels)]).unwrap_err();
+        let error = Settings::default().with_env([("UNISONO_LABELS", labels)]).unwrap_err();
         assert_eq!(error.field(), "UNISONO_LABELS");
         assert!(error.to_string().contains(labels) && error.to_string().contains("zone=a,disk=ssd"), "{error}");
     }
-    let error = Config::default().with_env([("UNISONO_STOP_GRACE", "5 apples")]).unwrap_err();
+    let error = Settings::default().with_env([("UNISONO_STOP_GRACE", "5 apples")]).unwrap_err();
     assert!(error.to_string().contains("\"5 apples\" is not a duration such as \"5s\""), "{error}");
-    let error = Config::default().with_env([("UNISONO_PORT", "4870 # ours")]).unwrap_err();
+    let error = Settings::default().with_env([("UNISONO_PORT", "4870 # ours")]).unwrap_err();
     assert!(error.to_string().contains("a comment must be on its own line"), "{error}");
 }
 
@@ -196,14 +197,6 @@ fn settings_have_the_keys_of_a_config_and_their_own() {
     assert_eq!(serde_json::from_str::<Settings>(&serde_json::to_string(&settings).unwrap()).unwrap(), settings);
     assert!(serde_json::from_str::<Settings>(r#"{"prot": 1}"#).is_err());
     assert_eq!(Settings::from_toml_str("").unwrap(), Settings::default());
-}
-
-#[test]
-fn config_loaders_point_to_settings_for_founding_keys() {
-    let error = Config::from_toml_str("[founding]\njoin_only = true").unwrap_err();
-    assert!(error.field() == "founding" && error.to_string().contains("Settings::from_toml_str"), "{error}");
-    let error = Config::default().with_env([("UNISONO_FOUNDING_MIN_NODES", "3")]).unwrap_err();
-    assert!(error.field() == "UNISONO_FOUNDING_MIN_NODES" && error.to_string().contains("Settings::with_env"));
 }
 
 #[test]

@@ -104,17 +104,6 @@ pub(super) fn apply_to_settings(
     variable: &EnvVariable<'_>,
     unknown: &mut Vec<String>,
 ) -> Result<(), ConfigError> {
-    match find_in_table(variable) {
-        Some(Apply::ToSettings(apply)) => apply(settings, variable),
-        _ => apply_to_config(&mut settings.config, variable, unknown),
-    }
-}
-
-pub(super) fn apply_to_config(
-    config: &mut Config,
-    variable: &EnvVariable<'_>,
-    unknown: &mut Vec<String>,
-) -> Result<(), ConfigError> {
     let EnvVariable { name, key, value, .. } = *variable;
     match find_in_table(variable) {
         Some(_) if variable.is_service_link() => log!(
@@ -124,10 +113,8 @@ pub(super) fn apply_to_config(
             Escaped(name),
             excerpt(value)
         ),
-        Some(Apply::ToConfig(apply)) => apply(config, variable)?,
-        Some(Apply::ToSettings(_)) => {
-            return Err(ConfigError::NeedsSettings { key: name.to_owned(), loader: "with_env" });
-        }
+        Some(Apply::ToConfig(apply)) => apply(&mut settings.config, variable)?,
+        Some(Apply::ToSettings(apply)) => apply(settings, variable)?,
         None if VARIABLES_OF_TOOLS.contains(&key) => {}
         // Kubernetes sets these for a service named `unisono` or `unisono-web`.
         None if name.contains("_SERVICE_") || name.contains("_PORT_") || variable.is_service_link() => {}

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use unisono::config::Settings;
 use unisono::discovery::{Multicast, MulticastConfig};
 use unisono::error::{KeyError, KeyringError};
 use unisono::member::Events;
@@ -133,19 +134,19 @@ fn consul_5059_a_key_file_switches_live_and_a_bad_one_keeps_the_keys() {
 #[tokio::test]
 async fn no_mistake_in_the_settings_leaves_a_node_unprotected() {
     let text = key(0).expose_base64();
-    let from_env = |name, value| Config::default().with_env([(name, value)]);
+    let from_env = |name, value| Settings::default().with_env([(name, value)]);
     for wrong in [
         from_env("UNISONO_KEYS", ""),
         from_env("UNISONO_KEY", "secret"),
         from_env("UNISONO_KEY_FILE", ""),
         from_env("UNISONO_KEY_MODE", "require"),
-        Config::from_toml_str("[security]\nkeys = []"),
-        Config::from_toml_str(&format!("[security]\nkeys = ['{text}']\nkey_file = 'keys'")),
+        Settings::from_toml_str("[security]\nkeys = []"),
+        Settings::from_toml_str(&format!("[security]\nkeys = ['{text}']\nkey_file = 'keys'")),
     ] {
         assert!(wrong.clone().and_then(|config| config.check()).is_err(), "{wrong:?}");
     }
-    let config = from_env("UNISONO_KEYS", &text).unwrap();
-    assert_eq!(Config::from_toml_str(&format!("[security]\nkeys = ['{text}']")), Ok(config.clone()));
+    let config = from_env("UNISONO_KEYS", &text).unwrap().config;
+    assert_eq!(Settings::from_toml_str(&format!("[security]\nkeys = ['{text}']")), Ok(config.clone().into()));
     assert!(serde_json::from_value::<Config>(serde_json::to_value(&config).unwrap()).is_err());
     let node = Cluster::builder().key(key(0)).config(Config::default()).port(0).start().await.unwrap();
     assert_eq!(node.keyring().ids(), [key(0).id()]);

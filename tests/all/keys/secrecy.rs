@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use tracing::subscriber::NoSubscriber;
 use tracing::{Dispatch, Level};
-use unisono::{Cluster, Config};
+use unisono::Cluster;
+use unisono::config::Settings;
 
 use super::operator::KeyFile;
 use super::*;
@@ -34,10 +35,11 @@ fn errors_about_settings_quote_no_key() {
     let text = key(0).expose_base64();
     let file = KeyFile::new("errors", &format!("{text} oops"));
     let lines = ["keys = 'K'", "key = ['K']", "keys = [K]", "keys = [\n'K' 1]", "keys = ['K', 'x']", "mode = 'K'", "K"];
-    let in_files = lines.map(|line| Config::from_toml_str(&format!("[security]\n{}", line.replace('K', &text))));
+    let in_files = lines.map(|line| Settings::from_toml_str(&format!("[security]\n{}", line.replace('K', &text))));
     let variables =
         [("KEYS", &text[1..]), ("KEY_FILE", &text), ("KEY_MODE", &text), ("KEY_FILE", file.0.to_str().unwrap())];
-    let in_variables = variables.map(|(name, value)| Config::default().with_env([(format!("UNISONO_{name}"), value)]));
+    let in_variables =
+        variables.map(|(name, value)| Settings::default().with_env([(format!("UNISONO_{name}"), value)]));
     for config in in_files.into_iter().chain(in_variables) {
         let error = config.and_then(|config| config.check()).unwrap_err();
         assert!(!has_key(format!("{error} {error:?}").as_bytes()), "{error:?}");
@@ -52,7 +54,7 @@ async fn logs_snapshots_and_debug_output_hold_no_key() {
     let _second = Dispatch::new(NoSubscriber::new());
     let subscriber = tracing_subscriber::fmt().with_max_level(Level::TRACE).with_writer(writer).finish();
     let _default = tracing::subscriber::set_default(subscriber);
-    let config = Config::default().with_env([("UNISONO_KEYS", key(0).expose_base64())]).unwrap();
+    let config = Settings::default().with_env([("UNISONO_KEYS", key(0).expose_base64())]).unwrap().config;
     let builder = || Cluster::builder().config(config.clone()).port(0).own_thread(false);
     let mut all = format!("{:#?} {}", builder(), serde_json::to_string(&config).unwrap());
     let larry = builder().start().await.unwrap();

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use unisono::config::Settings;
 use unisono::role::{FencingToken, NewNode, Obstacle, Restarts, Unplaced, WhatIf};
+use unisono::{Builder, Cluster, Event, RoleContext, RoleSpec};
 use unisono::testkit::TestCluster;
-use unisono::{Builder, Cluster, Config, Event, RoleContext, RoleSpec};
 
 use super::{SECOND, drain_events, serve};
 use crate::workloads::sample;
@@ -174,17 +175,17 @@ fn a_departure_raises_no_token_until_the_role_has_a_count() {
 
 #[test]
 fn the_count_is_all_in_a_file_in_the_environment_and_in_json() {
-    let file = |count: &str| Config::from_toml_str(&format!("[[roles]]\nname = 'shipper'\ncount = {count}"));
+    let file = |count: &str| Settings::from_toml_str(&format!("[[roles]]\nname = 'shipper'\ncount = {count}"));
     for count in ["'all'", "'ALL'", "4294967295"] {
-        assert_eq!(file(count).unwrap().roles, [shipper()]);
+        assert_eq!(file(count).unwrap().config.roles, [shipper()]);
     }
-    assert_eq!(file("'3'").unwrap().roles[0].count, 3);
+    assert_eq!(file("'3'").unwrap().config.roles[0].count, 3);
     for count in ["'every'", "-1", "4294967296", "true"] {
         let error = file(count).unwrap_err().to_string();
         assert!(error.contains("a number of instances, or \"all\""), "{error}");
     }
     let variables = [("UNISONO_ROLES", "[{ name = 'shipper', count = 'all' }]")];
-    assert_eq!(Config::default().with_env(variables).unwrap().roles, [shipper()]);
+    assert_eq!(Settings::default().with_env(variables).unwrap().config.roles, [shipper()]);
     let json = serde_json::to_value(shipper()).unwrap();
     assert_eq!(json["count"], "all");
     assert!(serde_json::from_value::<RoleSpec>(json).unwrap().is_on_every_node());
