@@ -143,8 +143,13 @@
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![cfg_attr(all(test, not(feature = "slow-tests")), allow(dead_code, unused_imports, reason = "slow tests use them"))]
 #![cfg_attr(
-    not(feature = "testkit"),
-    allow(dead_code, unreachable_pub, unused_imports, reason = "only with `testkit` does `internal` export all parts")
+    not(feature = "internals"),
+    allow(
+        dead_code,
+        unreachable_pub,
+        unused_imports,
+        reason = "only with `internals` does `internal` export all parts"
+    )
 )]
 
 #[cfg(feature = "clouds")]

@@ -1,7 +1,7 @@
 //! Injects faults into thousands of simulated clusters and requires that they heal.
 //!
 //! ```text
-//! cargo run --release -F testkit --example simulate -- --nodes 100 --seeds 1000
+//! cargo run --release -F internals --example simulate -- --nodes 100 --seeds 1000
 //! ```
 //!
 //! The seed determines the whole trial. For a trial that fails, the program prints the last steps and the

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use unisono::config::Preset;
-use unisono::testkit::Plan;
+use unisono::internal::testkit::Plan;
 
 use crate::rigs::measure::{MeasuredEvent, Measurement};
 use crate::rigs::traffic;
@@ -11,15 +11,15 @@ use crate::scenarios::Scenario;
 
 /// The usage text.
 pub(crate) const USAGE: &str = "\
-cargo run --release -F testkit --example simulate -- [--nodes 5] [--seeds 1000] [--first 0] [--plan NAME] [--threads N]
+cargo run --release -F internals --example simulate -- [--nodes 5] [--seeds 1000] [--first 0] [--plan NAME] [--threads N]
                                           [--failures 1] [--trace FILE]
-cargo run --release -F testkit --example simulate -- --replay FILE
-cargo run --release -F testkit --example simulate -- --nodes 4 --seeds 1000 --story NAME
-cargo run --release -F testkit --example simulate -- --nodes 100 --idle SECONDS [--writes PER_SECOND]
-cargo run --release -F testkit --example simulate -- --nodes 100 --seeds 20 --measure NAME [--loss 25] [--span 60]
+cargo run --release -F internals --example simulate -- --replay FILE
+cargo run --release -F internals --example simulate -- --nodes 4 --seeds 1000 --story NAME
+cargo run --release -F internals --example simulate -- --nodes 100 --idle SECONDS [--writes PER_SECOND]
+cargo run --release -F internals --example simulate -- --nodes 100 --seeds 20 --measure NAME [--loss 25] [--span 60]
                                           [--preset lan] [--roles 1000] [--cost 25]
-cargo run --release -F testkit --example simulate -- --nodes 100 --seeds 5 --account NAME [--roles 1000]
-cargo run --release -F testkit --example simulate -- --nodes 25 --broadcast PER_SECOND [--cut]
+cargo run --release -F internals --example simulate -- --nodes 100 --seeds 5 --account NAME [--roles 1000]
+cargo run --release -F internals --example simulate -- --nodes 25 --broadcast PER_SECOND [--cut]
 
   --nodes     the number of nodes at the start
   --seeds     the number of trials; --first is the seed of the first one

@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io::{BufReader, BufWriter, ErrorKind, Write, stdout};
 
-use unisono::testkit::{Trace, in_words};
+use unisono::internal::testkit::{Trace, in_words};
 
 pub(crate) fn run(file: &str) -> Result<(), String> {
     let trace = File::open(file).map_err(|error| error.to_string());

@@ -4,7 +4,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use unisono::internal::roles::RoleSpec;
-use unisono::testkit::{Habits, NodeIndex, NodeOptions, Rng, Simulation};
+use unisono::internal::testkit::{Habits, Rng};
+use unisono::testkit::{NodeIndex, NodeOptions, Simulation};
 
 use crate::progress::{Progress, ProgressTotals};
 

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::thread::ThreadId;
 use std::time::Duration;
 
-use unisono::testkit::{CheckTally, Trial, TrialReport};
+use unisono::internal::testkit::{CheckTally, Trial, TrialReport};
 
 use crate::options::Options;
 use crate::progress::{Progress, ProgressTotals};
@@ -170,7 +170,7 @@ fn trial(options: &Options, seed: u64) -> Trial {
 fn repro_command(options: &Options, seed: u64) -> String {
     let plan = options.plan.map(|plan| format!(" --plan {}", plan.name())).unwrap_or_default();
     let nodes = options.nodes;
-    format!("cargo run --release -F testkit --example simulate -- --nodes {nodes}{plan} --first {seed} --seeds 1")
+    format!("cargo run --release -F internals --example simulate -- --nodes {nodes}{plan} --first {seed} --seeds 1")
 }
 
 fn record(options: &Options, file: &str) -> Result<(), String> {

@@ -43,7 +43,7 @@ impl fmt::Debug for Fingerprint {
 /// empty section and a missing one.
 ///
 /// ```
-/// # #[cfg(feature = "testkit")] {
+/// # #[cfg(feature = "internals")] {
 /// use unisono::internal::agreement::FingerprintBuilder;
 ///
 /// let mut builder = FingerprintBuilder::new();

@@ -34,8 +34,7 @@ pub use load::{Allocation, Usage};
 pub use messaging::{
     AllNodes, HandlerError, Mailbox, Message, MessageError, NodeRef, Responder, RoleProtocol, RoleRef, TryNextError,
 };
-#[cfg(feature = "testkit")]
-#[doc(hidden)]
+#[cfg(feature = "internals")]
 pub use messaging::{recode_offer, recode_packet};
 pub use node::Aborted;
 pub use role::{

@@ -57,8 +57,7 @@ impl Beacon {
 }
 
 /// Decodes a beacon and encodes it again, for tests that nothing is lost.
-#[cfg(feature = "testkit")]
-#[doc(hidden)]
+#[cfg(feature = "internals")]
 pub fn recode_beacon(datagram: &[u8]) -> Option<Bytes> {
     Beacon::decode(datagram).map(|beacon| beacon.encode())
 }

@@ -38,7 +38,7 @@
 //   Broadcast, Multicast ─▶ BeaconLoop ─▶ StrategyContext::report_received_beacon, with the replica id ─▶ Input::Beacon
 //   StrategyContext::alone ─▶ strategies: look every second while the node is alone, rarely otherwise
 
-mod beacon;
+pub(crate) mod beacon;
 mod beacon_loop;
 mod beacon_sender;
 mod beacon_socket;
@@ -67,9 +67,6 @@ mod status;
 mod strategy;
 mod target;
 
-#[cfg(feature = "testkit")]
-#[doc(hidden)]
-pub use beacon::recode_beacon;
 pub use beacon_sender::BeaconCounts;
 pub(crate) use beacon_sender::{BeaconIdentity, BeaconOrigin};
 pub(crate) use beacon_socket::BeaconSocket;

@@ -57,8 +57,7 @@ pub use clock::Clock;
 pub use net::bind::{BindConfig, BoundSockets, bind_node_sockets};
 pub use net::bind_error::BindError;
 pub use net::counters::DriverCounters;
-#[cfg(feature = "testkit")]
-#[doc(hidden)]
+#[cfg(feature = "internals")]
 pub use net::frames::{read_frames, split_frames};
 use state_machine::{OutboxNotifier, StateMachine};
 pub use tasks::discovery_tasks::DiscoveryTasks;

@@ -75,16 +75,14 @@ pub(crate) use api::witness::MemberSets;
 pub use api::witness::{PendingReply, Quorum, Verdict, WitnessGoal};
 pub(crate) use dispatch::doctor::DoctorOnlyEngine;
 pub use encryption::EngineEncryptionLayer;
-#[cfg(feature = "testkit")]
+#[cfg(feature = "internals")]
 pub use messaging::delivery::split_app_messages;
 pub(crate) use placement::describe_spec_differences;
 pub use protocol::features::Features;
-#[cfg(feature = "testkit")]
-#[doc(hidden)]
+#[cfg(feature = "internals")]
 pub use protocol::message::{WireMessageKind, decode_and_reencode};
 pub(crate) use protocol::probe::StreamConnectResult;
-#[cfg(feature = "testkit")]
-#[doc(hidden)]
+#[cfg(feature = "internals")]
 pub use protocol::traffic_labels::datagram_traffic_label;
 pub use protocol::witness::Term;
 

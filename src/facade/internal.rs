@@ -15,22 +15,34 @@ pub mod example {
     pub use crate::start::example::*;
 }
 
+/// What `signals!` expands to.
+#[cfg(not(feature = "internals"))]
 pub mod signals {
-    pub use crate::signals::*;
+    pub use crate::signals::{Gauge, Held, SampleError, SignalKind, SignalSpec, Signals};
 }
 
-macro_rules! export_with_testkit {
+macro_rules! export_with_internals {
     ($($module:ident),*) => {$(
-        #[cfg(feature = "testkit")]
+        #[cfg(feature = "internals")]
         pub mod $module {
             pub use crate::$module::*;
         }
     )*};
 }
 
-export_with_testkit! {
+export_with_internals! {
     cluster, agreement, crdt, driver, engine, id, membership, patterns, persistence, replication,
-    roles, encryption, store, time, values, wire
+    roles, encryption, signals, store, time, values, wire
+}
+
+#[cfg(feature = "internals")]
+pub mod discovery {
+    pub use crate::discovery::beacon::recode_beacon;
+}
+
+#[cfg(feature = "internals")]
+pub mod testkit {
+    pub use crate::testkit::internals::*;
 }
 
 #[cfg(feature = "sabotage")]

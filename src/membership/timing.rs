@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 /// large cluster lengthens them under overload.
 ///
 /// ```
-/// # #[cfg(feature = "testkit")] {
+/// # #[cfg(feature = "internals")] {
 /// use std::time::Duration;
 /// use unisono::internal::membership::SwimTiming;
 ///

@@ -35,6 +35,5 @@ pub use server::{
 };
 pub use timer::{Every, Schedule, Tick, Ticks, TimerError, TimerStatus};
 pub use topic::{Missed, PublishOutcome, Subscription, Topic, TopicError};
-#[cfg(feature = "testkit")]
-#[doc(hidden)]
+#[cfg(feature = "internals")]
 pub use {server::read_creations, topic::recode_topic_packet};

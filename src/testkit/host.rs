@@ -84,7 +84,8 @@ impl NodeOptions {
     /// Sets the node's cluster name, to simulate several clusters on one network. By default, all nodes are in the same
     /// cluster.
     #[must_use]
-    pub fn cluster(mut self, name: &str) -> Self {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn cluster(mut self, name: &str) -> Self {
         name.clone_into(&mut self.engine.cluster);
         self.keys = self.keys.with_cluster(name);
         self
@@ -99,7 +100,8 @@ impl NodeOptions {
     ///
     /// Panics if there are more than four keys, or if two keys have the same id.
     #[must_use]
-    pub fn keys(mut self, keys: &[Key], mode: Mode) -> Self {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn keys(mut self, keys: &[Key], mode: Mode) -> Self {
         self.keys = KeySet::empty(&self.engine.cluster).with_mode(mode);
         if !keys.is_empty() {
             self.keys = self.keys.with_keys(keys.to_vec()).expect("the keys of a simulated node are valid");
@@ -109,7 +111,8 @@ impl NodeOptions {
 
     /// Sets the intervals and timeouts of this node.
     #[must_use]
-    pub fn timing(mut self, timing: Timing) -> Self {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn timing(mut self, timing: Timing) -> Self {
         self.engine.timing = timing;
         self
     }
@@ -117,7 +120,8 @@ impl NodeOptions {
     /// Declares a role, and lets this node host all roles of the same [role kind](crate::Builder::role_kind). Replaces
     /// an earlier spec with the same role name.
     #[must_use]
-    pub fn role(mut self, spec: RoleSpec) -> Self {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn role(mut self, spec: RoleSpec) -> Self {
         self.engine.kinds.insert(spec.kind.clone());
         self.engine.roles.retain(|role| role.name != spec.name);
         self.engine.roles.push(spec);
@@ -127,7 +131,8 @@ impl NodeOptions {
     /// Declares several roles, and lets this node host all roles of the same [role kinds](crate::Builder::role_kind).
     /// The role names must not have been declared before.
     #[must_use]
-    pub fn roles(mut self, specs: impl IntoIterator<Item = RoleSpec>) -> Self {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn roles(mut self, specs: impl IntoIterator<Item = RoleSpec>) -> Self {
         for spec in specs {
             self.engine.kinds.insert(spec.kind.clone());
             self.engine.roles.push(spec);
@@ -137,14 +142,16 @@ impl NodeOptions {
 
     /// Sets the rebalancing policy, which decides whether running roles move between nodes.
     #[must_use]
-    pub fn balance(mut self, balance: Balance) -> Self {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn balance(mut self, balance: Balance) -> Self {
         self.engine.balance = balance;
         self
     }
 
     /// Gives this node a label.
     #[must_use]
-    pub fn label(mut self, label: &str, value: &str) -> Self {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn label(mut self, label: &str, value: &str) -> Self {
         self.engine.labels.insert(label.to_owned(), value.to_owned());
         self
     }
@@ -152,8 +159,8 @@ impl NodeOptions {
     /// Sets how fast the node's mock role tasks start and stop, and how often they fail. Has no effect if a real
     /// application runs the tasks.
     #[must_use]
-    #[doc(alias = "task_behaviour")]
-    pub fn habits(mut self, habits: Habits) -> Self {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn habits(mut self, habits: Habits) -> Self {
         self.habits = habits;
         self
     }
@@ -161,7 +168,8 @@ impl NodeOptions {
     /// Sets the maximum number of tombstones that are retained for Down members. Above it, the member that has been
     /// Down longest is evicted, so that the tombstones can be garbage-collected.
     #[must_use]
-    pub fn tombstone_quota(mut self, quota: u64) -> Self {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn tombstone_quota(mut self, quota: u64) -> Self {
         self.tombstone_quota = quota;
         self
     }
@@ -169,7 +177,8 @@ impl NodeOptions {
     /// Sets for how many processes that have left the cluster a node still remembers which writes they made. The limit
     /// keeps this replication metadata from growing with every restart.
     #[must_use]
-    pub fn departed_authors(mut self, authors: usize) -> Self {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn departed_authors(mut self, authors: usize) -> Self {
         self.departed_authors = authors;
         self
     }
@@ -177,7 +186,8 @@ impl NodeOptions {
     /// Sets the maximum number of other members to which a node pushes deltas (new writes) directly. In a larger
     /// cluster, members forward the deltas.
     #[must_use]
-    pub fn eager_to_all(mut self, members: usize) -> Self {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn eager_to_all(mut self, members: usize) -> Self {
         self.eager_to_all = members;
         self
     }
@@ -185,12 +195,14 @@ impl NodeOptions {
     /// Sets the range of protocol versions that this node advertises. Every version behaves like the current protocol;
     /// only the number differs.
     #[must_use]
-    pub fn protocol(mut self, low: u8, high: u8) -> Self {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn protocol(mut self, low: u8, high: u8) -> Self {
         self.protocol = Versions { low, high };
         self
     }
 
     /// Announces what a node of the last release announces.
+    #[cfg(feature = "internals")]
     #[doc(hidden)]
     #[must_use]
     pub fn last_release(self) -> Self {
@@ -198,9 +210,9 @@ impl NodeOptions {
     }
 
     /// Sets the protocol features that this node announces.
-    #[doc(hidden)]
     #[must_use]
-    pub fn features(mut self, features: Features) -> Self {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn features(mut self, features: Features) -> Self {
         self.features = features;
         self
     }
@@ -210,15 +222,16 @@ impl NodeOptions {
     ///
     /// Small values split all data across many packets. See [`Engine::set_packing`].
     #[must_use]
-    #[doc(alias = "max_packet_sizes")]
-    pub fn packing(mut self, datagram_bytes: usize, frame_bytes: usize) -> Self {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn packing(mut self, datagram_bytes: usize, frame_bytes: usize) -> Self {
         self.packing = (datagram_bytes, frame_bytes);
         self
     }
 
     /// Sets the skew of this node's wall clock.
     #[must_use]
-    pub fn skew(mut self, skew: Skew) -> Self {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn skew(mut self, skew: Skew) -> Self {
         self.skew_ms = skew.0;
         self
     }

@@ -3,23 +3,16 @@
 //! ```text
 //!   your test ──▶ TestCluster   complete nodes, with your roles and handles, on tokio's paused clock
 //!                      │
-//!   Trial ─────────────┼──▶ Simulation   one engine per host, one queue of events, one seed
-//!     ├ plan, nemesis  │        ├ Network   composable rules, active until their guards drop
-//!     ├ write history  │        ├ faults    kill, unplug, freeze, restart, clock skew
-//!     └ invariants     │        └ Trace     each engine's inputs, for replay without a simulation
+//!                      └──▶ Simulation   one engine per host, one queue of events, one seed
+//!                               └ Network   composable rules, active until their guards drop
 //! ```
 //!
-//! The test kit has four entry points:
+//! The test kit has three entry points:
 //!
 //! - [`TestCluster`] tests your application, with its own roles and `Cluster` handles. The `TestCluster` documentation
 //!   is a tutorial.
 //! - [`LoopbackCluster`] starts real nodes, for an application that needs sockets or threads.
-//! - [`Simulation`] lets a test advance simulated nodes step by step.
-//! - [`Trial`] injects faults derived from a random seed, removes them, and asserts that the cluster recovers, checking
-//!   invariants throughout. `examples/simulate` runs thousands of randomized fault-injection trials.
-//!
-//! Application tests do not need `Engine`, `Store`, `Input` or `Output`. These types expose the library's internals to
-//! tests of its protocols, which use a `Simulation`:
+//! - [`Simulation`] advances simulated nodes step by step, without an application:
 //!
 //! ```
 //! use std::time::Duration;
@@ -39,19 +32,24 @@
 //! exactly reproducible.
 
 mod cluster;
+#[cfg(feature = "internals")]
 mod exhaustive_placement;
 mod fake_tasks;
 mod host;
 mod hosted_app;
+#[cfg(feature = "internals")]
 mod invariants;
 mod load_signal;
 mod lookup;
 mod network;
+#[cfg(feature = "internals")]
 mod oracle;
 mod rng;
 mod simulation;
 mod skew;
+#[cfg(feature = "internals")]
 mod trace;
+#[cfg(feature = "internals")]
 mod trial;
 
 pub use cluster::{
@@ -60,21 +58,18 @@ pub use cluster::{
 };
 #[cfg(feature = "storage")]
 pub use cluster::{DiskFault, DiskImage, SimulatedDisk};
-pub use fake_tasks::Habits;
 pub use host::{NodeIndex, NodeOptions};
 pub use network::{Delay, Network, NetworkRule, RuleGuard};
-pub use rng::Rng;
-#[doc(hidden)]
-pub use simulation::{Attacker, Captured};
-pub use simulation::{Sent, Simulation, Timeout};
+pub use simulation::{Simulation, Timeout};
 pub use skew::Skew;
-pub use trace::{Diverged, Trace, TraceEntry, TraceError, TraceStep, in_words};
-#[doc(hidden)]
-pub use trial::CheckTally;
-pub use trial::{Plan, Trial, TrialReport, Violation};
 
-// The types in the signatures above. Their parts that only the library can use are hidden.
-pub use crate::crdt::Value;
-pub use crate::engine::{Engine, EngineConfig, Input, Output, Reply, RequestId, StreamId, Timing};
-pub use crate::store::{Store, StoreWriteError, TableName, TableNameError};
-pub use crate::time::{Instant, Now};
+/// What only the library's own tests use, as `unisono::internal::testkit`. A [`Trial`](trial::Trial) injects random
+/// faults into a simulation and checks invariants throughout. A [`Trace`](trace::Trace) replays its engines' inputs.
+#[cfg(feature = "internals")]
+pub(crate) mod internals {
+    pub use super::fake_tasks::Habits;
+    pub use super::rng::Rng;
+    pub use super::simulation::{Attacker, Captured, Sent};
+    pub use super::trace::{Trace, TraceEntry, TraceError, TraceStep, in_words};
+    pub use super::trial::{CheckTally, Plan, Trial, TrialReport, Violation};
+}

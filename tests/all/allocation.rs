@@ -32,7 +32,7 @@ mod latency {
     use tokio::sync::Semaphore;
     use tokio::task::JoinSet;
     use tokio::time::{Instant, sleep, sleep_until};
-    use unisono::testkit::Rng;
+    use unisono::internal::testkit::Rng;
 
     use super::*;
     use crate::workloads::{LONG, MS};

@@ -7,9 +7,10 @@ use unisono::config::Preset;
 use unisono::discovery::ask;
 use unisono::doctor::{Check, Finding, RoundTripError};
 use unisono::error::OperateError;
+use unisono::internal::testkit::Rng;
 use unisono::security::{Key, Mode};
 use unisono::testkit::Skew;
-use unisono::testkit::{Delay, NetworkRule, Rng, TestCluster};
+use unisono::testkit::{Delay, NetworkRule, TestCluster};
 use unisono::{Cluster, Config, NodeId};
 
 use crate::workloads::doctor::assert_finds;

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use unisono::internal::engine::{Input, Timing};
 use unisono::internal::store::TableName;
-use unisono::testkit::{NetworkRule, NodeOptions, Sent, Simulation, TraceStep};
+use unisono::internal::testkit::{Sent, TraceStep};
+use unisono::testkit::{NetworkRule, NodeOptions, Simulation};
 
 use crate::workloads::SECOND;
 

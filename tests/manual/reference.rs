@@ -31,7 +31,7 @@ fn the_front_page_lists_each_feature_for_users() {
     let (_, features) = manifest.split_once("[features]\n").unwrap();
     let lines = features.lines().take_while(|line| !line.starts_with('['));
     for (feature, _) in lines.filter_map(|line| line.split_once(" = [")) {
-        let is_internal = ["default", "example-otlp", "sabotage", "slow-tests"].contains(&feature);
+        let is_internal = ["default", "example-otlp", "internals", "sabotage", "slow-tests"].contains(&feature);
         assert!(is_internal || list.contains(&format!("`{feature}`")), "{feature}");
     }
 }

@@ -6,8 +6,9 @@
 use std::time::Duration;
 
 use unisono::internal::sabotage::{Rule, break_rules};
+use unisono::internal::testkit::{Habits, Rng};
 use unisono::role::{Balance, Handover, Restarts};
-use unisono::testkit::{Habits, NodeIndex, NodeOptions, Rng, Simulation};
+use unisono::testkit::{NodeIndex, NodeOptions, Simulation};
 use unisono::{Event, RoleSpec};
 
 use crate::seeds::{Seeds, run_all};

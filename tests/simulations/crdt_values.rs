@@ -11,8 +11,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use unisono::crdts::merkle_reg::MerkleReg;
 use unisono::crdts::{CmRDT, CvRDT, GCounter, GList, GSet, LWWReg, MVReg, Map, Orswot, PNCounter, VClock};
+use unisono::internal::testkit::Rng;
 use unisono::table::Merge;
-use unisono::testkit::{NetworkRule, Rng, TestCluster};
+use unisono::testkit::{NetworkRule, TestCluster};
 use unisono::{Cluster, ReplicaId, Table, TableConfig};
 
 use crate::seeds::{Seeds, run_all};

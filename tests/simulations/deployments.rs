@@ -5,8 +5,9 @@ use std::cell::RefCell;
 use unisono::config::TimingConfig;
 use unisono::doctor::Check;
 use unisono::entity::EntitySpec;
+use unisono::internal::testkit::Rng;
 use unisono::role::{Balance, WhatIf, rendezvous_ranking};
-use unisono::testkit::{Rng, TestCluster};
+use unisono::testkit::TestCluster;
 use unisono::{Builder, Cluster, RoleContext, RoleSpec};
 
 use crate::seeds::{Seeds, run_all};

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use unisono::testkit::{Rng, TestCluster};
+use unisono::internal::testkit::Rng;
+use unisono::testkit::TestCluster;
 
 use crate::workloads::messages::{Ask, CUT_DIRECTIONS, Log, cut, gate_of, with_gate};
 use crate::workloads::{LONG, SECOND};

@@ -1,7 +1,9 @@
 //! Joins of a large cluster, whose members list a joining node on the word of its contact node.
 
+use unisono::internal::store::TableName;
+use unisono::internal::testkit::Rng;
 use unisono::security::Mode;
-use unisono::testkit::{NetworkRule, NodeOptions, Rng, Simulation, Skew, TableName};
+use unisono::testkit::{NetworkRule, NodeOptions, Simulation, Skew};
 
 use crate::change_cost::idle_cluster_with;
 use crate::seeds::{Seeds, run_all};

@@ -2,7 +2,7 @@
 //!
 //! A trial asks for a known anomaly only after a check has failed, and counts it. A case that no sentence admits is a fault.
 
-use unisono::testkit::CheckTally;
+use unisono::internal::testkit::CheckTally;
 
 /// A case that the manual admits.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -7,8 +7,9 @@ use unisono::config::Preset;
 use unisono::entity::EntitySpec;
 use unisono::internal::engine::Timing;
 use unisono::internal::sabotage::{Rule, break_rules};
+use unisono::internal::testkit::Habits;
 use unisono::role::{Balance, PartitionPolicy};
-use unisono::testkit::{Delay, Habits, NetworkRule, NodeIndex, NodeOptions, RuleGuard, Simulation, TestCluster};
+use unisono::testkit::{Delay, NetworkRule, NodeIndex, NodeOptions, RuleGuard, Simulation, TestCluster};
 
 use crate::seeds::{Seeds, run_all};
 use crate::workloads::saved::Ledger;

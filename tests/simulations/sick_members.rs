@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use unisono::config::Preset;
+use unisono::internal::testkit::Rng;
 use unisono::role::Balance;
-use unisono::testkit::{Rng, TestCluster};
+use unisono::testkit::TestCluster;
 use unisono::{Builder, RoleSpec};
 
 use crate::seeds::{Seeds, run_all};

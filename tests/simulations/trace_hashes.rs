@@ -6,7 +6,8 @@
 use std::panic::catch_unwind;
 
 use unisono::internal::sabotage::{Rule, break_rules};
-use unisono::testkit::{Rng, Simulation, TestCluster};
+use unisono::internal::testkit::Rng;
+use unisono::testkit::{Simulation, TestCluster};
 
 use crate::node_trials::{self, Focus, Setup};
 use crate::seeds::run_on_all_cores;

@@ -8,7 +8,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
-use unisono::testkit::{CheckTally, Plan, Trial};
+use unisono::internal::testkit::{CheckTally, Plan, Trial};
 
 use crate::seeds::{Seeds, env_number};
 
@@ -34,7 +34,7 @@ fn sweep(usual: u64, trial: impl Fn(u64) -> (Trial, usize, Option<Plan>)) {
                 let plan = plan.map(|plan| format!(" --plan {}", plan.name())).unwrap_or_default();
                 println!(
                     "seed {seed}: {why}\n\
-                     cargo run --release -F testkit --example simulate -- --nodes {nodes}{plan} \
+                     cargo run --release -F internals --example simulate -- --nodes {nodes}{plan} \
                      --first {seed} --seeds 1"
                 );
                 failed.push(seed);

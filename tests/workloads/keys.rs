@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use unisono::Cluster;
 use unisono::internal::encryption::kind;
+use unisono::internal::testkit::{Captured, Rng};
 use unisono::internal::wire;
 use unisono::security::{Key, Mode, Protection};
-use unisono::testkit::{Captured, NodeIndex, NodeOptions, Rng, Simulation};
+use unisono::testkit::{NodeIndex, NodeOptions, Simulation};
 
 use super::SECOND;
 

@@ -13,9 +13,9 @@ use unisono::internal::roles::{
     Balance, Candidate, Claim, ClaimState, ClaimWithHolder, FencingToken, InstanceId, PlacementInput,
     assign_roles,
 };
+use unisono::internal::testkit::Rng;
 use unisono::internal::time::Stamp;
 use unisono::member::ReplicaId;
-use unisono::testkit::Rng;
 use unisono::{NodeId, RoleSpec};
 
 const NODES: usize = 20;

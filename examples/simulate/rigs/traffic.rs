@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use unisono::RoleSpec;
 use unisono::internal::store::TableName;
-use unisono::testkit::{NodeIndex, Sent, Simulation};
+use unisono::internal::testkit::Sent;
+use unisono::testkit::{NodeIndex, Simulation};
 
 use crate::rigs::measure::Measurement;
 

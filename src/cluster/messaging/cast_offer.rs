@@ -57,8 +57,7 @@ impl CastHandoverBatch {
 }
 
 /// Decodes an offer and encodes it again, for the fuzzer. `None` if the bytes are no offer.
-#[cfg(feature = "testkit")]
-#[doc(hidden)]
+#[cfg(feature = "internals")]
 pub fn recode_offer(bytes: &[u8]) -> Option<Bytes> {
     CastHandoverBatch::decode(bytes).ok()?.encode().ok()
 }

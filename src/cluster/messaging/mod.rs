@@ -79,6 +79,5 @@ pub(crate) use span::MessageSpan;
 pub(crate) use timed_call::{CancelGuard, TimedCall};
 pub(crate) use topic_transport::TopicTransport;
 pub(crate) use undecoded::{DecodeCause, DecodeFailure};
-#[cfg(feature = "testkit")]
-#[doc(hidden)]
+#[cfg(feature = "internals")]
 pub use {cast_offer::recode_offer, packet::recode_packet};

@@ -125,8 +125,7 @@ pub(super) fn decode_app_message(message: &Bytes) -> Result<(AppMessageHeader<'_
 }
 
 /// Decodes an application message and encodes it again, for the fuzzer. `None` if it has no valid header.
-#[cfg(feature = "testkit")]
-#[doc(hidden)]
+#[cfg(feature = "internals")]
 pub fn recode_packet(message: &Bytes) -> Option<Bytes> {
     decode_app_message(message).ok().map(|(head, body)| encode_app_message(&head, &body))
 }

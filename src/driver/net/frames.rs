@@ -282,8 +282,7 @@ fn frame_codec() -> LengthDelimitedCodec {
 
 /// Cuts the bytes that arrived on a stream into whole frames, for tests without a socket. Also returns whether the next
 /// frame is invalid, for which the stream is closed.
-#[cfg(feature = "testkit")]
-#[doc(hidden)]
+#[cfg(feature = "internals")]
 pub fn split_frames(buffer: &mut BytesMut) -> (Vec<Bytes>, bool) {
     let mut codec = frame_codec();
     let mut frames = Vec::new();
@@ -301,8 +300,7 @@ pub fn split_frames(buffer: &mut BytesMut) -> (Vec<Bytes>, bool) {
 ///
 /// # Errors
 /// If no runtime can be made.
-#[cfg(feature = "testkit")]
-#[doc(hidden)]
+#[cfg(feature = "internals")]
 pub fn read_frames(
     bytes: &[u8],
     piece: usize,

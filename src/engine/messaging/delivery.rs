@@ -269,8 +269,7 @@ fn decode_messages(frame: &Bytes) -> Result<Vec<(MessageHeader, Arrived)>, Malfo
 }
 
 /// The application messages in the body of a frame, for tests of the decoder.
-#[cfg(feature = "testkit")]
-#[doc(hidden)]
+#[cfg(feature = "internals")]
 pub fn split_app_messages(body: &[u8]) -> Result<Vec<Bytes>, Malformed> {
     let frame = wire::finish_frame([&wire::begin_frame(kind::APP_MESSAGES), body].concat());
     Ok(decode_messages(&frame)?.into_iter().map(|(_, arrived)| arrived.bytes).collect())

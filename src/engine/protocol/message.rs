@@ -348,8 +348,7 @@ pub(in crate::engine) fn decode_frame(frame: &[u8]) -> Result<FrameBody<'_>, Mal
 }
 
 /// The type of an encoded value, for [`decode_and_reencode`].
-#[cfg(feature = "testkit")]
-#[doc(hidden)]
+#[cfg(feature = "internals")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum WireMessageKind {
     /// The body of a datagram.
@@ -364,8 +363,7 @@ pub enum WireMessageKind {
 
 /// Decodes a message between engines and encodes it again, to test that the encoding loses nothing. The message
 /// types themselves are private to the engine. Returns the new bytes, and whether they decode to the same value.
-#[cfg(feature = "testkit")]
-#[doc(hidden)]
+#[cfg(feature = "internals")]
 pub fn decode_and_reencode(what: WireMessageKind, bytes: &[u8]) -> Result<(Vec<u8>, bool), Malformed> {
     fn through<T: Serialize + serde::de::DeserializeOwned + PartialEq>(
         bytes: &[u8],

@@ -5,6 +5,6 @@ pub(super) mod listed_disk;
 pub(super) mod message;
 pub(super) mod probe;
 pub(super) mod roster_parts;
-#[cfg(feature = "testkit")]
+#[cfg(feature = "internals")]
 pub(super) mod traffic_labels;
 pub(super) mod witness;

@@ -122,8 +122,7 @@ impl ChangeSink for NotifyOnCreationChange {
 
 /// Reads the records of a table in this store, and queues for it, as a server does. For the fuzzer. Returns whether
 /// the table is created and this replica holds its first rows, and whether this replica is the first in the queue.
-#[cfg(feature = "testkit")]
-#[doc(hidden)]
+#[cfg(feature = "internals")]
 pub fn read_creations(now: Now, store: Arc<Store>, table: &str) -> (bool, bool) {
     let records = TableCreationCoordinator::new(store, table);
     let is_created =

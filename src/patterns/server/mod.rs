@@ -37,8 +37,7 @@ mod weak_map;
 pub use behaviour::{DistrServer, ServerError, ServerResult};
 pub use config::ServerConfig;
 pub use context::ServerContext;
-#[cfg(feature = "testkit")]
-#[doc(hidden)]
+#[cfg(feature = "internals")]
 pub use creation_records::read_creations;
 pub use error::{CallError, CastError, Refusal, ServeError, ServerLookupError, StopError};
 pub use handle::LocalServer;

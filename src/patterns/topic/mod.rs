@@ -41,6 +41,6 @@ pub use error::{Missed, TopicError};
 pub(crate) use hub::install_topic_hub;
 pub use outbound::PublishOutcome;
 pub use publisher::Topic;
-#[cfg(feature = "testkit")]
+#[cfg(feature = "internals")]
 pub use record::recode_topic_packet;
 pub use subscription::Subscription;

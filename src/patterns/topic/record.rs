@@ -64,8 +64,7 @@ impl TopicRecord {
 }
 
 /// Decodes a packet and encodes it again, for the fuzzer. `None` if the bytes are no packet.
-#[cfg(feature = "testkit")]
-#[doc(hidden)]
+#[cfg(feature = "internals")]
 pub fn recode_topic_packet(bytes: &[u8]) -> Option<Vec<u8>> {
     let (header, mut records) = wire::decode_prefix::<TopicPacket<'_>>(bytes).ok()?;
     let mut again = wire::encode(&header);

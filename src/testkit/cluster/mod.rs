@@ -54,7 +54,9 @@ use shared_simulation::{SharedSimulation, SimulatedHostHandle};
 pub use state::ConvergedState;
 pub use state_error::StateError;
 
-use super::{Network, NodeIndex, NodeOptions, Simulation};
+use super::{Network, NodeIndex};
+#[cfg(feature = "internals")]
+use super::{NodeOptions, Simulation};
 use crate::cluster::Cluster;
 use crate::driver::panic_guard::AbortOnDrop;
 use crate::id::NodeId;
@@ -280,18 +282,21 @@ impl TestCluster {
     }
 
     /// Calls a function with the simulation below this cluster, for measurements.
+    #[cfg(feature = "internals")]
     #[doc(hidden)]
     pub fn with_simulation<R>(&self, act: impl FnOnce(&mut Simulation) -> R) -> R {
         self.shared.with_state(|stage| act(&mut stage.simulation))
     }
 
     /// Sets the options that a [`Builder`] does not have, for the next processes on a host.
+    #[cfg(feature = "internals")]
     #[doc(hidden)]
     pub fn set_engine_options(&self, host: &str, options: NodeOptions) {
         self.shared.with_state(|stage| stage.engine_options.insert(host.to_owned(), options));
     }
 
     /// Lets [`settle`](Self::settle) ignore an `Lww` table that is written all the time, and the causal contexts.
+    #[cfg(feature = "internals")]
     #[doc(hidden)]
     pub fn set_busy_table(&self, table: Option<&str>) {
         self.shared.with_state(|stage| stage.busy_table = table.map(str::to_owned));

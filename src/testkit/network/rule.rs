@@ -171,6 +171,7 @@ impl NetworkRule {
     }
 
     /// As [`slow`](Self::slow), with streams that never back off: they starve all datagrams.
+    #[cfg(feature = "internals")]
     #[doc(hidden)]
     pub fn congested(bytes_per_second: u64, queue: usize) -> Self {
         Self::new(NetworkEffect::Slow { bytes_per_second: bytes_per_second.max(1), queue, is_fair: false })

@@ -8,7 +8,9 @@ use rand::RngExt;
 use rand::rngs::SmallRng;
 
 use super::{Simulation, SimulationEvent};
-use crate::engine::{Input, datagram_traffic_label};
+use crate::engine::Input;
+#[cfg(feature = "internals")]
+use crate::engine::datagram_traffic_label;
 use crate::testkit::host::NodeIndex;
 use crate::testkit::network::{DirectedLink, NetworkPathState, TransportKind};
 
@@ -17,7 +19,8 @@ impl Simulation {
     ///
     /// The more the nodes send, the later their datagrams arrive, as on an overloaded host or link. TCP connections are
     /// not delayed.
-    pub fn set_datagram_cost(&mut self, cost: Duration) {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn set_datagram_cost(&mut self, cost: Duration) {
         self.bottleneck.cost = cost;
     }
 
@@ -25,6 +28,7 @@ impl Simulation {
         if let Some(wiretap) = &mut self.wiretap {
             wiretap.on_sent(&self.hosts[from], to, &bytes);
         }
+        #[cfg(feature = "internals")]
         if let Some(account) = &mut self.datagram_counts {
             let (count, length) = account.entry(datagram_traffic_label(&bytes)).or_default();
             (*count, *length) = (*count + 1, *length + bytes.len() as u64);

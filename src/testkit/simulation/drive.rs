@@ -11,6 +11,7 @@ use crate::id::ReplicaId;
 use crate::recording::hash_engine_output;
 use crate::testkit::host::{MAX_DATAGRAMS_WHILE_PAUSED, NodeIndex, SimulatedHost};
 use crate::testkit::network::DirectedLink;
+#[cfg(feature = "internals")]
 use crate::testkit::trace::TraceStep;
 use crate::time::Instant;
 use crate::wire::{self, MAX_DATAGRAM_BYTES, MAX_FRAME_BYTES};
@@ -149,6 +150,7 @@ impl Simulation {
         let when = self.trace_hash ^ self.now.as_nanos() ^ now.wall_ms.rotate_left(32);
         self.trace_hash = xxh3_64_with_seed(&(host as u64).to_be_bytes(), when);
         if let Some(input) = self.unseal_input(host, now, input) {
+            #[cfg(feature = "internals")]
             if let Some(recorder) = &mut self.recorder {
                 recorder.record_step(self.now, now, host, || TraceStep::Input(input.clone()));
             }
@@ -166,10 +168,12 @@ impl Simulation {
         let (replica, seed) = (ReplicaId(self.random.random()), self.random.random());
         self.hosts[index].booted = self.now;
         let now = self.now_at(NodeIndex(index));
+        #[cfg_attr(not(feature = "internals"), expect(unused_variables, reason = "only a trace needs it"))]
         let config = self.hosts[index].boot(now, replica, seed);
         if let Some(voters) = &mut self.voters {
             voters.on_boot(&self.hosts[index].options.node, self.hosts[index].store.replica());
         }
+        #[cfg(feature = "internals")]
         if let Some(recorder) = &mut self.recorder {
             let packing = self.hosts[index].options.packing;
             recorder.record_step(self.now, now, index, || TraceStep::Boot { config: Box::new(config), packing });
@@ -249,8 +253,14 @@ impl Simulation {
     /// The next output of a process. A trace records the output as the engine gave it, before it is sealed.
     fn next_output(&mut self, host: usize) -> Option<Output> {
         let SimulatedHost { engine: Some(engine), encryption, .. } = &mut self.hosts[host] else { return None };
-        let mut record = |output: &Output| self.recorder.iter_mut().for_each(|recorder| recorder.record_output(output));
-        encryption.poll_output(|| engine.poll_output().inspect(&mut record))
+        encryption.poll_output(|| {
+            let output = engine.poll_output();
+            #[cfg(feature = "internals")]
+            if let (Some(recorder), Some(output)) = (&mut self.recorder, &output) {
+                recorder.record_output(output);
+            }
+            output
+        })
     }
 
     pub(super) fn drain_outputs(&mut self, host: usize) {

@@ -9,12 +9,14 @@ use crate::roles::RoleSpec;
 use crate::testkit::host::{NodeIndex, NodeOptions};
 use crate::testkit::load_signal::register_load_gauge;
 use crate::testkit::skew::Skew;
+#[cfg(feature = "internals")]
 use crate::testkit::trace::TraceStep;
 use crate::time::span::saturating_millis;
 
 impl Simulation {
     /// Kills a node's process immediately. The host stays up, closes the node's TCP connections, and refuses new ones.
-    pub fn kill(&mut self, node: NodeIndex) {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn kill(&mut self, node: NodeIndex) {
         for end in self.end_process(node) {
             self.close_stream(end);
         }
@@ -22,8 +24,8 @@ impl Simulation {
 
     /// Cuts a host's power: the node's process dies, and the other nodes are not notified. [`Self::restart`] restores
     /// the power.
-    #[doc(alias = "power_off")]
-    pub fn unplug(&mut self, node: NodeIndex) {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn unplug(&mut self, node: NodeIndex) {
         self.end_process(node);
         let generation = self.hosts[node.0].generation;
         self.remove_stream_ends(node.0, generation);
@@ -31,13 +33,12 @@ impl Simulation {
     }
 
     fn end_process(&mut self, node: NodeIndex) -> Vec<super::SimulatedStreamEndpoint> {
-        let now = self.now_at(node);
-        let host = &mut self.hosts[node.0];
-        if host.engine.take().is_some()
-            && let Some(recorder) = &mut self.recorder
-        {
-            recorder.record_step(self.now, now, node.0, || TraceStep::End);
+        #[cfg(feature = "internals")]
+        if self.hosts[node.0].engine.is_some() {
+            self.record_step(node, || TraceStep::End);
         }
+        let host = &mut self.hosts[node.0];
+        host.engine = None;
         host.end_process();
         let generation = host.generation;
         self.open_stream_ends(node.0, generation)
@@ -45,7 +46,8 @@ impl Simulation {
 
     /// Starts a new process on a node's host, without the previous process's state. Kills the previous process if it is
     /// still running.
-    pub fn restart(&mut self, node: NodeIndex) {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn restart(&mut self, node: NodeIndex) {
         self.kill(node);
         self.hosts[node.0].is_powered = true;
         self.boot_process(node.0);
@@ -59,19 +61,22 @@ impl Simulation {
     /// # Panics
     ///
     /// Panics if the name is not a valid [`NodeId`].
-    pub fn restart_as(&mut self, node: NodeIndex, name: &str) {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn restart_as(&mut self, node: NodeIndex, name: &str) {
         self.hosts[node.0].options.node = NodeId::new(name).expect("the name of a simulated node is well formed");
         self.restart(node);
     }
 
     /// Freezes a node's process, like a debugger, a virtual machine migration or CPU starvation. Incoming packets wait
     /// in the host's buffers, which hold 256 datagrams.
-    pub fn pause(&mut self, node: NodeIndex) {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn pause(&mut self, node: NodeIndex) {
         self.hosts[node.0].paused = true;
     }
 
     /// Resumes a paused node. The node processes its buffered packets first, and then its expired timers.
-    pub fn resume(&mut self, node: NodeIndex) {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn resume(&mut self, node: NodeIndex) {
         let host = &mut self.hosts[node.0];
         if !std::mem::take(&mut host.paused) {
             return;
@@ -87,12 +92,14 @@ impl Simulation {
     }
 
     /// Sets the skew of a host's wall clock. If the node is running, its clock jumps.
-    pub fn set_skew(&mut self, node: NodeIndex, skew: Skew) {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn set_skew(&mut self, node: NodeIndex, skew: Skew) {
         self.hosts[node.0].options.skew_ms = skew.0;
     }
 
     /// Changes a node's configuration. The change takes effect at the node's next start.
-    pub fn reconfigure(&mut self, node: NodeIndex, change: impl FnOnce(NodeOptions) -> NodeOptions) {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn reconfigure(&mut self, node: NodeIndex, change: impl FnOnce(NodeOptions) -> NodeOptions) {
         let options = &mut self.hosts[node.0].options;
         *options = change(options.clone());
     }
@@ -102,13 +109,14 @@ impl Simulation {
     /// # Panics
     ///
     /// Panics if the value is negative or NaN.
-    pub fn sample(&mut self, node: NodeIndex, value: f64) {
-        let now = self.now_at(node);
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn sample(&mut self, node: NodeIndex, value: f64) {
+        #[cfg(feature = "internals")]
+        if self.hosts[node.0].engine.is_some() {
+            self.record_step(node, || TraceStep::Sample(value));
+        }
         let host = &mut self.hosts[node.0];
         let Some(engine) = &mut host.engine else { return };
-        if let Some(recorder) = &mut self.recorder {
-            recorder.record_step(self.now, now, node.0, || TraceStep::Sample(value));
-        }
         host.gauge
             .get_or_insert_with(|| register_load_gauge(engine))
             .set(value)
@@ -117,7 +125,8 @@ impl Simulation {
 
     /// Adds a role through a running node, as its application would. The reply appears in [`Self::replies`] with
     /// request id 1.
-    pub fn add_role(&mut self, node: NodeIndex, spec: RoleSpec) {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn add_role(&mut self, node: NodeIndex, spec: RoleSpec) {
         self.schedule_input(
             node.0,
             Duration::ZERO,
@@ -126,7 +135,8 @@ impl Simulation {
     }
 
     /// Asks a node to remove a role. The reply appears in [`Self::replies`] with request id 1.
-    pub fn remove_role(&mut self, node: NodeIndex, role: &str) {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn remove_role(&mut self, node: NodeIndex, role: &str) {
         let role = role.to_owned();
         self.schedule_input(
             node.0,
@@ -139,12 +149,14 @@ impl Simulation {
     /// with request id 0.
     ///
     /// Role tasks without their own shutdown grace period have 5 s to stop.
-    pub fn leave(&mut self, node: NodeIndex, timeout: Duration) {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn leave(&mut self, node: NodeIndex, timeout: Duration) {
         self.request_leave(node, timeout, None);
     }
 
     /// Asks a node to shut down gracefully like [`Self::leave`], with a `deadline` for the whole shutdown.
-    pub fn leave_within(&mut self, node: NodeIndex, timeout: Duration, deadline: Duration) {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn leave_within(&mut self, node: NodeIndex, timeout: Duration, deadline: Duration) {
         self.request_leave(node, timeout, Some(deadline));
     }
 

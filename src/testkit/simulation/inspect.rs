@@ -9,22 +9,26 @@ use crate::testkit::host::{NodeIndex, NodeOptions};
 
 impl Simulation {
     /// Returns a node's replies to commands such as [`Self::add_role`], each with its request id.
-    pub fn replies(&self, node: NodeIndex) -> &[(RequestId, Reply)] {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn replies(&self, node: NodeIndex) -> &[(RequestId, Reply)] {
         &self.hosts[node.0].replies
     }
 
     /// Returns all events that a node has reported since its host was added.
-    pub fn events(&self, node: NodeIndex) -> &[Event] {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn events(&self, node: NodeIndex) -> &[Event] {
         &self.hosts[node.0].events
     }
 
     /// Returns the state machine that runs a node's cluster protocols, or `None` if the node is not running.
-    pub fn engine(&self, node: NodeIndex) -> Option<&Engine> {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn engine(&self, node: NodeIndex) -> Option<&Engine> {
         self.hosts[node.0].engine.as_ref()
     }
 
     /// Returns the status that a node reports, or `None` if the node is not running.
-    pub fn status(&self, node: NodeIndex) -> Option<&Status> {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn status(&self, node: NodeIndex) -> Option<&Status> {
         self.hosts[node.0].status.as_deref()
     }
 
@@ -34,12 +38,14 @@ impl Simulation {
     }
 
     /// Returns a node's name.
-    pub fn name(&self, node: NodeIndex) -> NodeId {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn name(&self, node: NodeIndex) -> NodeId {
         self.hosts[node.0].options.node.clone()
     }
 
     /// Returns all hosts, in the order in which they were added.
-    pub fn nodes(&self) -> Vec<NodeIndex> {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn nodes(&self) -> Vec<NodeIndex> {
         (0..self.hosts.len()).map(NodeIndex).collect()
     }
 
@@ -52,14 +58,15 @@ impl Simulation {
 
     /// Returns the nodes that are actually running a task of the given role, regardless of what the nodes believe. A
     /// task counts from its start until it has exited.
-    pub fn running(&self, role: &str) -> Vec<NodeIndex> {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn running(&self, role: &str) -> Vec<NodeIndex> {
         (0..self.hosts.len()).filter(|index| self.hosts[*index].tasks.contains(role)).map(NodeIndex).collect()
     }
 
     /// Returns the nodes that were declared replaced although they are still running: according to some node's member
     /// list, another process has taken over their name.
-    #[doc(alias = "superseded")]
-    pub fn ousted(&self) -> Vec<NodeIndex> {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn ousted(&self) -> Vec<NodeIndex> {
         let running = || self.hosts.iter().filter_map(|host| host.engine.as_ref());
         let named = |engine: &Engine| -> Vec<_> {
             let admissions = engine.roster().iter().map(|(_, admission)| admission);
@@ -72,8 +79,8 @@ impl Simulation {
     }
 
     /// How many replicas the roster of a node has, evicted ones included. 0 if the node does not run.
-    #[doc(hidden)]
-    pub fn roster_len(&self, node: NodeIndex) -> usize {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn roster_len(&self, node: NodeIndex) -> usize {
         self.engine(node).map_or(0, |engine| engine.roster().len())
     }
 
@@ -88,7 +95,8 @@ impl Simulation {
     }
 
     /// Returns the number of a node's open TCP connections.
-    pub fn open_streams(&self, node: NodeIndex) -> usize {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn open_streams(&self, node: NodeIndex) -> usize {
         let ends = self.open_stream_ends(node.0, self.hosts[node.0].generation);
         ends.into_iter().filter(|end| self.is_stream_accepted(*end)).count()
     }
@@ -99,12 +107,14 @@ impl Simulation {
     }
 
     /// Returns all hosts whose node is running.
-    pub fn alive(&self) -> Vec<NodeIndex> {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn alive(&self) -> Vec<NodeIndex> {
         (0..self.hosts.len()).filter(|index| self.hosts[*index].engine.is_some()).map(NodeIndex).collect()
     }
 
     /// Returns whether a node is [paused](Self::pause).
-    pub fn is_paused(&self, node: NodeIndex) -> bool {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn is_paused(&self, node: NodeIndex) -> bool {
         self.hosts[node.0].paused
     }
 
@@ -126,7 +136,8 @@ impl Simulation {
 
     /// Returns whether the given nodes have converged: they see exactly each other, agree on the inputs to role
     /// placement, and hold equal tables.
-    pub fn converged(&self, nodes: &[NodeIndex]) -> bool {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn converged(&self, nodes: &[NodeIndex]) -> bool {
         let ready = |node: &NodeIndex| {
             let fine = |member: &Member| !member.in_view || member.liveness == Liveness::Alive;
             self.status(*node).is_some_and(|status| {
@@ -144,6 +155,7 @@ impl Simulation {
     }
 
     /// Describes a role that lacks an instance, although all roles would fit with it. The live nodes must be converged.
+    #[cfg(feature = "internals")]
     #[doc(hidden)]
     pub fn needlessly_missing(&self) -> Option<String> {
         let oracle = crate::testkit::oracle::PlacementOracle::new(self, &self.alive())?;

@@ -16,18 +16,21 @@ impl Simulation {
     /// # Panics
     ///
     /// Panics in the same cases as [`NodeOptions::keys`](crate::testkit::NodeOptions::keys).
-    pub fn set_keys(&mut self, node: NodeIndex, keys: &[Key], mode: Mode) {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn set_keys(&mut self, node: NodeIndex, keys: &[Key], mode: Mode) {
         self.reconfigure(node, |options| options.keys(keys, mode));
         self.apply_keys(node.0, self.hosts[node.0].options.keys.clone());
     }
 
     /// Returns the ids of the cluster keys that `node` knows `other` to have.
-    pub fn keys_known(&self, node: NodeIndex, other: NodeIndex) -> &[KeyId] {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn keys_known(&self, node: NodeIndex, other: NodeIndex) -> &[KeyId] {
         self.hosts[node.0].encryption.seal_endpoint().peer_key_ids_at_address(self.hosts[other.0].address)
     }
 
     /// Returns the encryption counters of a node's latest process: what it has encrypted and what it has rejected.
-    pub fn seal_stats(&self, node: NodeIndex) -> SealStats {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn seal_stats(&self, node: NodeIndex) -> SealStats {
         self.hosts[node.0].encryption.seal_endpoint().stats()
     }
 

@@ -6,6 +6,7 @@
 //!     └──────────── deadlines, beacons ─────────────────────────┴─▶ status, events, replies
 //! ```
 
+#[cfg(feature = "internals")]
 mod attacker;
 mod bottleneck;
 mod datagrams;
@@ -15,6 +16,7 @@ mod hosted_apps;
 mod inspect;
 mod keys;
 mod lookups;
+#[cfg(feature = "internals")]
 mod process_clones;
 mod queue;
 mod status_hash;
@@ -31,13 +33,16 @@ use std::time::Duration;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 
+#[cfg(feature = "internals")]
 pub use self::attacker::Attacker;
 use self::queue::EventQueue;
 use self::streams::{OneWayStreamPipe, SimulatedStreamEndpoint};
 use self::tasks::FakeTaskStep;
+#[cfg(feature = "internals")]
 pub use self::wiretap::Captured;
 use super::host::{NodeIndex, NodeOptions, SimulatedHost};
 use super::network::{Network, NetworkPathState, TransportKind};
+#[cfg(feature = "internals")]
 use super::trace::{Trace, TraceRecorder, TraceStep};
 use crate::engine::Input;
 use crate::id::NodeId;
@@ -104,7 +109,7 @@ pub(super) enum SimulationEvent {
 
 /// A deterministic simulation of a cluster's protocols, which a test advances step by step in virtual time.
 ///
-/// Its nodes run mock role tasks. To test your own roles and tables, use [`TestCluster`](super::TestCluster). The
+/// Its nodes run no application. To test your own roles and tables, use [`TestCluster`](super::TestCluster). The
 /// [`testkit`](crate::testkit) module has an example.
 #[derive(Debug)]
 pub struct Simulation {
@@ -123,7 +128,9 @@ pub struct Simulation {
     status_hash: Option<u64>,
     /// How many fencing tokens the nodes gave to their tasks.
     tokens_issued: u64,
+    #[cfg(feature = "internals")]
     recorder: Option<TraceRecorder>,
+    #[cfg(feature = "internals")]
     datagram_counts: Option<Sent>,
     /// The number of bytes in datagrams to each address at which there is no host.
     bytes_to_unknown_addresses: BTreeMap<SocketAddr, u64>,
@@ -138,7 +145,7 @@ pub struct Simulation {
 
 /// The number of UDP datagrams sent and their total size in bytes, by message type, such as `"roster"`. Returned by
 /// [`Simulation::take_account`].
-#[doc(alias = "DatagramCounts")]
+#[cfg(feature = "internals")]
 pub type Sent = BTreeMap<String, (u64, u64)>;
 
 /// The wall clock at the start of every simulation.
@@ -160,7 +167,9 @@ impl Simulation {
             trace_hash: seed,
             status_hash: None,
             tokens_issued: 0,
+            #[cfg(feature = "internals")]
             recorder: None,
+            #[cfg(feature = "internals")]
             datagram_counts: None,
             bytes_to_unknown_addresses: BTreeMap::new(),
             frame_bytes_received: BTreeMap::new(),
@@ -172,7 +181,8 @@ impl Simulation {
     }
 
     /// Returns the random seed that determines the whole run.
-    pub fn seed(&self) -> u64 {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn seed(&self) -> u64 {
         self.seed
     }
 
@@ -190,12 +200,14 @@ impl Simulation {
     }
 
     /// Returns the virtual time since the simulation started.
-    pub fn elapsed(&self) -> Duration {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn elapsed(&self) -> Duration {
         self.now.since(Instant::ZERO)
     }
 
     /// Returns a hash of all inputs that the nodes have received, with their times. Identical runs have equal hashes.
-    pub fn trace_hash(&self) -> u64 {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn trace_hash(&self) -> u64 {
         self.trace_hash
     }
 
@@ -206,31 +218,47 @@ impl Simulation {
     /// # Panics
     ///
     /// Panics if a node has already been added.
+    #[cfg(feature = "internals")]
+    #[doc(hidden)]
     pub fn record(&mut self) {
         assert!(self.hosts.is_empty(), "a trace begins before the first node");
         self.recorder = Some(TraceRecorder::new(self.seed));
     }
 
     /// Stops recording and returns the trace, or `None` if the simulation is not [recording](Self::record).
+    #[cfg(feature = "internals")]
+    #[doc(hidden)]
     pub fn take_trace(&mut self) -> Option<Trace> {
         self.recorder.take().map(TraceRecorder::finish)
     }
 
+    /// Adds a step of a node to the trace, if the simulation is recording.
+    #[cfg(feature = "internals")]
+    fn record_step(&mut self, node: NodeIndex, step: impl FnOnce() -> TraceStep) {
+        let now = self.now_at(node);
+        if let Some(recorder) = &mut self.recorder {
+            recorder.record_step(self.now, now, node.0, step);
+        }
+    }
+
     /// Starts counting the UDP datagrams that all nodes send, by message type. [`Self::take_account`] returns the
     /// counts.
-    #[doc(alias = "count_datagrams")]
+    #[cfg(feature = "internals")]
+    #[doc(hidden)]
     pub fn account(&mut self) {
         self.datagram_counts = Some(Sent::new());
     }
 
     /// Stops counting UDP datagrams, and returns the counts since [`Self::account`].
-    #[doc(alias = "take_datagram_counts")]
+    #[cfg(feature = "internals")]
+    #[doc(hidden)]
     pub fn take_account(&mut self) -> Sent {
         self.datagram_counts.take().unwrap_or_default()
     }
 
     /// Returns a node's row store, for reading and writing as an application would.
-    pub fn store(&self, node: NodeIndex) -> &Arc<Store> {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn store(&self, node: NodeIndex) -> &Arc<Store> {
         &self.hosts[node.0].store
     }
 
@@ -239,7 +267,14 @@ impl Simulation {
     /// # Errors
     ///
     /// Returns the errors of [`Store::put`].
-    pub fn put(&mut self, node: NodeIndex, table: &TableName, key: &[u8], value: &[u8]) -> Result<(), StoreWriteError> {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn put(
+        &mut self,
+        node: NodeIndex,
+        table: &TableName,
+        key: &[u8],
+        value: &[u8],
+    ) -> Result<(), StoreWriteError> {
         self.write(node, table, key, Some(value))
     }
 
@@ -248,7 +283,8 @@ impl Simulation {
     /// # Errors
     ///
     /// Returns the errors of [`Store::remove`].
-    pub fn remove(&mut self, node: NodeIndex, table: &TableName, key: &[u8]) -> Result<(), StoreWriteError> {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn remove(&mut self, node: NodeIndex, table: &TableName, key: &[u8]) -> Result<(), StoreWriteError> {
         self.write(node, table, key, None)
     }
 
@@ -261,6 +297,7 @@ impl Simulation {
         ttl: Option<Duration>,
     ) -> Result<(), StoreWriteError> {
         let now = self.now_at(node);
+        #[cfg(feature = "internals")]
         if let Some(recorder) = &mut self.recorder {
             recorder.record_step(self.now, now, node.0, || TraceStep::PutFor {
                 table: table.clone(),
@@ -282,6 +319,7 @@ impl Simulation {
         value: Option<&[u8]>,
     ) -> Result<(), StoreWriteError> {
         let now = self.now_at(node);
+        #[cfg(feature = "internals")]
         if let Some(recorder) = &mut self.recorder {
             let write = || (table.clone(), key.to_vec(), value.map(<[u8]>::to_vec));
             recorder.record_step(self.now, now, node.0, || TraceStep::Write(write()));
@@ -297,14 +335,15 @@ impl Simulation {
 
     /// Notifies a node that its store has changed, so that it replicates the change. Call this method after you write
     /// to a [store](Self::store) directly.
-    #[doc(alias = "notify_store_changed")]
-    pub fn wrote(&mut self, node: NodeIndex) {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn wrote(&mut self, node: NodeIndex) {
         self.schedule_input(node.0, Duration::ZERO, Input::StoreChanged);
     }
 
     /// Returns the current readings of a node's wall clock and monotonic clock. The monotonic clock counts from the
     /// start of the node's process.
-    pub fn now_at(&self, node: NodeIndex) -> Now {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn now_at(&self, node: NodeIndex) -> Now {
         let host = &self.hosts[node.0];
         let wall_ms = self.true_wall_ms().saturating_add_signed(host.options.skew_ms);
         Now { instant: Instant::ZERO + self.now.since(host.booted), wall_ms }
@@ -379,5 +418,5 @@ mod address_tests;
 mod founding_tests;
 #[cfg(test)]
 mod join_tests;
-#[cfg(test)]
+#[cfg(all(test, feature = "internals"))]
 mod tests;

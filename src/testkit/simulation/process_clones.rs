@@ -14,6 +14,7 @@ use crate::wire::{self, Envelope};
 /// The kind of datagrams that carry rows.
 const DATAGRAM_KIND_ROWS: u8 = 2;
 
+#[doc(hidden)]
 impl Simulation {
     /// Clones a running process with its whole state onto a new host, like a cloned virtual machine. Returns the new
     /// host.

@@ -8,14 +8,14 @@ use crate::wire;
 
 impl Simulation {
     /// Begins to hash statuses, for [`Self::status_hash`].
-    #[doc(hidden)]
-    pub fn hash_statuses(&mut self) {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn hash_statuses(&mut self) {
         self.status_hash.get_or_insert(self.seed);
     }
 
     /// A hash of each status since [`Self::hash_statuses`], and of its place in the trace.
-    #[doc(hidden)]
-    pub fn status_hash(&self) -> Option<u64> {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn status_hash(&self) -> Option<u64> {
         self.status_hash
     }
 

@@ -85,8 +85,8 @@ impl OneWayStreamPipe {
 
 impl Simulation {
     /// The number of bytes in the frames that have reached the engines on a host.
-    #[doc(hidden)]
-    pub fn frame_bytes_received(&self, node: NodeIndex) -> u64 {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn frame_bytes_received(&self, node: NodeIndex) -> u64 {
         self.frame_bytes_received.get(&node.0).copied().unwrap_or_default()
     }
 

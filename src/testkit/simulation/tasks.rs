@@ -153,13 +153,14 @@ impl Simulation {
 
     /// Sets the behaviour of a host's mock role tasks, including running ones. Once `fails_percent` is 0, no more tasks
     /// fail.
-    #[doc(alias = "set_task_behaviour")]
-    pub fn set_habits(&mut self, node: NodeIndex, habits: Habits) {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn set_habits(&mut self, node: NodeIndex, habits: Habits) {
         self.hosts[node.0].options.habits = habits;
     }
 
     /// Makes a role's mock task fail on the given host. Does nothing if no such task is running there.
-    pub fn fail_role(&mut self, node: NodeIndex, role: &str) {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn fail_role(&mut self, node: NodeIndex, role: &str) {
         let host = &mut self.hosts[node.0];
         let Some(started) = host.fake_tasks.get(role).map(|task| task.started) else { return };
         host.failures += 1;
@@ -169,7 +170,8 @@ impl Simulation {
     }
 
     /// Returns the nodes on which a mock task of the given role has finished starting, and has not been asked to stop.
-    pub fn serving(&self, role: &str) -> Vec<NodeIndex> {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn serving(&self, role: &str) -> Vec<NodeIndex> {
         let serves =
             |index: &usize| self.hosts[*index].fake_tasks.get(role).is_some_and(|task| task.up && !task.ending);
         (0..self.hosts.len()).filter(serves).map(NodeIndex).collect()
@@ -181,14 +183,15 @@ impl Simulation {
     }
 
     /// Returns how many mock role tasks have started, and how many have failed, across all hosts.
-    pub fn task_counts(&self) -> (u64, u64) {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn task_counts(&self) -> (u64, u64) {
         self.hosts.iter().fold((0, 0), |(starts, failures), host| (starts + host.starts, failures + host.failures))
     }
 
     /// Detects a graceful shutdown that finished too early. Returns a role whose task was still running when the node
     /// reported that it had left without aborting any task, or `None` if there was no such role.
-    #[doc(alias = "role_running_at_leave")]
-    pub fn cut_off(&self, node: NodeIndex) -> Option<&str> {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn cut_off(&self, node: NodeIndex) -> Option<&str> {
         self.hosts[node.0].role_running_at_leave.as_deref()
     }
 

@@ -122,14 +122,14 @@ impl VoterLedger {
 
 impl Simulation {
     /// Begins to count voters, for [`Self::start_without_majority`].
-    #[doc(hidden)]
-    pub fn count_voters(&mut self) {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn count_voters(&mut self) {
         self.voters.get_or_insert_default();
     }
 
     /// Describes the first start of a role that needs a majority, on a node whose view had none.
-    #[doc(hidden)]
-    pub fn start_without_majority(&self) -> Option<&str> {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn start_without_majority(&self) -> Option<&str> {
         self.voters.as_ref()?.first_start_without_majority.as_deref()
     }
 }

@@ -81,32 +81,36 @@ impl Wiretap {
     }
 }
 
-#[doc(hidden)]
 impl Simulation {
     /// Starts to watch all datagrams. Call it before the first node is added.
-    pub fn tap(&mut self) {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn tap(&mut self) {
         self.wiretap = Some(Wiretap::default());
     }
 
     /// A sample of the datagrams that were sent, with all recent ones, in order.
-    pub fn captured(&self) -> &[Captured] {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn captured(&self) -> &[Captured] {
         self.wiretap.as_ref().map_or(&[], |wiretap| &wiretap.captured)
     }
 
     /// The first promise of sealing that a node broke.
-    pub fn breach(&self) -> Option<&str> {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn breach(&self) -> Option<&str> {
         self.wiretap.as_ref()?.breach.as_deref()
     }
 
     /// Delivers a datagram at once, whatever the rules of the network are.
-    pub fn inject(&mut self, Captured { from, to, bytes }: Captured) {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn inject(&mut self, Captured { from, to, bytes }: Captured) {
         if let Some(host) = self.host_at_address(to) {
             self.deliver_input(host, crate::engine::Input::Datagram { from, bytes });
         }
     }
 
     /// The address of a node.
-    pub fn address(&self, node: crate::testkit::NodeIndex) -> SocketAddr {
+    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
+    pub(crate) fn address(&self, node: crate::testkit::NodeIndex) -> SocketAddr {
         self.hosts[node.0].address
     }
 }

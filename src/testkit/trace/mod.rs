@@ -16,14 +16,13 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-pub use crate::recording::Diverged;
 pub use crate::recording::describe::in_words;
 pub use file::TraceError;
 
 use super::host::NodeIndex;
 use crate::engine::{Engine, EngineConfig, Input, Output};
 use crate::recording::describe::describe_engine_input;
-use crate::recording::hash_engine_output;
+use crate::recording::{Diverged, hash_engine_output};
 use crate::store::{Store, TableName};
 use crate::time::{Instant, Now};
 
@@ -74,7 +73,7 @@ pub struct TraceEntry {
 }
 
 /// A recording of all inputs to a simulation's nodes, which can be saved and replayed. Returned by
-/// [`Simulation::take_trace`](super::Simulation::take_trace) and [`Trial::record`](super::Trial::record).
+/// [`Simulation::take_trace`](super::Simulation::take_trace) and [`Trial::record`](super::trial::Trial::record).
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Trace {

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use super::*;
 use crate::store::TableName;
-use crate::testkit::{NodeOptions, Simulation, TraceError};
+use crate::testkit::internals::TraceError;
+use crate::testkit::{NodeOptions, Simulation};
 
 fn record_sample_trace() -> Trace {
     let mut simulation = Simulation::new(7);

@@ -10,7 +10,8 @@ use super::{BrokenInvariant, TrialRun};
 use crate::crdt::{NodeNamePrecedence, RosterEntry};
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::{Identity, MemberRecord, SwimState};
-use crate::testkit::{Attacker, Simulation};
+use crate::testkit::Simulation;
+use crate::testkit::internals::Attacker;
 use crate::time::{MAX_ACCEPTED_PEER_TIME_MS, Stamp};
 
 /// The variant numbers of messages between engines, as in `src/engine/protocol/message.rs`.

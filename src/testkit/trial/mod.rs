@@ -44,11 +44,12 @@ use self::plan::TrialProfile;
 use self::role_workload::RoleWorkload;
 use self::transport_faults::TransportFaults;
 use self::write_history::WriteHistory;
+use super::fake_tasks::Habits;
 use super::invariants::{self, Invariant, InvariantResult, ObservedCluster};
 use super::oracle::PlacementOracle;
 use super::rng::Rng;
 use super::trace::Trace;
-use super::{Habits, NetworkRule, NodeIndex, NodeOptions, Simulation};
+use super::{NetworkRule, NodeIndex, NodeOptions, Simulation};
 use crate::engine::Phase;
 use crate::roles::Balance;
 use crate::store::{Digest, TableName};
@@ -84,7 +85,7 @@ const INVARIANT_TICK_INTERVAL: Duration = Duration::from_millis(250);
 /// # Examples
 ///
 /// ```
-/// use unisono::testkit::Trial;
+/// use unisono::internal::testkit::Trial;
 ///
 /// let report = Trial::new(42).nodes(5).run().unwrap();
 /// assert_eq!(report, Trial::new(42).nodes(5).run().unwrap());

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::super::rng::Rng;
 use crate::roles::{Balance, Handover, PartitionPolicy, Restarts, RoleSpec};
-use crate::testkit::Habits;
+use crate::testkit::internals::Habits;
 
 /// The zones of the nodes.
 pub(super) const TRIAL_ZONE_NAMES: [&str; 3] = ["a", "b", "c"];

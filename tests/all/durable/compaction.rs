@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use unisono::internal::testkit::Rng;
 use unisono::storage::SetAsideReason;
-use unisono::testkit::{DiskFault, Rng, TestCluster};
+use unisono::testkit::{DiskFault, TestCluster};
 use unisono::{Cluster, Lww, Table, TableConfig};
 
 use crate::workloads::durable::{flush_and_unplug, is_compacting, leave_file_mostly_free, start};

@@ -5,8 +5,9 @@ use std::io::Cursor;
 use serde::{Deserialize, Serialize};
 use unisono::entity::{EntityContext, EntitySpec, SavedContext, SavedEntity, merge_versions};
 use unisono::error::{ConfigError, MessageError, StartError};
+use unisono::internal::store::TableName;
 use unisono::role::RoleError;
-use unisono::testkit::{NetworkRule, TableName, TestCluster};
+use unisono::testkit::{NetworkRule, TestCluster};
 use unisono::{Builder, Cluster, Lww, crdts};
 
 use crate::workloads::backups::export;

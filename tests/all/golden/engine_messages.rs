@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use bytes::BytesMut;
 use serde::Serialize;
-use unisono::discovery::recode_beacon;
 use unisono::internal::crdt::{CausalContext, DepartureProof, Dot, NodeNamePrecedence, Roster, SupersededReplica};
+use unisono::internal::discovery::recode_beacon;
 use unisono::internal::driver::split_frames;
 use unisono::internal::engine::{WireMessageKind, decode_and_reencode};
 use unisono::internal::membership::{MemberRecord, SwimState};

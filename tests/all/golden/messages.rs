@@ -11,9 +11,10 @@ use serde::Serialize;
 use unisono::ReplicaId;
 use unisono::internal::engine::{AppMessage, Arrived, Engine, EngineConfig, Input, MessageEvent, Output, StreamId};
 use unisono::internal::store::{Store, StoreConfig};
+use unisono::internal::testkit::TraceStep;
 use unisono::internal::time::Now;
 use unisono::internal::wire::{self, Versions};
-use unisono::testkit::{NodeOptions, Simulation, TraceStep};
+use unisono::testkit::{NodeOptions, Simulation};
 
 use super::Sample;
 use super::engine_messages::{APP_MESSAGES, MESSAGE};

@@ -13,9 +13,9 @@ use unisono::internal::replication::{pack_rows_unbounded, unpack_rows};
 use unisono::internal::roles::Claim;
 use unisono::internal::signals;
 use unisono::internal::store::{Row, split_owner_key};
+use unisono::internal::testkit::{Trace, TraceStep, Trial};
 use unisono::internal::time::Stamp;
 use unisono::internal::wire::{self, Envelope};
-use unisono::testkit::{Trace, TraceStep, Trial};
 
 use super::engine_messages::{self, APP_MESSAGES, MESSAGE, REPORTS, ROWS, SWIM};
 use crate::workloads::sample;

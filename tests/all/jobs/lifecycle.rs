@@ -1,8 +1,8 @@
 //! A job without faults: its time, its key, its retries, its cancellation, and the bounds of its queue.
 
 use unisono::error::{ConfigError, StartError};
+use unisono::internal::store::TableName;
 use unisono::member::WallTime;
-use unisono::testkit::TableName;
 
 use super::*;
 use crate::workloads::durable::store_of;

@@ -1,8 +1,8 @@
 //! A queue has one backlog. Its times are compared with those of an ideal queue that all workers share.
 
 use tokio::time::Instant;
+use unisono::internal::testkit::Rng;
 use unisono::job::JobContext;
-use unisono::testkit::Rng;
 use unisono::{Builder, Cluster};
 
 use super::*;

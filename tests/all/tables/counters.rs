@@ -4,14 +4,13 @@ use std::sync::Arc;
 
 use unisono::error::WriteError;
 use unisono::internal::id::ReplicaId;
-use unisono::internal::store::{Store, StoreConfig, StoredTable};
+use unisono::internal::store::{Store, StoreConfig, StoredTable, TableName};
 use unisono::internal::time::{Instant, Now};
 use unisono::internal::values::{
     ReplicaShareAuthor, ReplicaShareIndex, TableValue, merge_replica_shares, replica_share_row_key,
     replica_share_row_value,
 };
 use unisono::table::Merge;
-use unisono::testkit::TableName;
 use unisono::{Counter, Table};
 
 use super::*;

@@ -1,7 +1,7 @@
 //! A resource that checks fencing tokens, used by a role during cuts, heals, crashes and pauses.
 
+use unisono::internal::testkit::Rng;
 use unisono::role::{InstanceId, PartitionPolicy};
-use unisono::testkit::Rng;
 
 use super::*;
 use crate::support::resource::{Refused, Resource};

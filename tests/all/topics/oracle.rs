@@ -2,7 +2,8 @@
 
 use std::sync::{Arc, Mutex};
 
-use unisono::testkit::{Rng, RuleGuard};
+use unisono::internal::testkit::Rng;
+use unisono::testkit::RuleGuard;
 
 use super::*;
 use crate::workloads::sample;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use unisono::testkit::Rng;
+use unisono::internal::testkit::Rng;
 
 use super::foreign::{self, Id, Time};
 

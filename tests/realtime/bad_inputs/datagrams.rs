@@ -4,9 +4,9 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use unisono::internal::encryption::SealHeader;
+use unisono::internal::testkit::Rng;
 use unisono::internal::wire::{self, Versions};
 use unisono::security::Key;
-use unisono::testkit::Rng;
 
 use super::fixture::{Counter, Fixture, MALFORMED, SEAL_HEADER_BYTES};
 use super::forge::{DatagramForger, EMPTY_FIELD, LEAVE, NEWS, NON_MEMBER, alive_record};

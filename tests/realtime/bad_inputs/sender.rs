@@ -8,10 +8,10 @@ use tokio::net::UdpSocket;
 use tokio::time::timeout;
 use unisono::ReplicaId;
 use unisono::internal::encryption::{SealEndpoint, SealEndpointId, SealHeader, SealedPacket, kind};
+use unisono::internal::testkit::Rng;
 use unisono::internal::time::Now;
 use unisono::internal::wire::{self, Envelope};
 use unisono::security::Key;
-use unisono::testkit::Rng;
 
 use super::TIMEOUT;
 use super::forge::{DatagramForger, MESSAGE, NON_MEMBER, PING, PONG, now};

@@ -13,10 +13,11 @@ use unisono::internal::crdt::{Dot, Entry, NodeNamePrecedence, Roster, RosterEntr
 use unisono::internal::engine::{Event, Timing};
 use unisono::internal::membership::{Identity, MemberRecord, SwimState};
 use unisono::internal::store::{Digest, Row, RowKey, StabilityReport, TableName, encode_owner_row_key};
+use unisono::internal::testkit::Attacker;
 use unisono::internal::time::{Instant, MAX_ACCEPTED_PEER_TIME_MS, Stamp};
 use unisono::internal::wire::Versions;
 use unisono::role::PartitionPolicy;
-use unisono::testkit::{Attacker, NodeIndex, NodeOptions, Simulation};
+use unisono::testkit::{NodeIndex, NodeOptions, Simulation};
 use unisono::{NodeId, ReplicaId, RoleSpec};
 
 use crate::workloads::{HOUR, SECOND};

@@ -22,7 +22,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Instant;
 
 use unisono::internal::sabotage::{Rule, break_rules};
-use unisono::testkit::{Plan, Trial};
+use unisono::internal::testkit::{Plan, Trial};
 
 use self::Workload::Nodes;
 use crate::churn::handover_under_churn;

@@ -6,7 +6,7 @@
 use std::panic::catch_unwind;
 
 use unisono::internal::sabotage::{Rule, break_rules};
-use unisono::testkit::Rng;
+use unisono::internal::testkit::Rng;
 
 use super::{CANARIES, Workload, describe_panic};
 use crate::node_trials::{Focus, Setup, run_trial};

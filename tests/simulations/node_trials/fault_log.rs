@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::time::Instant;
-use unisono::testkit::CheckTally;
+use unisono::internal::testkit::CheckTally;
 
 use super::setup::{Disks, Setup};
 use crate::known_anomalies::{self, KnownAnomaly};

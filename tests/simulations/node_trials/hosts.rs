@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use unisono::config::FoundingConfig;
+use unisono::internal::testkit::Rng;
 use unisono::member::{Events, Phase};
-use unisono::testkit::{DiskImage, NodeOptions, Rng, RuleGuard, Simulation, TestCluster};
+use unisono::testkit::{DiskImage, NodeOptions, RuleGuard, Simulation, TestCluster};
 use unisono::{Cluster, Event};
 
 use super::fault_log::{FaultLog, HurtKind};

@@ -6,8 +6,8 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use unisono::Cluster;
+use unisono::internal::testkit::Rng;
 use unisono::job::{CancelOutcome, QueueStatus};
-use unisono::testkit::Rng;
 
 use super::fault_log::{Harm, Hurt, HurtKind, MIN_STEP};
 use super::hosts::{Host, MS, NAMES, World};

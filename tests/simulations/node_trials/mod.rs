@@ -36,7 +36,8 @@ mod transfers;
 mod web_nodes;
 
 use unisono::internal::sabotage::break_rules;
-use unisono::testkit::{CheckTally, Rng, TestCluster};
+use unisono::internal::testkit::{CheckTally, Rng};
+use unisono::testkit::TestCluster;
 
 use self::hosts::World;
 pub(crate) use self::setup::{Focus, Setup};

@@ -1,7 +1,7 @@
 //! The steps of a trial. A fault may last while the next ones begin.
 
 use unisono::NodeId;
-use unisono::testkit::Rng;
+use unisono::internal::testkit::Rng;
 
 use super::hosts::{Host, MS, NAMES, World};
 use super::setup::{Disks, Setup};

@@ -5,9 +5,9 @@ use std::time::Duration;
 use unisono::Builder;
 use unisono::config::{FoundingConfig, TimingConfig};
 use unisono::entity::EntitySpec;
+use unisono::internal::testkit::Rng;
 use unisono::job::QueueSpec;
 use unisono::role::PartitionPolicy;
-use unisono::testkit::Rng;
 
 use super::nemesis::Fault;
 use super::tables::Kind;

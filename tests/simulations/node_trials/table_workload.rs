@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::mpsc::{Receiver, Sender, channel};
 
 use unisono::internal::engine::SetAsideReason;
+use unisono::internal::store::TableName;
 use unisono::member::Ended;
 use unisono::role::FencingToken;
-use unisono::testkit::TableName;
 use unisono::{Builder, Cluster, Lww, RoleContext, RoleSpec};
 
 use super::archive::Archive;

@@ -7,8 +7,9 @@ pub(crate) mod trial;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use unisono::internal::store::TableName;
 use unisono::role::PartitionPolicy;
-use unisono::testkit::{TableName, TestCluster};
+use unisono::testkit::TestCluster;
 use unisono::{Builder, Cluster, Lww, ReplicaId, RoleContext, RoleSpec, Table};
 
 use crate::workloads::durable::store_of;

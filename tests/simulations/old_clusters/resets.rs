@@ -1,6 +1,8 @@
 //! A machine is reset to a snapshot, and writes before its network is up. So it uses some dots a second time.
 
-use unisono::testkit::{NetworkRule, NodeIndex, NodeOptions, Rng, Simulation, TableName};
+use unisono::internal::store::TableName;
+use unisono::internal::testkit::Rng;
+use unisono::testkit::{NetworkRule, NodeIndex, NodeOptions, Simulation};
 
 use crate::seeds::{Seeds, run_all};
 use crate::workloads::{LONG, SECOND};

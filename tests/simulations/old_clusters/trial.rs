@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 
 use unisono::config::TimingConfig;
 use unisono::internal::store::GRACE;
-use unisono::testkit::{NetworkRule, NodeOptions, Rng};
+use unisono::internal::testkit::Rng;
+use unisono::testkit::{NetworkRule, NodeOptions};
 
 use super::*;
 use crate::seeds::{Seeds, run_all};

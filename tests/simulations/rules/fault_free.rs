@@ -6,7 +6,8 @@ use std::time::Duration;
 use unisono::internal::engine::{Event, Timing};
 use unisono::internal::id::ReplicaId;
 use unisono::internal::roles::{Balance, RoleSpec};
-use unisono::testkit::{NodeIndex, Rng, Simulation};
+use unisono::internal::testkit::Rng;
+use unisono::testkit::{NodeIndex, Simulation};
 
 use super::scenarios::options;
 use crate::workloads::SECOND;

@@ -5,7 +5,8 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use unisono::internal::roles::{Balance, ClaimState, Handover, RoleSpec};
-use unisono::testkit::{Habits, NodeIndex, NodeOptions, Rng, Simulation};
+use unisono::internal::testkit::{Habits, Rng};
+use unisono::testkit::{NodeIndex, NodeOptions, Simulation};
 
 use crate::workloads::{LONG, SECOND};
 

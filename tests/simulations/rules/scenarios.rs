@@ -6,8 +6,9 @@ use unisono::internal::crdt::CausalContext;
 use unisono::internal::engine::{Event, Phase, Reply, Timing};
 use unisono::internal::roles::RoleSpec;
 use unisono::internal::store::TableName;
+use unisono::internal::testkit::Habits;
 use unisono::testkit::Skew;
-use unisono::testkit::{Delay, Habits, NetworkRule, NodeIndex, NodeOptions, Simulation};
+use unisono::testkit::{Delay, NetworkRule, NodeIndex, NodeOptions, Simulation};
 
 use crate::workloads::SECOND;
 

@@ -24,4 +24,4 @@ pub(crate) mod variants;
 mod world;
 
 // The source of random numbers. The fuzz target `schedule` replaces it by one that reads bytes.
-use unisono::testkit::Rng;
+use unisono::internal::testkit::Rng;

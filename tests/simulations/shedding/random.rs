@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use unisono::internal::sabotage::{Rule, break_rules};
-use unisono::testkit::Rng;
+use unisono::internal::testkit::Rng;
 
 use super::SERIAL_TARGETS;
 use crate::seeds::{Seeds, is_single_seed, run_all};

@@ -1,8 +1,9 @@
 //! Random services lose their database on one node or on all, while the cluster scales, is deployed, or loses a node.
 
 use tokio::time::{Instant, sleep};
+use unisono::internal::testkit::Rng;
 use unisono::role::Balance;
-use unisono::testkit::{NodeOptions, Rng, TestCluster};
+use unisono::testkit::{NodeOptions, TestCluster};
 
 use super::HOSTS;
 use super::invariants::{assert_bounded_downtime, assert_bounded_moves, missing_instances};

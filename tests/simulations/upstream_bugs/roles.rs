@@ -4,7 +4,8 @@ use unisono::internal::engine::Event;
 use unisono::internal::id::ReplicaId;
 use unisono::internal::roles::{Handover, RoleSpec};
 use unisono::internal::store::TableName;
-use unisono::testkit::{Habits, NodeIndex, NodeOptions, Simulation};
+use unisono::internal::testkit::Habits;
+use unisono::testkit::{NodeIndex, NodeOptions, Simulation};
 
 use super::{MILLISECOND, SECOND, cluster, live_row_count, lot};
 

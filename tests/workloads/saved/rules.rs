@@ -4,7 +4,8 @@ use std::cell::RefCell;
 
 use tokio::task::JoinHandle;
 use unisono::entity::EntitySpec;
-use unisono::testkit::{NetworkRule, NodeIndex, Rng, TestCluster};
+use unisono::internal::testkit::Rng;
+use unisono::testkit::{NetworkRule, NodeIndex, TestCluster};
 use unisono::{Cluster, Lww};
 
 use super::{Ledger, Order, kept_deposits, ledger, read, spec};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-use crate::testkit::Rng;
+use crate::testkit::rng::Rng;
 
 const BLOCK_BYTES: usize = 4_096;
 

@@ -24,7 +24,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::TestCluster;
 use crate::id::ReplicaId;
 use crate::persistence::{OpenedVolume, StorageConfig, StorageError};
-use crate::testkit::Rng;
+use crate::testkit::rng::Rng;
 use crate::time::Now;
 use crate::util::sync::IgnorePoison as _;
 
