@@ -106,12 +106,10 @@ pub struct Now {
     /// The reading of the monotonic clock.
     pub instant: Instant,
     /// The wall clock, in milliseconds since the Unix epoch. It steps when the host's clock is set.
-    #[doc(hidden)]
     pub wall_ms: u64,
 }
 
 impl Now {
-    #[doc(hidden)]
     pub const fn new(instant: Instant, wall_ms: u64) -> Self {
         Self { instant, wall_ms }
     }
@@ -123,7 +121,6 @@ impl Now {
 
     /// By how many milliseconds the wall clock was set since `earlier`: its change minus the time that passed. `None`
     /// if the difference is at most 250 ms, as with a clock that NTP only slews.
-    #[doc(hidden)]
     pub fn stepped_ms(self, earlier: Self) -> Option<i64> {
         let passed = u64::try_from(self.instant.since(earlier.instant).as_millis()).unwrap_or(u64::MAX);
         let expected = earlier.wall_ms.saturating_add(passed);

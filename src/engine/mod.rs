@@ -146,7 +146,6 @@ impl std::fmt::Debug for Engine {
 impl Engine {
     /// Creates the engine of a node that knows no other node yet. `store` must be new
     /// and made for the same replica, and nothing may write to it before this call.
-    #[doc(hidden)]
     pub fn new(now: Now, mut config: EngineConfig, store: Arc<Store>) -> Self {
         // A host clock may show any year. Peers refuse an identity from a later century.
         config.identity.boot = config.identity.boot.min(crate::time::MAX_STARTUP_WALL_CLOCK_MS);
@@ -188,7 +187,6 @@ impl Engine {
     }
 
     /// Handles one input. Drain [`Self::poll_output`] afterwards.
-    #[doc(hidden)]
     pub fn handle(&mut self, now: Now, input: Input) {
         self.dispatch_input(now, input);
         // An input that takes no turn may emit events too.
@@ -289,7 +287,6 @@ impl Engine {
     }
 
     /// Returns the next output. The driver carries out all outputs in order.
-    #[doc(hidden)]
     pub fn poll_output(&mut self) -> Option<Output> {
         self.cx.outputs.pop_front()
     }
@@ -317,14 +314,12 @@ impl Engine {
     }
 
     /// Sets the board whose signals this node publishes. The default board stays empty.
-    #[doc(hidden)]
     pub fn set_board(&mut self, board: Arc<crate::signals::GaugeBoard>) {
         self.local.set_gauge_board(board);
     }
 
     /// Sets the subnets of the cluster. While all live members are in them, an
     /// address outside is not contacted only because a datagram names it.
-    #[doc(hidden)]
     pub fn set_subnets(&mut self, nets: Vec<ipnet::IpNet>) {
         self.transport.subnets.0 = nets;
     }
@@ -333,7 +328,6 @@ impl Engine {
     /// see many small pieces. A row that fits no datagram is pushed over a stream. Each frame carries
     /// at least one row, so it may exceed `frame_bytes`. Values above the default have no effect.
     #[cfg(feature = "testkit")]
-    #[doc(hidden)]
     pub fn set_packing(&mut self, datagram_bytes: usize, frame_bytes: usize) {
         self.replication.packing = replication::deltas::RowPackingByteLimits::capped_at(datagram_bytes, frame_bytes);
     }

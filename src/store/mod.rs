@@ -185,7 +185,6 @@ impl Store {
 }
 
 // `testkit` exports the type. The remaining methods, here and in the other files, are for the library alone.
-#[doc(hidden)]
 impl Store {
     /// Creates an empty store. It is not open for writes yet, and its roster contains only its own replica.
     pub fn new(config: StoreConfig) -> Self {

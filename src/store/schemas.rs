@@ -13,7 +13,6 @@ const MAX_SCHEMA_BYTES: usize = 256;
 #[derive(Debug, Default)]
 pub(super) struct DeclaredSchemas(Mutex<(BTreeMap<String, String>, bool)>);
 
-#[doc(hidden)]
 impl Store {
     /// Declares which schema the application uses for a table. A very long one is cut, and
     /// ends with a hash of the whole.

@@ -19,7 +19,6 @@ pub struct EngineConfig {
     /// The name of the cluster; nodes of other clusters are ignored.
     pub cluster: String,
     /// The identity of this node.
-    #[doc(hidden)]
     pub identity: membership::Identity,
     /// The node's timeouts and intervals.
     pub timing: Timing,
@@ -35,33 +34,27 @@ pub struct EngineConfig {
     pub roles: Vec<RoleSpec>,
     /// Maximum number of tombstones kept for a Down member. Above it, the member that has been Down for longest is
     /// evicted from the roster, so that they can be collected. A tombstone takes about 200 bytes.
-    #[doc(hidden)]
     pub tombstone_quota: u64,
     /// Maximum number of departed processes that are remembered as authors. Above it, authors without rows are
     /// forgotten. If too many authors have rows, a member adopts some of the rows. So contexts do not grow with every
     /// restart. An author takes about 20 bytes; adopting a row costs as much as a write.
-    #[doc(hidden)]
     pub departed_authors: usize,
     /// Up to this number of other members, each member sends news directly to all of them. Above
     /// it, members forward news.
-    #[doc(hidden)]
     pub eager_to_all: usize,
     /// The protocol versions that this node speaks. Only tests use anything other than [`Versions::OURS`].
     #[serde(default)]
-    #[doc(hidden)]
     pub protocol: Versions,
     /// The seed for all of the node's pseudo-random choices.
     pub seed: u64,
     /// The protocol features that this node announces. Only tests use anything other than [`Features::OURS`].
     #[serde(default)]
-    #[doc(hidden)]
     pub features: Features,
     /// The conditions under which this node bootstraps a cluster.
     #[serde(default)]
     pub founding: FoundingConfig,
     /// The progress of the lookups at the start. `None` if this node founds a cluster without waiting for discovery.
     #[serde(default)]
-    #[doc(hidden)]
     pub lookups: Option<LookupProgress>,
     /// The entity types that this node has registered, and that wait for the disk.
     #[serde(default)]
@@ -136,19 +129,15 @@ impl EngineSettings {
 
 impl EngineConfig {
     /// The default of [`tombstone_quota`](Self::tombstone_quota): about 50 MB.
-    #[doc(hidden)]
     pub const TOMBSTONE_QUOTA: u64 = 250_000;
 
     /// The default of [`departed_authors`](Self::departed_authors).
-    #[doc(hidden)]
     pub const DEPARTED_AUTHORS: usize = 64;
 
     /// The default of [`eager_to_all`](Self::eager_to_all).
-    #[doc(hidden)]
     pub const EAGER_TO_ALL: usize = replication::MAX_PEERS_FOR_DIRECT_BROADCAST;
 
     /// A configuration without roles, kinds and labels, and with the defaults for all else.
-    #[doc(hidden)]
     pub fn new(cluster: impl Into<String>, identity: membership::Identity, timing: Timing, seed: u64) -> Self {
         EngineSettings::new(cluster.into(), timing).into_config(identity, seed)
     }
@@ -193,7 +182,6 @@ impl EngineConfig {
 #[non_exhaustive]
 pub struct Timing {
     /// Failure detection.
-    #[doc(hidden)]
     pub membership: membership::SwimTiming,
     /// The minimum and maximum time that a new node searches for a cluster before bootstrapping one.
     ///
@@ -271,7 +259,6 @@ impl Timing {
     /// # Errors
     ///
     /// [`TimingError`] names the first timer that leaves too little room for another one.
-    #[doc(hidden)]
     pub fn validate(&self) -> Result<(), TimingError> {
         self.membership.validate()?;
         membership::check_timer_resolution([

@@ -41,13 +41,11 @@ pub enum Input {
         address: SocketAddr,
     },
     /// A strategy found an address at which a member may listen. The driver reports it each time it is found.
-    #[doc(hidden)]
     Discovered {
         /// The advertised address of the node.
         address: SocketAddr,
     },
     /// A beacon of a node of this cluster arrived. The driver reports each one.
-    #[doc(hidden)]
     Beacon {
         /// The advertised address of the node.
         address: SocketAddr,
@@ -64,7 +62,6 @@ pub enum Input {
         cluster: u64,
     },
     /// A peer opened a stream to this node.
-    #[doc(hidden)]
     Accepted {
         /// Its number, odd.
         stream: StreamId,
@@ -72,13 +69,11 @@ pub enum Input {
         from: SocketAddr,
     },
     /// A stream that [`Output::Connect`](crate::engine::Output::Connect) asked for is open.
-    #[doc(hidden)]
     Connected {
         /// Its number.
         stream: StreamId,
     },
     /// A stream that [`Output::Connect`](crate::engine::Output::Connect) asked for could not be opened.
-    #[doc(hidden)]
     ConnectFailed {
         /// Its number.
         stream: StreamId,
@@ -99,13 +94,11 @@ pub enum Input {
         stream: StreamId,
     },
     /// A stream ended, cleanly or not. No further input concerns it.
-    #[doc(hidden)]
     Closed {
         /// The stream.
         stream: StreamId,
     },
     /// The operating system reports that datagrams to this address do not arrive.
-    #[doc(hidden)]
     Unreachable {
         /// The address.
         to: SocketAddr,
@@ -115,16 +108,12 @@ pub enum Input {
     /// The node's next timer is due: the deadline that `poll_timeout` returned has been reached.
     Deadline,
     /// A report about the task of a role.
-    #[doc(hidden)]
     Role(RoleReport),
     /// A request of the application.
-    #[doc(hidden)]
     Command(Command),
     /// Application messages to other members, in order.
-    #[doc(hidden)]
     Messaging(Vec<AppMessage>),
     /// The runtime of the application stopped responding, or responds again. Roles run on it.
-    #[doc(hidden)]
     Application(AppHealth),
     /// The random number that [`Output::RequestRandomNumber`](crate::engine::Output::RequestRandomNumber) asked for.
     RandomNumber(u64),
@@ -137,13 +126,10 @@ pub enum Input {
         keys: Vec<KeyId>,
     },
     /// The lookups have made progress. The driver has reported the addresses that they found before.
-    #[doc(hidden)]
     Lookups(LookupProgress),
     /// A part of the content of the data directory.
-    #[doc(hidden)]
     Disk(DiskInput),
     /// More bytes of a slow frame were read or written.
-    #[doc(hidden)]
     FrameProgress {
         /// The stream.
         stream: StreamId,
@@ -329,13 +315,11 @@ pub enum Command {
         role: String,
     },
     /// Return the specs that `declarative_roles` is about to replace or remove, as a problem.
-    #[doc(hidden)]
     PendingRollbacks {
         /// The number that the reply carries.
         request: RequestId,
     },
     /// Pin an instance of this node until the request is forgotten.
-    #[doc(hidden)]
     Pin {
         /// The number that the reply carries.
         request: RequestId,
@@ -345,7 +329,6 @@ pub enum Command {
         started: crate::roles::InstanceId,
     },
     /// Cordon this node, or uncordon it.
-    #[doc(hidden)]
     SetCordoned {
         /// The number that the reply carries.
         request: RequestId,

@@ -53,7 +53,6 @@ pub enum Output {
         stream: StreamId,
     },
     /// Start the task of a role on this node.
-    #[doc(hidden)]
     StartRole(RoleStart),
     /// Ask a role's task to stop, and abort the task when its shutdown grace period expires.
     #[non_exhaustive]
@@ -63,7 +62,6 @@ pub enum Output {
         /// The role instance.
         started: InstanceId,
         /// Whether a busy task may decline. A driver is free to ignore this.
-        #[doc(hidden)]
         #[serde(skip_serializing_if = "std::ops::Not::not")]
         may_decline: bool,
     },
@@ -91,7 +89,6 @@ pub enum Output {
     /// An event for the application.
     Event(Event),
     /// Application messages arrived, were returned, or may be lost.
-    #[doc(hidden)]
     Messaging(MessageEvent),
     /// The reply to an application request.
     #[non_exhaustive]
@@ -202,28 +199,22 @@ pub enum Reply {
     /// The explanation of a role's placement, or `None` if no role with that name is declared.
     Explained(Option<Box<crate::roles::Explanation>>),
     /// A copy of the assignment input.
-    #[doc(hidden)]
     PlacementInput(Box<crate::roles::OwnedPlacementInput>),
     /// The cluster key ids of each other member that is not Down. The encryption layer fills in the ids.
     Keys(Vec<crate::engine::MemberKeys>),
     /// The measurements.
-    #[doc(hidden)]
     EngineMetrics(Box<crate::engine::EngineMetrics>),
     /// What the probes have shown. The encryption layer adds what it has seen.
-    #[doc(hidden)]
     Examined(Box<crate::engine::ProbeReport>),
     /// The shortest measured round-trip time between two members, or `None` if no measurement arrived in time.
     RoundTrip(Option<Duration>),
     /// The row counts that resulted from importing a backup.
     Imported(crate::store::ImportCounts),
     /// The problems that last, each as the event that reports it.
-    #[doc(hidden)]
     Problems(Vec<Event>),
     /// What the witnesses say.
-    #[doc(hidden)]
     Verdict(crate::engine::Verdict),
     /// The instance is pinned. Like `Waiting`, this leaves the request open.
-    #[doc(hidden)]
     Pinned,
 }
 

@@ -15,21 +15,18 @@ impl Engine {
     /// The number of replicas in the roster, evicted ones included.
     #[doc(alias = "roster_len")]
     #[cfg(feature = "testkit")]
-    #[doc(hidden)]
     pub fn remembered(&self) -> usize {
         self.members.roster.len()
     }
 
     /// The work of placement so far: the sum of the numbers of roles over all computations of the assignment.
     #[cfg(feature = "testkit")]
-    #[doc(hidden)]
     pub fn planned_roles(&self) -> usize {
         self.placement.assignment_input().cached_assignment.planned_roles()
     }
 
     /// The number of entries that the caches of placement keep under the name of a role.
     #[cfg(feature = "testkit")]
-    #[doc(hidden)]
     pub fn cached_role_names(&self) -> usize {
         self.placement.cached_role_names(&self.system)
     }
@@ -79,7 +76,6 @@ impl Engine {
     }
 
     /// The fingerprint of the assignment input, and the assignment that this node computed from it.
-    #[doc(hidden)]
     pub fn assignment(&self) -> (Fingerprint, &Assignment) {
         let input = self.placement.assignment_input();
         (input.fingerprint, input.assignment())

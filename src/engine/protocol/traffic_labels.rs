@@ -5,7 +5,6 @@ use crate::wire::{self, Envelope, Malformed};
 use crate::{membership, replication};
 
 /// Returns what a datagram carries: membership, rows of a table, or the kind of its message.
-#[doc(hidden)]
 pub fn datagram_traffic_label(datagram: &[u8]) -> String {
     decode_traffic_label(datagram).unwrap_or_else(|_| "other".to_owned())
 }

@@ -15,7 +15,6 @@ use crate::store::state::stability::StabilityReport;
 use crate::store::state::write_lock::ROWS_PER_HOLD;
 use crate::time::{Now, Stamp};
 
-#[doc(hidden)]
 impl Store {
     /// Makes a report for stable time: promise, coverage, roster and departed replicas, all taken at one instant.
     pub fn report(&self, now: Now) -> StabilityReport {

@@ -44,7 +44,6 @@ pub trait Compactor: Send + Sync {
 /// A table and its compactor.
 pub(in crate::store) type TableWithCompactor = (Arc<StoredTable>, Arc<dyn Compactor>);
 
-#[doc(hidden)]
 impl Store {
     /// Registers the compactor of a table. A table has at most one.
     pub fn register_compactor(&self, table: Arc<StoredTable>, compactor: Arc<dyn Compactor>) {

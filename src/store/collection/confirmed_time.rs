@@ -10,7 +10,6 @@ use crate::store::state::core::StoreState;
 use crate::store::state::stability::StabilityReport;
 use crate::time::Stamp;
 
-#[doc(hidden)]
 impl Store {
     /// Notes what the members that were present have confirmed, and sets the members that are absent from now on. Call
     /// this periodically. Reports count only between members that name the same absent members.

@@ -52,7 +52,6 @@ const DEPARTED_MARKER_RETENTION_MS: u64 = 60_000;
 /// How many rows are adopted at a time. The rows of one author are adopted together, even if there are more.
 const ADOPT_ORPHANED_ROWS_BATCH: u64 = 4_096;
 
-#[doc(hidden)]
 impl Store {
     /// Reduces the number of departed authors, if this is the lowest member and more than `keep` of them are known.
     /// Adopts rows until at most `keep` authors have any, beginning with the authors that have the fewest, and marks

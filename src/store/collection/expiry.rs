@@ -24,7 +24,6 @@ use crate::store::state::core::{HashedTableKey, StoreState};
 use crate::store::state::write_lock::ROWS_PER_HOLD;
 use crate::time::{Instant, Now, Stamp};
 
-#[doc(hidden)]
 impl Store {
     /// Expires the rows whose time is over, those with the earliest expiry first; returns how many. More may be due:
     /// see [`next_expiry`](Self::next_expiry).

@@ -27,7 +27,6 @@ impl StoreState {
     }
 }
 
-#[doc(hidden)]
 impl Store {
     /// Sets the function that says that [`take_disk_changes`](Self::take_disk_changes) has something to return.
     pub fn on_disk_changes(&self, waker: DiskWaker) {

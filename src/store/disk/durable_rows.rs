@@ -65,7 +65,6 @@ impl StoreState {
     }
 }
 
-#[doc(hidden)]
 impl Store {
     /// Makes the tables with this name durable on all members, now or as soon as the store is open.
     pub fn declare_durable(&self, now: Now, name: &str) {

@@ -118,7 +118,6 @@ impl Restore {
     }
 }
 
-#[doc(hidden)]
 impl Store {
     /// Takes the next step of merging a disk, and returns whether it was the last. The store must not be open yet.
     pub fn restore(&self, now: Now, disk: &mut Restore) -> bool {

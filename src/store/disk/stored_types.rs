@@ -69,7 +69,6 @@ impl TypeRegistry {
     }
 }
 
-#[doc(hidden)]
 impl Store {
     /// Takes the types that the disk has. Call this before a table is opened.
     pub fn load_types(&self, stored: TypesByTable) {

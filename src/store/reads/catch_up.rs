@@ -47,7 +47,6 @@ impl ChangeSink for BufferingSink {
     }
 }
 
-#[doc(hidden)]
 impl Store {
     /// Sends `sink` every existing row as if it were put now, and then every change.
     pub fn watch_with_existing_rows(&self, table: &StoredTable, sink: Arc<dyn ChangeSink>) {

@@ -4,7 +4,6 @@ use crate::store::Store;
 use crate::store::rows::batch_lock::thread_holds_store_lock;
 use crate::store::rows::table::{RowsSnapshot, StoredTable};
 
-#[doc(hidden)]
 impl Store {
     /// A snapshot of the rows between two batches, so it never contains half of one. Within a batch of the same thread,
     /// it contains what that batch has written so far.

@@ -10,7 +10,6 @@ use crate::store::state::core::StoreState;
 /// Maximum number of deferred dots beyond two for each held row. Only a contact node that repeats rows gets there.
 pub(in crate::store) const MAX_SURPLUS_DEFERRED_DOTS: usize = 4_096;
 
-#[doc(hidden)]
 impl Store {
     /// Adds the dots of the rows of a [initial sync](Self::merge_initial_sync) to the context. Call this after the
     /// contact node's context is joined. That usually has all of them, but it may be truncated.

@@ -8,7 +8,6 @@ use crate::store::state::core::DeferredDots;
 use crate::store::state::core::HashedTableKey;
 use crate::time::Stamp;
 
-#[doc(hidden)]
 impl Store {
     /// The highest floor that is accepted: a day before [`Row::MAX_STAMP`].
     pub(in crate::store) const MAX_GC_FLOOR: Stamp = Stamp::from_millis(Row::MAX_STAMP.as_millis() - 86_400_000);

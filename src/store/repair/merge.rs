@@ -36,7 +36,6 @@ pub struct MergeOutcome {
     pub has_duplicate_id: bool,
 }
 
-#[doc(hidden)]
 impl Store {
     /// Merges the rows of a session. A row whose dot is known is dropped. Of any other row, its dot and the dots it
     /// replaced become known, and nothing else: a part of a session never claims more than it carries.

@@ -83,7 +83,6 @@ pub struct RepairSnapshot {
     _gc_guard: TombstoneGcGuard,
 }
 
-#[doc(hidden)]
 impl Store {
     /// Starts a session with a replica that knows `have`. It sends every row whose dot that replica
     /// lacks, then this replica's context.

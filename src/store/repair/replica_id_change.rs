@@ -25,7 +25,6 @@ use crate::store::rows::table::StoredTable;
 use crate::store::state::core::{HashedTableKey, StoreState};
 use crate::time::Now;
 
-#[doc(hidden)]
 impl Store {
     /// Continues under the id `replica`. `held` is the number of writes under the former id that all members have had
     /// for so long that no other process can have used their dots.

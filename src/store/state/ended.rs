@@ -40,7 +40,6 @@ pub(in crate::store) struct FoldSchedule {
     is_unfinished: bool,
 }
 
-#[doc(hidden)]
 impl Store {
     /// Notes that these replicas have ended, unless the store has no counters.
     pub fn record_ended(&self, now: Now, replicas: impl Iterator<Item = ReplicaId>) {

@@ -23,7 +23,6 @@ pub struct StoreTransaction<'a> {
     pub(crate) creation: Option<Arc<LoneCreation>>,
 }
 
-#[doc(hidden)]
 impl Store {
     /// Runs `write` without another write on this node in between, and sends everything it wrote together. `write` runs
     /// under the store's lock: it must not use the store in any other way, and should be quick. If it returns an error,

@@ -29,7 +29,6 @@ pub enum RowUpdate {
     Remove,
 }
 
-#[doc(hidden)]
 impl Store {
     /// Writes a value. A put of an equal value is a write as well.
     pub fn put(&self, now: Now, table: &TableName, key: &[u8], value: &[u8]) -> Result<Dot, StoreWriteError> {

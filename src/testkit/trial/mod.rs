@@ -127,7 +127,6 @@ pub struct TrialReport {
     pub calm_judged: u64,
     /// The number of simulation steps: inputs, timer expiries and discovery beacons.
     pub steps: u64,
-    #[doc(hidden)]
     pub tally: CheckTally,
 }
 
