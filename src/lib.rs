@@ -142,14 +142,27 @@
 
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![cfg_attr(all(test, not(feature = "slow-tests")), allow(dead_code, unused_imports, reason = "slow tests use them"))]
+#![cfg_attr(not(feature = "internals"), allow(unreachable_pub, unused_imports, reason = "`internal` exports them"))]
+// An item may serve only an optional feature. So `.ci/run dead_code` takes all features for users, without `internals`,
+// whose exports count as uses.
 #![cfg_attr(
-    not(feature = "internals"),
-    allow(
-        dead_code,
-        unreachable_pub,
-        unused_imports,
-        reason = "only with `internals` does `internal` export all parts"
-    )
+    not(any(
+        feature = "internals",
+        all(
+            feature = "cli",
+            feature = "clouds",
+            feature = "dns",
+            feature = "inspector",
+            feature = "kubernetes",
+            feature = "metrics-facade",
+            feature = "monitor",
+            feature = "opentelemetry",
+            feature = "shutdown",
+            feature = "storage",
+            feature = "testkit",
+        )
+    )),
+    allow(dead_code, reason = "other features use it")
 )]
 
 #[cfg(feature = "clouds")]
@@ -157,6 +170,7 @@ pub mod clouds;
 pub mod discovery;
 mod facade;
 #[cfg(feature = "testkit")]
+#[cfg_attr(not(feature = "internals"), allow(dead_code, reason = "the simulator also serves our own tests"))]
 pub mod testkit;
 
 mod agreement;

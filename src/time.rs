@@ -239,11 +239,6 @@ impl HybridClock {
         Stamp(self.last.0.saturating_add(Stamp::from_millis(drift_ms).0))
     }
 
-    /// The correction of the wall clock, in milliseconds.
-    pub fn offset_ms(&self) -> i64 {
-        self.offset_ms
-    }
-
     /// Sets the correction of the wall clock as it is now. Stamps stay monotone whatever the correction is.
     pub fn set_offset_ms(&mut self, now: Now, offset_ms: i64) {
         self.last_reading = Some(now);

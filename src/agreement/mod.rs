@@ -23,4 +23,4 @@ mod state_machine;
 
 pub use ballot::{ProposalVote, RoleStepsProposal, VotesByProposer, collect_votes};
 pub use fingerprint::{Fingerprint, FingerprintBuilder};
-pub use state_machine::{AgreementLagReason, AgreementTransition, FingerprintAgreement, PLACEMENT_AGREEMENT_TIMEOUT};
+pub use state_machine::{AgreementLagReason, AgreementTransition, FingerprintAgreement};

@@ -9,9 +9,6 @@ use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
 use crate::util::sorted_map::SortedMap;
 
-/// How long to wait for agreement before missing instances are started without it.
-pub const PLACEMENT_AGREEMENT_TIMEOUT: Duration = Duration::from_secs(10);
-
 /// What an update or a deadline changed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum AgreementTransition {
@@ -67,8 +64,8 @@ impl FingerprintAgreement {
     ///
     /// `settle` is how long agreement must last before it counts as converged. It should cover a few round trips, so
     /// that a change that is on its way can arrive. Too short: roles move on an assignment input that is about to
-    /// change. Too long: every move waits for it. `timeout` is how long to wait for agreement; see
-    /// [`PLACEMENT_AGREEMENT_TIMEOUT`].
+    /// change. Too long: every move waits for it. `timeout` is how long to wait for agreement, before
+    /// missing instances are started without it.
     pub fn new(settle: Duration, timeout: Duration) -> Self {
         Self { settle, timeout, state: AgreementState::NoView, own: None, view: BTreeSet::new() }
     }

@@ -21,7 +21,7 @@ fn reports(of: &[(u64, u128)]) -> SortedMap<ReplicaId, Fingerprint> {
 }
 
 fn agreement() -> FingerprintAgreement {
-    FingerprintAgreement::new(SETTLE, PLACEMENT_AGREEMENT_TIMEOUT)
+    FingerprintAgreement::new(SETTLE, Duration::from_secs(10))
 }
 
 #[test]

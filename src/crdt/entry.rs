@@ -43,13 +43,6 @@ impl Entry {
         EntryMeta { dot, stamp, rank_time, rank_author, expires, is_tombstone: value.is_none() }
     }
 
-    /// Whether this entry wins over `other`: by rank, then by stamp, then by dot. Two removals of one put have the same
-    /// rank, and so do an entry and its copy with a new dot. At the same rank, an explicit removal wins over an expired
-    /// row whatever their stamps: a replica that knows the removal's dot must be able to pass the removal on.
-    pub fn beats(&self, other: &Self) -> bool {
-        self.meta().beats(&other.meta())
-    }
-
     /// Whether it is a removal.
     pub fn is_tombstone(&self) -> bool {
         self.value.is_none()

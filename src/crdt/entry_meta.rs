@@ -52,7 +52,9 @@ impl EntryMeta {
         Some(timeline.expiry(self.stamp, self.expires?))
     }
 
-    /// As [`Entry::beats`](super::Entry::beats).
+    /// Whether this entry wins over `other`: by rank, then by stamp, then by dot. Two removals of one put have the same
+    /// rank, and so do an entry and its copy with a new dot. At the same rank, an explicit removal wins over an expired
+    /// row whatever their stamps: a replica that knows the removal's dot must be able to pass the removal on.
     #[inline]
     pub fn beats(&self, other: &Self) -> bool {
         let order = |meta: &Self| (meta.rank(), meta.is_explicit_removal(), meta.stamp, meta.dot);

@@ -42,7 +42,7 @@ mod turns;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use tokio::sync::{broadcast, watch};
+use tokio::sync::watch;
 
 #[cfg(feature = "testkit")]
 pub(crate) use app_runtime::SILENCE_UNTIL_APP_STALLED;
@@ -70,7 +70,7 @@ pub(crate) use tasks::spawner::NodeSpawner;
 
 use crate::discovery::{BeaconCounts, Strategy};
 use crate::encryption::KeySet;
-use crate::engine::{Event, Status};
+use crate::engine::Status;
 use crate::id::ReplicaId;
 use crate::recording::EventLogBuffer;
 use crate::util::log_scope::LogScope;
@@ -107,11 +107,6 @@ pub struct DriverConfig<M> {
     pub separate_runtime: Option<(AppRuntime, NodeThread)>,
 }
 
-impl<M> DriverConfig<M> {
-    /// The default of [`DriverConfig::stop_grace`]: 5 s.
-    pub const DEFAULT_STOP_GRACE: Duration = Duration::from_secs(5);
-}
-
 /// A running node. Dropping it stops the node at once, as a crash would.
 #[derive(Debug)]
 pub struct Driver {
@@ -122,6 +117,7 @@ pub struct Driver {
     discovery: DiscoveryTasks,
     pub(crate) event_log: Arc<EventLogBuffer>,
     counts: Arc<DriverCounters>,
+    #[cfg_attr(not(test), expect(dead_code, reason = "only tests read it"))]
     beacons: Arc<BeaconCounts>,
     end: NodeShutdownState,
     home: Arc<tasks::spawner::NodeTaskHome>,
@@ -136,7 +132,8 @@ impl Driver {
 
     /// All events from now on. A receiver that falls behind by more than 1,024 events gets the number of missed events.
     /// The channel closes when the node is gone.
-    pub fn events(&self) -> broadcast::Receiver<Event> {
+    #[cfg(test)]
+    pub fn events(&self) -> tokio::sync::broadcast::Receiver<crate::engine::Event> {
         EventChannel::subscribe(&self.events)
     }
 
@@ -186,6 +183,7 @@ impl Driver {
     }
 
     /// Counters of beacons.
+    #[cfg(test)]
     pub fn beacon_counts(&self) -> &BeaconCounts {
         &self.beacons
     }

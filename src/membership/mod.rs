@@ -41,7 +41,7 @@ pub use decoded_datagram::SwimDatagram;
 pub use down_cause::DownCause;
 pub use identity::Identity;
 pub use member_list::{MemberChange, MemberRecord, SwimState};
-#[cfg(feature = "testkit")]
+#[cfg(feature = "internals")]
 pub(crate) use raw_datagrams::swim_datagram_label;
 pub use swim::{Probes, Swim, SwimDropReason, SwimOutput, SwimStats};
 pub use timing::{SwimTiming, TimingError};

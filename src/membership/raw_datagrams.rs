@@ -61,7 +61,7 @@ pub(super) fn decode_header(bytes: &[u8]) -> Option<Header<Identity>> {
 }
 
 /// A label for the kind of a datagram, for display.
-#[cfg(feature = "testkit")]
+#[cfg(feature = "internals")]
 pub(crate) fn swim_datagram_label(bytes: &[u8]) -> &'static str {
     match decode_header(bytes).map(|header| header.message) {
         Some(Message::Ping(_) | Message::Ack(_)) => "membership: ping, ack",

@@ -105,6 +105,7 @@ impl Swim {
     }
 
     /// Takes a datagram without its envelope.
+    #[cfg(any(test, feature = "internals"))]
     pub fn on_datagram(&mut self, now: Instant, bytes: &[u8]) -> Result<(), SwimDropReason> {
         let datagram = SwimDatagram::decode(bytes).map_err(|error| self.count_malformed(&error))?;
         self.on_decoded_datagram(now, datagram)

@@ -37,6 +37,7 @@ pub struct PackedRows {
 
 /// Encodes rows into bodies of at most `limit` bytes. `open` makes an empty body; the bytes that it puts in front do
 /// not count against the limit.
+#[cfg(any(test, feature = "internals"))]
 pub fn pack_rows<'a>(rows: impl IntoIterator<Item = &'a Row>, limit: usize, open: impl Fn() -> Vec<u8>) -> PackedRows {
     pack_row_runs(rows.into_iter().map(std::slice::from_ref), limit, open)
 }

@@ -22,9 +22,11 @@ mod session;
 
 pub use cluster_time::ClusterTime;
 pub use codec::RowDecoder;
+#[cfg(any(test, feature = "internals"))]
+pub use delta::pack_rows;
 pub use delta::{
     GOSSIP_FANOUT, MAX_PEERS_FOR_DIRECT_BROADCAST, MAX_PUSHERS_IN_REPAIR_REQUEST, PackedRows, gossip_targets,
-    pack_rows, pack_rows_unbounded, unpack_rows,
+    pack_rows_unbounded, unpack_rows,
 };
 pub(crate) use delta::{indivisible_runs, pack_row_runs, pack_rows_in_frame};
 pub use peer_clock::PeerClockEstimator;

@@ -314,7 +314,7 @@ impl Store {
     }
 
     /// The rank of the entry that is held for a key.
-    #[cfg(feature = "testkit")]
+    #[cfg(feature = "internals")]
     pub(crate) fn rank_of(&self, table: &TableName, key: &[u8]) -> Option<crate::crdt::Rank> {
         state::core::HashedTableKey::new(&self.table(table), key).meta().map(|meta| meta.rank())
     }

@@ -14,7 +14,7 @@ impl Rng {
     }
 
     /// Returns the next random number.
-    #[expect(clippy::should_implement_trait, reason = "an iterator would invite zips and collects of an endless thing")]
+    #[allow(clippy::should_implement_trait, reason = "an iterator would invite zips and collects of an endless thing")]
     pub fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;

@@ -14,25 +14,25 @@ use crate::util::sorted_map::SortedMap;
 impl Engine {
     /// The number of replicas in the roster, evicted ones included.
     #[doc(alias = "roster_len")]
-    #[cfg(feature = "testkit")]
+    #[cfg(feature = "internals")]
     pub fn remembered(&self) -> usize {
         self.members.roster.len()
     }
 
     /// The work of placement so far: the sum of the numbers of roles over all computations of the assignment.
-    #[cfg(feature = "testkit")]
+    #[cfg(feature = "internals")]
     pub fn planned_roles(&self) -> usize {
         self.placement.assignment_input().cached_assignment.planned_roles()
     }
 
     /// The number of entries that the caches of placement keep under the name of a role.
-    #[cfg(feature = "testkit")]
+    #[cfg(feature = "internals")]
     pub fn cached_role_names(&self) -> usize {
         self.placement.cached_role_names(&self.system)
     }
 
     /// Whether a replica is known and not Down.
-    #[cfg(feature = "testkit")]
+    #[cfg(feature = "internals")]
     pub(crate) fn knows_live_replica(&self, replica: ReplicaId) -> bool {
         self.members.is_live_replica(replica)
     }
@@ -44,7 +44,7 @@ impl Engine {
     }
 
     /// The fingerprint that each node reports, as far as this one knows.
-    #[cfg(feature = "testkit")]
+    #[cfg(feature = "internals")]
     pub(crate) fn reported_fingerprints(&self) -> &SortedMap<ReplicaId, Fingerprint> {
         self.system.reported_fingerprints()
     }
@@ -56,7 +56,7 @@ impl Engine {
     }
 
     /// The rank of the effective row of each role, removals included.
-    #[cfg(feature = "testkit")]
+    #[cfg(feature = "internals")]
     pub(crate) fn effective_role_ranks(&self) -> impl Iterator<Item = (&str, (u64, crate::roles::RoleOrigin))> {
         self.system.role_rows().effective_rows().map(|(role, rank, _)| (role, rank))
     }
@@ -82,7 +82,7 @@ impl Engine {
     }
 
     /// Whether all members of the view report the same fingerprint, even if only since a moment ago.
-    #[cfg(feature = "testkit")]
+    #[cfg(feature = "internals")]
     pub(crate) fn has_agreement(&self) -> bool {
         self.placement.has_agreement(&self.system)
     }
@@ -94,14 +94,14 @@ impl Engine {
     }
 
     /// The admitted members that are not Down, and not in the view.
-    #[cfg(feature = "testkit")]
+    #[cfg(feature = "internals")]
     pub(crate) fn joiners(&self) -> usize {
         let outside = self.view.live_outside();
         outside.iter().filter(|member| self.members.roster.is_admitted(**member)).count()
     }
 
     /// The members of the view.
-    #[cfg(feature = "testkit")]
+    #[cfg(feature = "internals")]
     pub(crate) fn view(&self) -> impl Iterator<Item = ReplicaId> + '_ {
         self.view.members()
     }

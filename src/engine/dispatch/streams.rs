@@ -51,7 +51,7 @@ impl Engine {
     }
 
     /// How many repair sessions are open, as requester and as responder.
-    #[cfg(feature = "testkit")]
+    #[cfg(feature = "internals")]
     pub(crate) fn active_repair_session_count(&self) -> usize {
         let is_session = |stream: &&Stream| matches!(stream.phase, StreamPhase::Pulling(_) | StreamPhase::Serving(_));
         self.streams.open.values().filter(is_session).count()

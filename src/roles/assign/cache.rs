@@ -41,12 +41,12 @@ impl RoleAssignmentCache {
         self.notes
     }
 
-    #[cfg(feature = "testkit")]
+    #[cfg(feature = "internals")]
     pub(crate) fn planned_roles(&self) -> usize {
         self.planned_roles
     }
 
-    #[cfg(feature = "testkit")]
+    #[cfg(feature = "internals")]
     pub(crate) fn role_name_count(&self) -> usize {
         self.claim_hashes.len()
     }

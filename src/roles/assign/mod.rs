@@ -128,7 +128,8 @@ impl Assignment {
 
     /// The roles with fewer instances than wanted, and how many are missing. Too few members can build their kind, have
     /// the labels, are not excluded and host no role that must be kept apart. Roles that are
-    /// [held back](Self::policy_block) are not included.
+    /// [held back](Self::is_blocked_by_partition_policy) are not included.
+    #[cfg(any(test, feature = "internals"))]
     pub fn missing(&self) -> impl Iterator<Item = (&str, u32)> {
         self.missing.iter().map(|(role, missing)| (role.as_str(), *missing))
     }
@@ -139,16 +140,18 @@ impl Assignment {
     }
 
     /// The roles that do not run on this side of a partition, because the side is too small for their policy.
+    #[cfg(test)]
     pub fn policy_block(&self) -> impl Iterator<Item = &str> {
         self.policy_block.iter().map(String::as_str)
     }
 
-    /// Whether a role is among those that are [held back](Self::policy_block).
+    /// Whether a role does not run on this side of a partition, because the side is too small for its policy.
     pub(crate) fn is_blocked_by_partition_policy(&self, role: &str) -> bool {
         self.policy_block.contains(role)
     }
 
     /// The fair share of a node, in instances: ⌈mean⌉, or ⌈1.25 · mean⌉ with [`Balance::Sticky`] and [`Balance::Off`].
+    #[cfg(test)]
     pub fn cap(&self) -> usize {
         self.cap
     }

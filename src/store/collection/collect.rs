@@ -28,6 +28,7 @@ impl Store {
     }
 
     /// Takes the report of a member into account. Drops it if its replica is not a member.
+    #[cfg(any(test, feature = "internals"))]
     pub fn observe_report(&self, report: StabilityReport) {
         self.observe_reports(&[report]);
     }
@@ -55,6 +56,7 @@ impl Store {
     }
 
     /// The newest report of each member, this replica's own included, ordered by member.
+    #[cfg(any(test, feature = "internals"))]
     pub fn reports(&self) -> Vec<StabilityReport> {
         self.lock().stability.reports().collect()
     }

@@ -108,7 +108,7 @@ impl Store {
     }
 
     /// Whether an author belongs to the cluster, or any of its writes is known.
-    #[cfg(feature = "testkit")]
+    #[cfg(feature = "internals")]
     pub(crate) fn is_known_author(&self, author: ReplicaId) -> bool {
         self.lock().is_known_author(author)
     }

@@ -176,6 +176,7 @@ impl RepairSnapshot {
     }
 
     /// An upper bound for the number of remaining rows; 0 exactly when none remain.
+    #[cfg(test)]
     pub fn max_remaining_rows(&self) -> usize {
         self.rows.len() + self.shards.iter().map(|(_, shard)| shard.len()).sum::<usize>()
     }

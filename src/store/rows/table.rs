@@ -339,6 +339,7 @@ impl RowsSnapshot {
     }
 
     /// Whether no key had a value.
+    #[cfg(any(test, feature = "internals"))]
     pub fn is_empty(&self) -> bool {
         self.live == 0
     }

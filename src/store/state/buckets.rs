@@ -39,6 +39,7 @@ impl Default for BucketHashes {
 
 impl BucketHashes {
     /// How many buckets differ.
+    #[cfg(test)]
     pub fn count_differing(&self, other: &Self) -> usize {
         self.differences(other).count()
     }

@@ -301,6 +301,7 @@ impl StableTimeTracker {
         self.members.get(&self.me)?.report.map(|(report, _)| report.clock)
     }
 
+    #[cfg(any(test, feature = "internals"))]
     pub(in crate::store) fn reports(&self) -> impl Iterator<Item = StabilityReport> {
         self.members.values().filter_map(|known| self.current_report(known))
     }

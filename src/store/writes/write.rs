@@ -81,6 +81,7 @@ impl Store {
 
     /// Reads and writes a key in one step, without another write in between. `decide` runs under the store's lock: it
     /// must not use the store, and should be quick.
+    #[cfg(any(test, feature = "internals"))]
     pub fn update<R>(
         &self,
         now: Now,

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::Simulation;
-use crate::encryption::{BeaconCipher, Key, KeyId, KeySet, Mode, OpenedBeacon, SealStats};
+use crate::encryption::{BeaconCipher, Key, KeySet, Mode, OpenedBeacon, SealStats};
 use crate::engine::Input;
 use crate::testkit::host::NodeIndex;
 use crate::time::Now;
@@ -20,12 +20,6 @@ impl Simulation {
     pub(crate) fn set_keys(&mut self, node: NodeIndex, keys: &[Key], mode: Mode) {
         self.reconfigure(node, |options| options.keys(keys, mode));
         self.apply_keys(node.0, self.hosts[node.0].options.keys.clone());
-    }
-
-    /// Returns the ids of the cluster keys that `node` knows `other` to have.
-    #[cfg_attr(feature = "internals", visibility::make(pub), doc(hidden))]
-    pub(crate) fn keys_known(&self, node: NodeIndex, other: NodeIndex) -> &[KeyId] {
-        self.hosts[node.0].encryption.seal_endpoint().peer_key_ids_at_address(self.hosts[other.0].address)
     }
 
     /// Returns the encryption counters of a node's latest process: what it has encrypted and what it has rejected.

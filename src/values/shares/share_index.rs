@@ -100,6 +100,7 @@ impl ReplicaShareIndex {
     }
 
     /// Whether no key has a value.
+    #[cfg(any(test, feature = "internals"))]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }

@@ -41,6 +41,7 @@ impl ReplicaShareSnapshot {
     }
 
     /// Whether no key has a value.
+    #[cfg(any(test, feature = "internals"))]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }

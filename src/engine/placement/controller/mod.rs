@@ -171,12 +171,12 @@ impl PlacementController {
     }
 
     /// Whether this node acts on an agreement. While changes wait for a pause, it checks the agreement again first.
-    #[cfg(feature = "testkit")]
+    #[cfg(feature = "internals")]
     pub(in crate::engine) fn has_agreement(&self, system: &SystemTables) -> bool {
         self.agreement.is_agreed() && system.dirty_level() < PlacementDirtyLevel::Agreement
     }
 
-    #[cfg(feature = "testkit")]
+    #[cfg(feature = "internals")]
     pub(in crate::engine) fn cached_role_names(&self, system: &SystemTables) -> usize {
         let tokens = system.seen_fencing_tokens().iter().count();
         self.input.cached_assignment.role_name_count() + tokens

@@ -117,6 +117,7 @@ impl SystemTables {
         self.dirty > PlacementDirtyLevel::Nothing
     }
 
+    #[cfg(feature = "internals")]
     pub(in crate::engine) fn dirty_level(&self) -> PlacementDirtyLevel {
         self.dirty
     }
