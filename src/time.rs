@@ -110,6 +110,7 @@ pub struct Now {
 }
 
 impl Now {
+    /// Pairs a reading of the monotonic clock with one of the wall clock.
     pub const fn new(instant: Instant, wall_ms: u64) -> Self {
         Self { instant, wall_ms }
     }

@@ -128,7 +128,7 @@ impl Assignment {
 
     /// The roles with fewer instances than wanted, and how many are missing. Too few members can build their kind, have
     /// the labels, are not excluded and host no role that must be kept apart. Roles that are
-    /// [held back](Self::is_blocked_by_partition_policy) are not included.
+    /// held back by their partition policy are not included.
     #[cfg(any(test, feature = "internals"))]
     pub fn missing(&self) -> impl Iterator<Item = (&str, u32)> {
         self.missing.iter().map(|(role, missing)| (role.as_str(), *missing))

@@ -115,7 +115,7 @@ impl Store {
         tombstones.len()
     }
 
-    /// Keeps [notes](crate::store::state::retained_tombstones) for this long of the rows that exist now and are
+    /// Keeps notes (`retained_tombstones`) for this long of the rows that exist now and are
     /// removed.
     pub fn note_removals_for(&self, now: Now, span: Duration) {
         let mut core = self.lock();

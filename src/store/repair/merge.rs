@@ -92,7 +92,7 @@ impl Store {
 
     /// Merges the rows of a bucket repair. Known dots do not matter: the higher rank wins, and a
     /// present row wins over an absent one. A row that has not expired here wins over its own expiry elsewhere. In a
-    /// [durable](crate::store::state::durable) table, a known row that is absent here is removed again.
+    /// durable table, a known row that is absent here is removed again.
     ///
     /// This replica's own owner rows are the exception. No other replica writes them, so a row that is missing here was
     /// removed. If such a row comes back, this replica removes it again, for all replicas that hold it. A row that

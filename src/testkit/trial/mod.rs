@@ -127,6 +127,7 @@ pub struct TrialReport {
     pub calm_judged: u64,
     /// The number of simulation steps: inputs, timer expiries and discovery beacons.
     pub steps: u64,
+    /// Which checks were on, and which excuses were used.
     pub tally: CheckTally,
 }
 
