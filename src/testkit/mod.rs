@@ -63,6 +63,9 @@ pub use network::{Delay, Network, NetworkRule, RuleGuard};
 pub use simulation::{Simulation, Timeout};
 pub use skew::Skew;
 
+// `StoreWriteError` has a field of this type.
+pub use crate::store::{TableName, TableNameError};
+
 /// What only the library's own tests use, as `unisono::internal::testkit`. A [`Trial`](trial::Trial) injects random
 /// faults into a simulation and checks invariants throughout. A [`Trace`](trace::Trace) replays its engines' inputs.
 #[cfg(feature = "internals")]

@@ -33,8 +33,8 @@ pub(in crate::store) fn parse_departed_author_key(key: &[u8]) -> Option<ReplicaI
 /// # Examples
 ///
 /// ```
-/// # #[cfg(feature = "internals")] {
-/// use unisono::internal::store::TableName;
+/// # #[cfg(feature = "testkit")] {
+/// use unisono::testkit::TableName;
 ///
 /// let cars = TableName::new("cars")?;
 /// assert!(!cars.is_reserved());
