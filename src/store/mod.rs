@@ -364,7 +364,7 @@ impl Store {
     }
 
     /// How many writes are known, without those after a gap. A replica with a lower number lacks some. See
-    /// `CausalContext::known` for how to compare.
+    /// [`CausalContext::contiguous_dot_count`] for how to compare.
     pub fn known(&self) -> u64 {
         self.lock().context.contiguous_dot_count()
     }
