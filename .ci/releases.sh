@@ -1,9 +1,10 @@
 # shellcheck shell=bash
 # What .ci/interface and .ci/mixed share. They source it in the top directory, with their arguments: commits to take
-# instead of those in .ci/releases. It sets `releases`, `target`, and `scratch`, a directory that is removed at the end.
+# instead of the last one in .ci/releases. It sets `releases`, `target`, and `scratch`, a directory that is removed at
+# the end.
 
 releases=("$@")
-if (($# == 0)); then mapfile -t releases < <(grep -v '^#' .ci/releases | grep .); fi
+if (($# == 0)); then mapfile -t releases < <(grep -v '^#' .ci/releases | grep . | tail -n 1); fi
 if ((${#releases[@]} == 0)); then
     echo '.ci/releases lists no commit' >&2
     exit 1

@@ -1,14 +1,20 @@
-//! Compares the public interface of this tree with that of a release: `api-check RELEASED.json TREE.json`.
+//! Lists the public interface of this tree, and compares it with that of a release:
+//! `api-check RELEASED.json TREE.json CHANGELOG.md LISTING`.
 //!
-//! Both files are the JSON of rustdoc. Each becomes a set of lines, and the tree must have every line of the release.
+//! The first two files are the JSON of rustdoc. Each becomes a set of lines. The tree must have every line of the
+//! release, unless the changelog names the item. The lines of the tree are written to `LISTING`.
 
 mod listing;
 mod names;
+mod page;
+mod steps;
 
 use std::error::Error;
+use std::fs;
 use std::process::ExitCode;
 
-use listing::{Listing, may_grow};
+use listing::Listing;
+use steps::Steps;
 
 fn main() -> ExitCode {
     match check() {
@@ -20,18 +26,14 @@ fn main() -> ExitCode {
 }
 
 fn check() -> Result<Vec<String>, Box<dyn Error>> {
-    let [released, tree] = &std::env::args().skip(1).collect::<Vec<_>>()[..] else {
-        return Err("usage: api-check RELEASED.json TREE.json".into());
+    let [released, tree, changelog, listing] = &std::env::args().skip(1).collect::<Vec<_>>()[..] else {
+        return Err("usage: api-check RELEASED.json TREE.json CHANGELOG.md LISTING".into());
     };
     let (released, tree) = (Listing::read(released)?, Listing::read(tree)?);
-    let gone = released.items.difference(&tree.items).map(|item| format!("removed or changed: {item}"));
-    let mut problems: Vec<String> = gone.collect();
-    for (item, parts) in released.closed.iter().filter(|(_, parts)| !may_grow(parts)) {
-        if let Some(now) = tree.closed.get(item).filter(|now| *now != parts) {
-            problems.push(format!("programs name all parts of `{item}`\n  released: {parts:?}\n  now:      {now:?}"));
-        }
-    }
+    fs::write(listing, page::render(&tree))?;
+    let mut problems = Steps::parse(&fs::read_to_string(changelog)?, &released.version).missing(&released, &tree);
     problems.extend(names::problems(&tree));
-    println!("{} items are released, {} are new", released.items.len(), tree.items.difference(&released.items).count());
+    let (gone, new) = (released.lines.difference(&tree.lines).count(), tree.lines.difference(&released.lines).count());
+    println!("{} has {} items; {gone} are removed or changed, {new} are new", released.version, released.lines.len());
     Ok(problems)
 }
