@@ -11,8 +11,8 @@ use crate::scenarios::Scenario;
 
 /// The usage text.
 pub(crate) const USAGE: &str = "\
-cargo run --release -F internals --example simulate -- [--nodes 5] [--seeds 1000] [--first 0] [--plan NAME] [--threads N]
-                                          [--failures 1] [--trace FILE]
+cargo run --release -F internals --example simulate -- [--nodes 5] [--seeds 1000] [--first 0] [--plan NAME]
+                                          [--threads N] [--failures 1] [--trace FILE]
 cargo run --release -F internals --example simulate -- --replay FILE
 cargo run --release -F internals --example simulate -- --nodes 4 --seeds 1000 --story NAME
 cargo run --release -F internals --example simulate -- --nodes 100 --idle SECONDS [--writes PER_SECOND]
