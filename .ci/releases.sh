@@ -1,14 +1,10 @@
 # shellcheck shell=bash
-# What .ci/interface and .ci/mixed share. They source it in the top directory, with their arguments: commits to take
-# instead of the last one in .ci/releases. It sets `releases`, `target`, and `scratch`, a directory that is removed at
+# What .ci/interface and .ci/mixed share. They source it in the top directory, with their argument: a commit to take
+# instead of the last one in .ci/releases. It sets `release`, `target`, and `scratch`, a directory that is removed at
 # the end.
 
-releases=("$@")
-if (($# == 0)); then mapfile -t releases < <(grep -v '^#' .ci/releases | grep . | tail -n 1); fi
-if ((${#releases[@]} == 0)); then
-    echo '.ci/releases lists no commit' >&2
-    exit 1
-fi
+# shellcheck disable=SC2034 # the scripts use it
+release=${1:-$(tail -n 1 .ci/releases)}
 
 target=$(cargo metadata --locked --no-deps --format-version 1 | sed 's/.*"target_directory":"\([^"]*\)".*/\1/')
 scratch=$(mktemp -d)

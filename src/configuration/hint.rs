@@ -16,8 +16,8 @@ pub(super) fn toml_error_hint(key: &str, message: &str) -> String {
             return "\nmove this key into the `[storage]` table".to_owned();
         }
         // The parser knows only the keys of `Config`.
-        let settings = Settings::top_level_keys();
-        let mut top_level_keys = settings.iter().map(String::as_str);
+        let settings = serde_json::to_value(Settings::default()).unwrap_or_default();
+        let mut top_level_keys = settings.as_object().into_iter().flatten().map(|(key, _)| key.as_str());
         if is_top_level {
             known.extend(top_level_keys);
         } else if let Some(setting) = top_level_keys.find(|setting| Some(*setting) == unknown) {

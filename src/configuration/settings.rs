@@ -45,7 +45,6 @@ pub struct Settings {
     pub declarative_roles: bool,
     /// Whether the node starts [cordoned](crate::role#pinned-instances-and-cordoned-nodes), so that new work goes to
     /// other nodes. Default: `false`.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub cordoned: bool,
     /// Controls when a node that finds no existing cluster bootstraps a new one.
     pub founding: FoundingConfig,
@@ -65,14 +64,6 @@ impl Settings {
         check_founding_config(&self.founding)?;
         check_commit_interval(&self.storage)?;
         self.storage.check().map_err(|error| ConfigError::DataDir { why: error.to_string() })
-    }
-
-    /// The top-level keys of a TOML file.
-    #[cfg(feature = "config")]
-    pub(super) fn top_level_keys() -> Vec<String> {
-        // A setting that is newer than 0.1.5 is serialized only if it is set, since earlier releases reject its key.
-        let settings = serde_json::to_value(Self { cordoned: true, ..Self::default() }).unwrap_or_default();
-        settings.as_object().into_iter().flatten().map(|(key, _)| key.clone()).collect()
     }
 }
 

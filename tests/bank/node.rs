@@ -1,7 +1,7 @@
 //! A node with accounts, each deposit of which enqueues a job. It takes its settings from the environment.
 //!
-//! It answers each line of its input with a line of JSON, and leaves at the end of the input. `.ci/mixed` builds this
-//! file with the library of each release from 0.1.2 on, so it may use only what that one has.
+//! It answers each line of its input with a line of JSON, and leaves at the end of the input. `.ci/mixed` also builds the
+//! last release's copy of this file.
 
 #![allow(clippy::print_stdout, reason = "the output is the interface")]
 

@@ -144,7 +144,8 @@ mod tests {
     #[test]
     fn each_field_of_the_settings_has_a_variable() {
         let config = serde_json::to_value(Config::default()).unwrap();
-        let fields = Settings::top_level_keys().into_iter().filter(|key| config.get(key).is_none()).collect();
+        let settings = serde_json::to_value(Settings::default()).unwrap();
+        let fields = settings.as_object().unwrap().keys().filter(|key| config.get(key).is_none()).cloned().collect();
         assert_eq!(toml_keys_only_of_settings().map(str::to_owned).collect::<BTreeSet<_>>(), fields);
     }
 }

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use unisono::config::Settings;
 use unisono::role::{FencingToken, NewNode, Obstacle, Restarts, Unplaced, WhatIf};
-use unisono::{Builder, Cluster, Event, RoleContext, RoleSpec};
 use unisono::testkit::TestCluster;
+use unisono::{Builder, Cluster, Event, RoleContext, RoleSpec};
 
 use super::{SECOND, drain_events, serve};
 use crate::workloads::sample;
