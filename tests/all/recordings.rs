@@ -20,7 +20,6 @@
 
 use std::path::{Path, PathBuf};
 
-use unisono::internal::testkit::Trace;
 use unisono::recorder::{RecordingEnd, ReplayError, ReplayedStep, replay};
 
 use crate::support::scratch::ScratchDir;
