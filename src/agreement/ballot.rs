@@ -15,7 +15,6 @@ use serde::{Deserialize, Serialize};
 
 use super::Fingerprint;
 use crate::id::ReplicaId;
-use crate::util::sorted_map::SortedMap;
 
 /// The steps that a member wants to take. Its next proposal replaces this one.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -64,7 +63,7 @@ pub fn collect_votes(
     proposer: ReplicaId,
     number: u64,
     voters: impl Iterator<Item = ReplicaId>,
-    votes: &SortedMap<ReplicaId, VotesByProposer>,
+    votes: &BTreeMap<ReplicaId, VotesByProposer>,
 ) -> Option<Vec<&ProposalVote>> {
     voters.map(|voter| votes.get(&voter)?.get(&proposer).filter(|vote| vote.number == number)).collect()
 }

@@ -1,13 +1,12 @@
 //! Whether all members of the view report the same fingerprint, and since when.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::Fingerprint;
 use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
-use crate::util::sorted_map::SortedMap;
 
 /// What an update or a deadline changed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -82,7 +81,7 @@ impl FingerprintAgreement {
         now: Instant,
         own: Fingerprint,
         view: &BTreeSet<ReplicaId>,
-        reports: &SortedMap<ReplicaId, Fingerprint>,
+        reports: &BTreeMap<ReplicaId, Fingerprint>,
     ) -> Option<AgreementTransition> {
         let before = self.on_deadline(now);
         let unchanged = self.own == Some(own) && self.view == *view;
@@ -161,7 +160,7 @@ impl FingerprintAgreement {
     /// [`update`](Self::update). Call this only on demand, because it compares the reports of all members.
     pub fn lagging_member(
         &self,
-        reports: &SortedMap<ReplicaId, Fingerprint>,
+        reports: &BTreeMap<ReplicaId, Fingerprint>,
     ) -> Option<(ReplicaId, AgreementLagReason)> {
         find_lagging_member(self.own?, &self.view, reports)
     }
@@ -170,12 +169,12 @@ impl FingerprintAgreement {
 fn find_lagging_member(
     own: Fingerprint,
     view: &BTreeSet<ReplicaId>,
-    reports: &SortedMap<ReplicaId, Fingerprint>,
+    reports: &BTreeMap<ReplicaId, Fingerprint>,
 ) -> Option<(ReplicaId, AgreementLagReason)> {
     if let Some(silent) = view.iter().find(|member| !reports.contains_key(member)) {
         return Some((*silent, AgreementLagReason::NoReport));
     }
-    let mut votes: SortedMap<Fingerprint, usize> = SortedMap::new();
+    let mut votes: BTreeMap<Fingerprint, usize> = BTreeMap::new();
     for member in view {
         *votes.entry(reports[member]).or_default() += 1;
     }

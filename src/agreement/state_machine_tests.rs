@@ -1,5 +1,7 @@
 //! Agreement: how it begins, how it is lost, and when it counts as converged.
 
+use std::collections::BTreeMap;
+
 use super::*;
 
 const SETTLE: Duration = Duration::from_millis(20);
@@ -16,7 +18,7 @@ fn view(ids: &[u64]) -> BTreeSet<ReplicaId> {
     ids.iter().copied().map(ReplicaId).collect()
 }
 
-fn reports(of: &[(u64, u128)]) -> SortedMap<ReplicaId, Fingerprint> {
+fn reports(of: &[(u64, u128)]) -> BTreeMap<ReplicaId, Fingerprint> {
     of.iter().map(|(id, fingerprint)| (ReplicaId(*id), fingerprint_of(*fingerprint))).collect()
 }
 

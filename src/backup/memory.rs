@@ -1,10 +1,9 @@
 //! How much memory the rows of a backup need beside those that the store holds. The estimate is rather too high.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::store::{Row, Store, StoredTable, TableName};
-use crate::util::sorted_map::SortedMap;
 use crate::values::shares::backup_shares::{application_name, has_elements, has_lineage};
 
 /// What a new row takes beside its key and its value: its header, and its place in a map that grows.
@@ -22,13 +21,13 @@ const HELD_ROW_BYTES: u64 = 32;
 /// The memory that the rows so far need.
 pub(crate) struct MemoryEstimate {
     /// The tables of the store, each with the number of its rows that the backup has not shown.
-    held: SortedMap<TableName, (Arc<StoredTable>, u64)>,
+    held: BTreeMap<TableName, (Arc<StoredTable>, u64)>,
     bytes: u64,
 }
 
 impl MemoryEstimate {
     pub(super) fn new(store: &Store) -> Self {
-        let mut held = SortedMap::new();
+        let mut held = BTreeMap::new();
         for table in store.all_tables() {
             let rows = table.len() as u64;
             held.insert(table.name().clone(), (table, rows));

@@ -8,7 +8,7 @@
 //!
 //! This module sends no replies: the engine contacts the nodes that are found.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -25,7 +25,6 @@ use super::beacon_timer::BeaconTimer;
 use crate::encryption::{BeaconCipher, OpenedBeacon};
 use crate::id::ReplicaId;
 use crate::util::log::log;
-use crate::util::sorted_map::SortedMap;
 use crate::{time, wire};
 
 /// The transport of beacons.
@@ -51,7 +50,7 @@ pub(super) struct BeaconLoop<A> {
     opener: BeaconCipher,
     /// The replicas whose beacons arrived within [`Self::DUPLICATE_WINDOW`], so that several copies of one beacon count
     /// once.
-    recent_senders: SortedMap<ReplicaId, Instant>,
+    recent_senders: BTreeMap<ReplicaId, Instant>,
     /// The nodes that were found, each with the time at which it is reported.
     pending_reports: BTreeSet<(Instant, SocketAddr, ReplicaId)>,
 }
@@ -74,7 +73,7 @@ impl<A: BeaconTransport> BeaconLoop<A> {
             logs_results,
             rng,
             opener: BeaconCipher::default(),
-            recent_senders: SortedMap::new(),
+            recent_senders: BTreeMap::new(),
             pending_reports: BTreeSet::new(),
         }
     }

@@ -5,15 +5,13 @@
 //!               └─ 10 s ─▶ Missing ─ a member has it ─┘
 //! ```
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::time::Instant;
-
-use crate::util::sorted_map::SortedMap;
 
 /// Longer than a join takes, also with lost packets.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -72,7 +70,7 @@ enum AddressState {
 /// The addresses of one strategy.
 #[derive(Default)]
 pub(super) struct FollowedAddresses {
-    states: SortedMap<SocketAddr, AddressState>,
+    states: BTreeMap<SocketAddr, AddressState>,
     /// Made by the first reader.
     readers: Option<broadcast::Sender<MemberEvent>>,
     pub(super) joined: u64,

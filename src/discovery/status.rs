@@ -1,6 +1,6 @@
 //! The status of each strategy, for the application and for the log.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::fmt;
 use std::net::SocketAddr;
@@ -14,7 +14,6 @@ use tokio::time::{Instant, sleep_until};
 #[cfg(doc)]
 use super::MemberEvent;
 use super::member_events::{FollowedAddresses, MemberEvents};
-use crate::util::sorted_map::SortedMap;
 use crate::util::sync::IgnorePoison as _;
 
 /// The status and latest result of one discovery strategy, as returned by
@@ -100,7 +99,7 @@ struct DiscoveryStatusInner {
 #[derive(Default)]
 struct DiscoveryStrategyStates {
     last_id: u64,
-    by_id: SortedMap<u64, DiscoveryStrategyState>,
+    by_id: BTreeMap<u64, DiscoveryStrategyState>,
 }
 
 /// What the doctor asks of the strategies that send beacons.

@@ -1,5 +1,6 @@
 //! The trait of all discovery strategies, and the context with which a strategy runs.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
@@ -12,7 +13,6 @@ use super::{BeaconIdentity, BeaconOrigin, DiscoveryStatus, LookupAnswerState, Me
 use crate::encryption::KeySet;
 use crate::id::ReplicaId;
 use crate::util::log::log;
-use crate::util::sorted_map::SortedMap;
 use crate::util::sync::IgnorePoison as _;
 use crate::wire;
 
@@ -340,7 +340,7 @@ impl StrategyContext {
 
 /// The addresses found within the last second.
 #[derive(Debug, Default)]
-struct RecentlyDiscoveredAddresses(SortedMap<SocketAddr, Instant>);
+struct RecentlyDiscoveredAddresses(BTreeMap<SocketAddr, Instant>);
 
 impl RecentlyDiscoveredAddresses {
     const DEDUP_WINDOW: Duration = Duration::from_secs(1);

@@ -1,5 +1,6 @@
 //! Sealed beacons. They are for any receiver, so nothing proves that one is recent. A beacon only causes a handshake.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use bytes::Bytes;
@@ -8,14 +9,13 @@ use super::key::KeyId;
 use super::key_set::KeySet;
 use super::packet::{SealEndpointId, SealHeader, SealedPacket, kind};
 use crate::id::ReplicaId;
-use crate::util::sorted_map::SortedMap;
 use crate::wire::{self, MAX_MEMBERS};
 
 /// Opens beacons, each one once.
 #[derive(Clone, Debug, Default)]
 pub struct BeaconCipher {
     /// The highest counter of each sender under each key. If there are too many, all are forgotten.
-    highest_counters: SortedMap<(KeyId, SealEndpointId), u64>,
+    highest_counters: BTreeMap<(KeyId, SealEndpointId), u64>,
     buffer: Vec<u8>,
 }
 

@@ -7,6 +7,7 @@
 //! plaintext      m (1) | m × key id (4) | body         the keys of the sender; m is 0 if they do not fit
 //! ```
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use bytes::Bytes;
@@ -20,7 +21,6 @@ use super::replay_window::ReplayWindow;
 use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
-use crate::util::sorted_map::SortedMap;
 use crate::wire::MIN_MTU_SAFE_DATAGRAM_BYTES;
 
 /// Maximum number of forgotten senders whose last counter is kept.
@@ -72,9 +72,9 @@ pub(super) struct PeerCiphers {
     pub(super) keys: KeySet,
     /// The ids of the keys, as a plaintext begins with them.
     encoded_key_ids: Vec<u8>,
-    pub(super) known: SortedMap<SealEndpointId, Box<PeerCipher>>,
+    pub(super) known: BTreeMap<SealEndpointId, Box<PeerCipher>>,
     /// The highest counters of the senders that were forgotten.
-    pub(super) retired: SortedMap<SealEndpointId, u64>,
+    pub(super) retired: BTreeMap<SealEndpointId, u64>,
     /// No counter that was used for a forgotten receiver is higher.
     floor: u64,
     /// The counter of the last handshake.
@@ -89,8 +89,8 @@ pub(super) struct PeerCiphers {
 
 impl PeerCiphers {
     pub(super) fn new(own: SealEndpointId, keys: KeySet) -> Self {
-        let known = SortedMap::new();
-        let retired = SortedMap::new();
+        let known = BTreeMap::new();
+        let retired = BTreeMap::new();
         let listed = encode_key_ids(&keys);
         Self {
             own,

@@ -1,6 +1,6 @@
 //! Which process listens at which address, and the handshakes that ask for it.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -8,7 +8,6 @@ use bytes::Bytes;
 
 use super::packet::SealEndpointId;
 use crate::time::Instant;
-use crate::util::sorted_map::SortedMap;
 use crate::wire::MAX_MEMBERS;
 
 /// Maximum number of addresses. Beyond it, those without a live member are forgotten.
@@ -88,8 +87,8 @@ pub(super) struct PendingHandshake {
 /// All addresses that this process sends to.
 #[derive(Clone, Default)]
 pub(super) struct SealRoutes {
-    pub(super) known: SortedMap<SocketAddr, SealRoute>,
-    handshakes: SortedMap<u64, PendingHandshake>,
+    pub(super) known: BTreeMap<SocketAddr, SealRoute>,
+    handshakes: BTreeMap<u64, PendingHandshake>,
 }
 
 impl SealRoutes {

@@ -1,5 +1,6 @@
 //! The runtime for `foca`: keeps timers by deadline and datagrams in order.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,7 +11,6 @@ use super::observing_codec::{ObservingSwimCodec, SwimMessageKind};
 use super::round_trips::RttEstimator;
 use super::{Identity, SwimTiming};
 use crate::time::Instant;
-use crate::util::sorted_map::SortedMap;
 
 /// A datagram that `foca` wants sent.
 pub(super) struct QueuedSwimDatagram {
@@ -37,7 +37,7 @@ pub(super) struct FocaRuntime {
     open_probe: Option<(Identity, u8)>,
     /// Ordered by deadline, then by `foca`'s order, then by submission. The value is the delay with which the timer was
     /// scheduled.
-    timers: SortedMap<(Instant, Timer<Identity>, u64), Duration>,
+    timers: BTreeMap<(Instant, Timer<Identity>, u64), Duration>,
     timer_sequence: u64,
     pub(super) probes_failed: u64,
     /// The next gossip, and when it is due. Without news it stays out of `timers`, which saves needless wakeups.
@@ -59,7 +59,7 @@ impl FocaRuntime {
             last_heard: Instant::ZERO,
             probe_started: Instant::ZERO,
             open_probe: None,
-            timers: SortedMap::new(),
+            timers: BTreeMap::new(),
             timer_sequence: 0,
             probes_failed: 0,
             gossip: None,
@@ -100,7 +100,7 @@ impl FocaRuntime {
         };
         // The timeout is due before the next probe, so the search does not pass the timers of all Down members.
         let next_probe = self.next_probe_at()?;
-        let mut earlier = self.timers.iter().map(|(timer, _)| timer).take_while(|(at, ..)| *at <= next_probe);
+        let mut earlier = self.timers.keys().take_while(|(at, ..)| *at <= next_probe);
         let timeout = earlier.find(|(_, timer, _)| is_timeout(timer))?.clone();
         self.timers.remove(&timeout);
         Some(timeout.1)

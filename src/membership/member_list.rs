@@ -2,6 +2,7 @@
 //!
 //! Input: all updates that `foca` applied, in order. Output: [`MemberChange`]s. There is one record per address.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use foca::{Member, State};
@@ -10,7 +11,6 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::Identity;
 use crate::id::ReplicaId;
-use crate::util::sorted_map::SortedMap;
 
 /// The state of a member in SWIM.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
@@ -83,8 +83,8 @@ impl MemberChange {
 /// The records of all members except this node.
 #[derive(Default)]
 pub(super) struct MemberList {
-    records: SortedMap<SocketAddr, MemberRecord>,
-    by_replica: SortedMap<ReplicaId, SocketAddr>,
+    records: BTreeMap<SocketAddr, MemberRecord>,
+    by_replica: BTreeMap<ReplicaId, SocketAddr>,
     /// The number of records in each [`SwimState`].
     counts: [usize; 3],
     /// Sum of the fingerprints of all records.

@@ -4,7 +4,7 @@
 //! until [`Swim::poll_timeout`] and call [`Swim::on_deadline`]. A late call counts as a sign of bad health: everything
 //! that would have accused other members in the meantime is postponed by the delay.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -18,7 +18,6 @@ use super::observing_codec::ObservingSwimCodec;
 use super::{Identity, MemberRecord, SwimDatagram, SwimState, SwimTiming};
 use crate::id::ReplicaId;
 use crate::time::Instant;
-use crate::util::sorted_map::SortedMap;
 use crate::wire;
 
 mod address_conflict;
@@ -47,13 +46,13 @@ pub struct Swim {
     /// When this node next announces itself to a Down member, if there is one.
     announce_down_at: Option<Instant>,
     /// Members that this node accused and that did not answer since, and when they are notified again.
-    suspects_to_notify: SortedMap<ReplicaId, (Identity, Instant)>,
+    suspects_to_notify: BTreeMap<ReplicaId, (Identity, Instant)>,
     /// Members that answered their last probe in time, since the member list last changed.
     responsive: BTreeSet<ReplicaId>,
     has_left: bool,
     address_conflict: address_conflict::AddressConflict,
     down_confirmation: down_confirmation::DownReportVerifier,
-    death_proofs: SortedMap<ReplicaId, death_proofs::DeathProofCheck>,
+    death_proofs: BTreeMap<ReplicaId, death_proofs::DeathProofCheck>,
     gossip_gate: dissemination::PendingGossipTracker,
     stats: SwimStats,
     #[cfg(test)]
@@ -78,12 +77,12 @@ impl Swim {
             outputs: VecDeque::new(),
             rng,
             announce_down_at: None,
-            suspects_to_notify: SortedMap::new(),
+            suspects_to_notify: BTreeMap::new(),
             responsive: BTreeSet::new(),
             has_left: false,
             address_conflict: address_conflict::AddressConflict::default(),
             down_confirmation: down_confirmation::DownReportVerifier::default(),
-            death_proofs: SortedMap::new(),
+            death_proofs: BTreeMap::new(),
             gossip_gate: dissemination::PendingGossipTracker::default(),
             stats: SwimStats::default(),
             #[cfg(test)]

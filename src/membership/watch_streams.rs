@@ -22,14 +22,13 @@
 //! that is asked opens a new connection, because an open stream may survive a change of the firewall. Only a
 //! refusal of the new one confirms. Two firewalls look the same, so the member gets a last ping before it is Down.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use super::watch_ring::LivenessWatchRing;
 use super::{DownCause, Identity};
 use crate::id::ReplicaId;
 use crate::time::{ExponentialBackoff, Instant};
-use crate::util::sorted_map::SortedMap;
 
 /// How long the refusal of another watcher counts.
 const MAX_CONNECT_REFUSAL_AGE: Duration = Duration::from_secs(3);
@@ -88,7 +87,7 @@ struct RingSuccessorWatch {
     /// When this node was last refused, since the stream was last open.
     refused: Option<Instant>,
     /// When other watchers were refused.
-    reported_refusals: SortedMap<ReplicaId, Instant>,
+    reported_refusals: BTreeMap<ReplicaId, Instant>,
     /// When this node last opened a connection because another watcher asked.
     checked: Option<Instant>,
     /// Down was reported, and nothing has disproved it yet.
@@ -113,8 +112,8 @@ struct FalseAccusationHistory {
 pub struct TcpLivenessWatcher {
     own: ReplicaId,
     ring: LivenessWatchRing,
-    watches: SortedMap<ReplicaId, RingSuccessorWatch>,
-    records: SortedMap<ReplicaId, FalseAccusationHistory>,
+    watches: BTreeMap<ReplicaId, RingSuccessorWatch>,
+    records: BTreeMap<ReplicaId, FalseAccusationHistory>,
     outputs: VecDeque<LivenessWatchOutput>,
 }
 
@@ -124,8 +123,8 @@ impl TcpLivenessWatcher {
         Self {
             own,
             ring: LivenessWatchRing::default(),
-            watches: SortedMap::new(),
-            records: SortedMap::new(),
+            watches: BTreeMap::new(),
+            records: BTreeMap::new(),
             outputs: VecDeque::new(),
         }
     }
@@ -133,7 +132,7 @@ impl TcpLivenessWatcher {
     /// Sets the members that are alive or suspect, including this node, in any order. Call this after every change.
     pub fn set_members(&mut self, now: Instant, live: &[Identity]) {
         self.ring = LivenessWatchRing::new(live);
-        let wanted: SortedMap<ReplicaId, Identity> =
+        let wanted: BTreeMap<ReplicaId, Identity> =
             self.ring.successors(self.own).map(|identity| (identity.replica, identity.clone())).collect();
         let gone: Vec<ReplicaId> = self
             .watches
@@ -369,7 +368,7 @@ impl RingSuccessorWatch {
             backoff: RECONNECT_BACKOFF,
             authenticated: false,
             refused: None,
-            reported_refusals: SortedMap::new(),
+            reported_refusals: BTreeMap::new(),
             checked: None,
             has_declared_down: false,
         }

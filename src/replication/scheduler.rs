@@ -6,12 +6,12 @@
 //! A node that lost a row differs from every other member, and both sides of each comparison see this. One session of
 //! that node repairs it. So sessions start one after the other, and the side that knows more waits for the other.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::id::ReplicaId;
 use crate::store::Digest;
 use crate::time::Instant;
-use crate::util::sorted_map::SortedMap;
 
 /// How many sessions a node pulls at once, with at most one per peer.
 const MAX_CONCURRENT_REPAIR_PULLS: usize = 4;
@@ -82,15 +82,15 @@ impl DigestMismatch {
 pub struct RepairScheduler {
     /// A mismatch counts as lasting if two comparisons show it that are at least this far apart.
     min_mismatch_age: Duration,
-    mismatches: SortedMap<ReplicaId, DigestMismatch>,
-    gaps_since: SortedMap<ReplicaId, Instant>,
-    pulling: SortedMap<ReplicaId, Instant>,
+    mismatches: BTreeMap<ReplicaId, DigestMismatch>,
+    gaps_since: BTreeMap<ReplicaId, Instant>,
+    pulling: BTreeMap<ReplicaId, Instant>,
     /// The peers from which nothing is pulled, each with the peer whose session has to end first.
-    postponed: SortedMap<ReplicaId, ReplicaId>,
-    last_island_session: SortedMap<ReplicaId, Instant>,
+    postponed: BTreeMap<ReplicaId, ReplicaId>,
+    last_island_session: BTreeMap<ReplicaId, Instant>,
     /// When the last session over a mismatch that kept changing was started.
     last_changing_repair: Option<Instant>,
-    attempts: SortedMap<ReplicaId, RepairAttempts>,
+    attempts: BTreeMap<ReplicaId, RepairAttempts>,
 }
 
 /// A mismatch that stayed the same although sessions were started over it.

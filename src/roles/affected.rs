@@ -1,8 +1,6 @@
 //! The roles that a change affects. Follow-up work is done only for them, however many roles there are.
 
-use std::collections::BTreeSet;
-
-use crate::util::sorted_map::SortedMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The roles that a change affects: some of them, by name, or all.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -50,7 +48,7 @@ impl AffectedRoles {
     }
 
     /// The names of the affected roles that have an entry in a map.
-    pub(crate) fn matching_keys<V>(&self, map: &SortedMap<String, V>) -> Vec<String> {
+    pub(crate) fn matching_keys<V>(&self, map: &BTreeMap<String, V>) -> Vec<String> {
         match self {
             Self::All => map.keys().cloned().collect(),
             Self::Roles(roles) => roles.iter().filter(|role| map.contains_key(*role)).cloned().collect(),
@@ -58,7 +56,7 @@ impl AffectedRoles {
     }
 
     /// Removes the entries of the affected roles from a map, and returns them.
-    pub(crate) fn remove_matching<V>(&self, map: &mut SortedMap<String, V>) -> SortedMap<String, V> {
+    pub(crate) fn remove_matching<V>(&self, map: &mut BTreeMap<String, V>) -> BTreeMap<String, V> {
         match self {
             Self::All => std::mem::take(map),
             Self::Roles(roles) => roles.iter().filter_map(|role| map.remove_entry(role)).collect(),

@@ -20,7 +20,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{AffectedRoles, Assignment, ClaimWithHolder, FencingToken, InstanceId, PlacementInput};
 use crate::id::ReplicaId;
 use crate::time::{Now, Stamp};
-use crate::util::sorted_map::SortedMap;
 
 /// The highest valid stamp of a token (the year 6429). No clock reaches it. Higher stamps are invalid, because no token
 /// could be above the highest of them.
@@ -49,7 +48,7 @@ const FENCING_TOKEN_BYTES: usize = 16;
 /// The tokens that were issued for each role, each with its instance.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct IssuedFencingTokens {
-    roles: SortedMap<String, BTreeMap<FencingToken, InstanceId>>,
+    roles: BTreeMap<String, BTreeMap<FencingToken, InstanceId>>,
 }
 
 /// The key of the row of a token.

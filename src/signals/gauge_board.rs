@@ -1,12 +1,12 @@
 //! [`GaugeBoard`]: all gauges of one node. The application writes them, and the engine reads them.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use super::gauge::Gauge;
 use super::score::Part;
 use super::spec::SignalSpec;
-use crate::util::sorted_map::SortedMap;
 use crate::util::sync::IgnorePoison as _;
 use crate::util::text::Escaped;
 
@@ -55,7 +55,7 @@ pub trait Signals: Sized {
 #[derive(Default)]
 pub struct GaugeBoard {
     /// Locked only to register signals, and once a second to read them. Writing to a gauge needs no lock.
-    gauges: Mutex<SortedMap<&'static str, Arc<Gauge>>>,
+    gauges: Mutex<BTreeMap<&'static str, Arc<Gauge>>>,
 }
 
 impl GaugeBoard {
@@ -80,7 +80,7 @@ impl GaugeBoard {
     /// [`SignalsError`]; then none of them was added.
     pub fn register(&self, specs: &[SignalSpec]) -> Result<Vec<Arc<Gauge>>, SignalsError> {
         let mut gauges = self.lock();
-        let mut new = SortedMap::new();
+        let mut new = BTreeMap::new();
         let mut found = Vec::with_capacity(specs.len());
         for spec in specs {
             let gauge = match gauges.get(spec.name()) {
@@ -111,7 +111,7 @@ impl GaugeBoard {
     }
 
     /// Locks the gauges. A poisoned lock is ignored, because the map is complete at any time.
-    fn lock(&self) -> MutexGuard<'_, SortedMap<&'static str, Arc<Gauge>>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<&'static str, Arc<Gauge>>> {
         self.gauges.lock().ignore_poison()
     }
 }

@@ -1,12 +1,12 @@
 //! When a node publishes how busy it is, and the format of the row.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::gauge_board::GaugeBoard;
 use super::score::{Part, fractional_load_bucket, load_bucket};
 use crate::time::Instant;
-use crate::util::sorted_map::SortedMap;
 use crate::wire;
 
 /// The system table: one row for each node that has published its load.
@@ -28,7 +28,7 @@ const LOAD_PUBLISH_THRESHOLD_BUCKETS: f64 = 1.0;
 pub struct LoadPublisher {
     /// The published parts in buckets, by name. A part that was never published counts as 0, as in the scores that
     /// other nodes compute.
-    published: SortedMap<Arc<str>, f64>,
+    published: BTreeMap<Arc<str>, f64>,
     /// The load that was published with them.
     load: u8,
     last_published_at: Option<Instant>,

@@ -30,6 +30,7 @@ mod schemas;
 mod state;
 mod writes;
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, RwLock};
 
@@ -67,7 +68,6 @@ use crate::crdt::{CausalContext, Dot, Value};
 pub use crate::crdt::{Record, RowKey};
 use crate::id::ReplicaId;
 use crate::time::Now;
-use crate::util::sorted_map::SortedMap;
 use state::core::StoreState;
 
 use crate::util::sync::IgnorePoison as _;
@@ -151,7 +151,7 @@ pub struct Store {
     /// While set, only the system writes.
     holds_application: AtomicBool,
     timeline: state::clock_jump_table::SharedTimeline,
-    tables: RwLock<SortedMap<TableName, Arc<StoredTable>>>,
+    tables: RwLock<BTreeMap<TableName, Arc<StoredTable>>>,
     core: Mutex<StoreState>,
     lock_queue: state::write_lock::LockQueue,
     gc_guards: Arc<AtomicUsize>,

@@ -8,7 +8,6 @@ pub(crate) mod log_scope;
 pub(crate) mod no_sigpipe;
 #[cfg(feature = "shutdown")]
 pub(crate) mod shutdown;
-pub(crate) mod sorted_map;
 pub(crate) mod suggest;
 pub(crate) mod sync;
 pub(crate) mod text;

@@ -24,7 +24,6 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("deferred_log", &["log_scope"]),
     ("no_sigpipe", &[]),
     ("shutdown", &[]),
-    ("sorted_map", &[]),
     ("suggest", &[]),
     ("sync", &[]),
     ("text", &[]),
@@ -310,7 +309,6 @@ fn is_allowed(edge: &Edge) -> bool {
         || edge.to == "text"
         || edge.to == "sync"
         || edge.to == "log"
-        || edge.to == "sorted_map"
         || below.is_some_and(|below| below.contains(&edge.to.as_str()))
 }
 

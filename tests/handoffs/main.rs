@@ -15,11 +15,9 @@ mod engine;
 
 #[path = "../../src/util/sync/poison.rs"]
 mod poison;
-#[path = "../../src/util/sorted_map.rs"]
-mod sorted_map;
 
 mod util {
-    pub(crate) use crate::{sorted_map, sync};
+    pub(crate) use crate::sync;
 }
 
 mod sync {

@@ -1,5 +1,6 @@
 //! [`LoadTracker`]: the load of a node, and the members ordered by their published loads.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
@@ -12,7 +13,6 @@ use crate::id::ReplicaId;
 use crate::roles::ClaimState;
 use crate::signals::{self, AllocationList, GaugeBoard, NodeLoad};
 use crate::store::{ChangeSink, RowChange, Store, TableName};
-use crate::util::sorted_map::SortedMap;
 use crate::util::sync::IgnorePoison as _;
 
 /// The gauges and the monitor of a node, and its last allocation list.
@@ -87,7 +87,7 @@ fn rank_by_load(status: &Status, store: &Store, table: &TableName) -> Allocation
         let index = rows.binary_search_by(|(owner, name, _)| (*owner, name.as_slice()).cmp(&(replica, &[]))).ok()?;
         Some(&*rows[index].2)
     };
-    let mut roles = SortedMap::<ReplicaId, u32>::new();
+    let mut roles = BTreeMap::<ReplicaId, u32>::new();
     for host in status.roles.iter().flat_map(|role| &role.hosts) {
         let runs = !matches!(host.state, ClaimState::Stopped { .. } | ClaimState::Failed { .. });
         *roles.entry(host.replica).or_default() += u32::from(runs);

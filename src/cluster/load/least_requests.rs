@@ -1,6 +1,6 @@
 //! Least-request balancing: this node counts its own requests to each member, which are never out of date.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Deref;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -9,7 +9,6 @@ use tokio::time::Instant;
 
 use crate::id::ReplicaId;
 use crate::signals::NodeLoad;
-use crate::util::sorted_map::SortedMap;
 use crate::util::sync::IgnorePoison as _;
 
 /// A failed request counts for as long as one that runs into the default timeout of a call.
@@ -63,7 +62,7 @@ pub(crate) struct RequestsInFlight(Mutex<RequestCounts>);
 #[derive(Debug, Default)]
 struct RequestCounts {
     /// Live allocations and recent failures. No count is 0.
-    by_member: SortedMap<ReplicaId, usize>,
+    by_member: BTreeMap<ReplicaId, usize>,
     /// When each failure stops counting, the earliest first.
     failures: VecDeque<(Instant, ReplicaId)>,
 }

@@ -1,5 +1,6 @@
 //! Counts and times the calls of this node.
 
+use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -8,7 +9,6 @@ use tokio::time::Instant;
 use super::endpoint::{Endpoint, EndpointKind};
 use super::error::MessageError;
 use crate::time::Histogram;
-use crate::util::sorted_map::SortedMap;
 use crate::util::sync::IgnorePoison as _;
 
 /// Maximum number of endpoints with a histogram of their own. They keep it, so that no counter falls.
@@ -20,7 +20,7 @@ pub(crate) struct CallMetrics {
     /// The numbers of calls that were answered, timed out, were interrupted, and failed otherwise.
     pub(crate) results: [u64; 4],
     /// By the kind and the name of the endpoint.
-    pub(crate) times: SortedMap<EndpointKind, SortedMap<String, Histogram>>,
+    pub(crate) times: BTreeMap<EndpointKind, BTreeMap<String, Histogram>>,
     /// Of all other endpoints.
     pub(crate) other_times: Histogram,
 }
@@ -30,7 +30,7 @@ impl CallMetrics {
     fn add_time(&mut self, to: Endpoint<'_>, exists: bool, took: Duration) {
         if let Some(times) = self.times.get_mut(&to.kind).and_then(|by_name| by_name.get_mut(to.name)) {
             times.add(took);
-        } else if exists && self.times.values().map(SortedMap::len).sum::<usize>() < MAX_TIMED_ENDPOINTS {
+        } else if exists && self.times.values().map(BTreeMap::len).sum::<usize>() < MAX_TIMED_ENDPOINTS {
             self.times.entry(to.kind).or_default().entry(to.name.to_owned()).or_default().add(took);
         } else {
             self.other_times.add(took);

@@ -1,10 +1,8 @@
 //! [`PendingCasts`]: the casts that wait on this node for another instance of their role.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-
-use crate::util::sorted_map::SortedMap;
 
 /// Maximum size of the casts of all roles together, in bytes.
 const MAX_PENDING_CAST_BYTES: usize = 64 << 20;
@@ -18,7 +16,7 @@ const MAX_CAST_BATCH_BYTES: usize = 512 << 10;
 /// Encoded casts by role, oldest first. A role has a queue exactly while a task passes its casts on.
 #[derive(Default)]
 pub(super) struct PendingCasts {
-    roles: SortedMap<String, VecDeque<Bytes>>,
+    roles: BTreeMap<String, VecDeque<Bytes>>,
     bytes: usize,
 }
 

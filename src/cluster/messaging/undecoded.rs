@@ -1,11 +1,11 @@
 //! [`UndecodedMessages`]: the messages that this node could not decode lately, for the doctor.
 
+use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::util::sorted_map::SortedMap;
 use crate::util::sync::IgnorePoison as _;
 pub(crate) use crate::values::codec::message::DecodeCause;
 use crate::values::codec::message::DecodeError;
@@ -30,7 +30,7 @@ pub(crate) struct DecodeFailure {
 
 /// By subject and writer, with the time of the last failure.
 #[derive(Default)]
-pub(crate) struct UndecodedMessages(Mutex<SortedMap<(String, String), (DecodeFailure, Instant)>>);
+pub(crate) struct UndecodedMessages(Mutex<BTreeMap<(String, String), (DecodeFailure, Instant)>>);
 
 impl UndecodedMessages {
     /// Returns whether the failure is the first of its subject and writer.

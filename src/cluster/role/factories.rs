@@ -1,6 +1,6 @@
 //! The factories of roles: from a kind and a spec to a running task.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::fmt;
 use std::future::{Future, poll_fn};
@@ -21,7 +21,6 @@ use crate::driver::panic_guard::drop_catching_panics;
 use crate::driver::{self, RoleRunner, RoleTaskControl, WatchReceiver};
 use crate::engine::Event;
 use crate::roles::{RoleSpec, RoleStart};
-use crate::util::sorted_map::SortedMap;
 
 type BoxedRoleFuture = Pin<Box<dyn Future<Output = RoleResult> + Send>>;
 type RoleFactory = Arc<dyn Fn(RoleContext) -> BoxedRoleFuture + Send + Sync>;
@@ -32,7 +31,7 @@ pub(crate) type StartHook = Arc<dyn Fn(&Cluster, bool) + Send + Sync>;
 /// The factories that a builder collects.
 #[derive(Clone, Default)]
 pub(crate) struct RoleFactories {
-    by_kind: SortedMap<String, RoleFactory>,
+    by_kind: BTreeMap<String, RoleFactory>,
     pub(crate) handlers: CallHandlerFactories,
     /// The first kind that was registered a second time; an error when the node starts.
     pub(crate) duplicate_kind: Option<String>,
@@ -85,7 +84,7 @@ impl fmt::Debug for RoleFactories {
 
 /// The [`RoleRunner`] that calls the factories of the application.
 pub(crate) struct FactoryRoleRunner {
-    factories: SortedMap<String, RoleFactory>,
+    factories: BTreeMap<String, RoleFactory>,
     cluster: WatchReceiver<Option<Cluster>>,
     start_deadline: Option<Duration>,
 }

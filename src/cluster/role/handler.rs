@@ -1,5 +1,6 @@
 //! The named handlers of a node, with the node that they run on.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
@@ -10,7 +11,6 @@ use crate::cluster::Cluster;
 use crate::cluster::messaging::{ErasedHandler, HandlerError, erase_handler_types, spawn_handler};
 use crate::configuration::ConfigError;
 use crate::id::ReplicaId;
-use crate::util::sorted_map::SortedMap;
 
 /// The context passed to a handler with each request: the local node, and the caller's identity.
 ///
@@ -53,7 +53,7 @@ type CallHandlerFactory = Arc<dyn Fn(Cluster) -> ErasedHandler + Send + Sync>;
 /// The handlers that a builder collects.
 #[derive(Clone, Default)]
 pub(crate) struct CallHandlerFactories {
-    by_name: SortedMap<String, CallHandlerFactory>,
+    by_name: BTreeMap<String, CallHandlerFactory>,
     /// The error of the first handler that cannot be registered; the start of the node returns it.
     pub(crate) first_error: Option<ConfigError>,
 }

@@ -1,10 +1,11 @@
 //! The settings of tables that were closed. A later call that omits the settings gets them from here.
 
+use std::collections::BTreeMap;
+
 use super::config::TableConfig;
 use super::error::MAX_TABLES;
 use super::row_checks::RowChecker;
 use crate::store::TableName;
-use crate::util::sorted_map::SortedMap;
 use crate::values::{KeyCodec, ReplicaShareLayout, ValueCodec};
 
 /// What the call that opens a table decides.
@@ -32,8 +33,8 @@ pub(super) struct TableTypes {
 #[derive(Default)]
 pub(super) struct ClosedTables {
     /// Each declaration with its key in `names_in_order`.
-    by_name: SortedMap<String, (u64, TableDeclaration)>,
-    names_in_order: SortedMap<u64, String>,
+    by_name: BTreeMap<String, (u64, TableDeclaration)>,
+    names_in_order: BTreeMap<u64, String>,
 }
 
 impl ClosedTables {

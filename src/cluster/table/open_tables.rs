@@ -1,5 +1,6 @@
 //! The tables in use on a node. All handles to one name share the state that is kept in addition to the rows.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
@@ -12,7 +13,6 @@ use super::row_checks::{KeyCheck, RowChecker, check_rows};
 use super::skipped_rows::SkippedRowCounters;
 use crate::driver::NodeSpawner;
 use crate::store::{ChangeSink, RowTypes, Store, StoredTable, SweepSchedule, TableName, thread_holds_store_lock};
-use crate::util::sorted_map::SortedMap;
 use crate::util::sync::IgnorePoison as _;
 use crate::values::entity_state::saved::SAVED_LAYOUT;
 use crate::values::{
@@ -65,7 +65,7 @@ pub(crate) struct OpenTables {
 
 #[derive(Default)]
 struct TableSlots {
-    open: SortedMap<String, Arc<OpenTable>>,
+    open: BTreeMap<String, Arc<OpenTable>>,
     closed: ClosedTables,
     sweeps: SweepSchedule,
 }

@@ -1,6 +1,6 @@
 //! Which interfaces have routes. Only Linux is asked; elsewhere all interfaces count as equal.
 
-use crate::util::sorted_map::SortedMap;
+use std::collections::BTreeMap;
 
 /// The flags `RTF_UP`, `RTF_REJECT` and `RTF_LOCAL` of a route.
 const ROUTE_IS_UP: u32 = 0x1;
@@ -17,7 +17,7 @@ pub(super) enum InterfaceRoute {
 
 /// The best route of each interface, by its name and whether the route is for IPv4.
 #[derive(Debug, Default)]
-pub(crate) struct InterfaceRoutes(SortedMap<(String, bool), InterfaceRoute>);
+pub(crate) struct InterfaceRoutes(BTreeMap<(String, bool), InterfaceRoute>);
 
 impl InterfaceRoutes {
     /// Reads the routing tables of this host.
@@ -27,7 +27,7 @@ impl InterfaceRoutes {
     }
 
     pub(super) fn parse(v4: &str, v6: &str) -> Self {
-        let mut routes = SortedMap::new();
+        let mut routes = BTreeMap::new();
         // The columns of the interface, of the flags, and of the mask or the length of the prefix.
         for (table, is_v4, columns) in [(v4, true, [0, 3, 7]), (v6, false, [9, 8, 1])] {
             for line in table.lines() {

@@ -16,6 +16,7 @@
 //!   the task of a role may wait for tables before the role is up.
 //! - An open request keeps its newest `Waiting` and its answer. A slow caller misses older `Waiting` replies.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
@@ -24,7 +25,6 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use super::ordered_watch::{WatchReceiver, WatchSender};
 use crate::engine::{Command, Reply, RequestId};
-use crate::util::sorted_map::SortedMap;
 
 /// Maximum number of requests that the event loop has not taken yet. Further callers wait.
 pub(in crate::driver) const MAX_QUEUED_ENGINE_REQUESTS: usize = 256;
@@ -95,7 +95,7 @@ impl CommandSender {
         let (dropped, word) = mpsc::channel(1);
         let commander =
             Self { requests: orders, dropped, slots: OpenRequestLimiter::new(), next: Arc::new(AtomicU64::new(1)) };
-        (commander, receiver, PendingEngineRequests { open: SortedMap::new(), dropped: word, abandoned: Vec::new() })
+        (commander, receiver, PendingEngineRequests { open: BTreeMap::new(), dropped: word, abandoned: Vec::new() })
     }
 
     /// Sends the command that `make` builds for a new request number, and returns its replies. Waits while too many
@@ -182,7 +182,7 @@ struct EngineReplySenders {
 /// The requests that are not answered yet; lives in the event loop.
 #[derive(Debug)]
 pub(in crate::driver) struct PendingEngineRequests {
-    open: SortedMap<RequestId, EngineReplySenders>,
+    open: BTreeMap<RequestId, EngineReplySenders>,
     dropped: mpsc::Receiver<()>,
     /// Requests whose callers no longer wait, and which the engine does not know of yet.
     abandoned: Vec<RequestId>,

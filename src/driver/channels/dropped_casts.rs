@@ -1,9 +1,9 @@
 //! The casts that a node has dropped: their counters, and the events that report them.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
 use crate::engine::{CastDropReason, CastDrops, Event};
-use crate::util::sorted_map::SortedMap;
 use crate::util::sync::{AtomicBool, IgnorePoison as _, Mutex, MutexGuard};
 
 /// Counts dropped casts, from any thread.
@@ -18,7 +18,7 @@ pub(in crate::driver) struct DroppedCasts {
 struct DroppedCastCounts {
     total: CastDrops,
     /// The receiver of the last cast and the number of casts, since the last event of each reason.
-    unreported: SortedMap<CastDropReason, (String, u64)>,
+    unreported: BTreeMap<CastDropReason, (String, u64)>,
 }
 
 impl DroppedCasts {

@@ -1,5 +1,6 @@
 //! The node's own UDP socket.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -13,7 +14,6 @@ use super::counters::DriverCounters;
 use crate::engine::Input;
 use crate::time::Instant;
 use crate::util::log::log;
-use crate::util::sorted_map::SortedMap;
 use crate::wire::MAX_DATAGRAM_BYTES;
 
 /// Two handles of one socket.
@@ -46,7 +46,7 @@ pub(in crate::driver) struct DatagramSocket {
     is_new: bool,
     counts: Arc<DriverCounters>,
     /// When it was last reported that an address cannot be reached.
-    unreachable: SortedMap<SocketAddr, Instant>,
+    unreachable: BTreeMap<SocketAddr, Instant>,
 }
 
 impl DatagramSocket {
@@ -57,7 +57,7 @@ impl DatagramSocket {
     const MAX_UNREACHABLE_ADDRESSES: usize = 4_096;
 
     pub(in crate::driver) fn new(socket: UdpHandles, counts: Arc<DriverCounters>) -> Self {
-        Self { sender: socket.sender, receiver: socket.receiver, is_new: false, counts, unreachable: SortedMap::new() }
+        Self { sender: socket.sender, receiver: socket.receiver, is_new: false, counts, unreachable: BTreeMap::new() }
     }
 
     /// Switches to another socket.

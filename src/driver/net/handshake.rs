@@ -1,5 +1,6 @@
 //! Runs the handshake of a stream on its socket, and ends the stream when the keys no longer allow it.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,7 +15,6 @@ use tokio::time::Instant;
 use super::frames::{FrameError, FrameLimits, FrameReader};
 use super::stream_slots::host_ip_prefix;
 use crate::encryption::{self, HandshakeAcceptOutcome, HandshakeInitiator, KeySet, SealedStream, SealedStreamError};
-use crate::util::sorted_map::SortedMap;
 use crate::util::sync::IgnorePoison as _;
 
 /// Maximum number of handshakes that a node answers in a second. Each takes about 0.15 ms. An offer needs no key, so
@@ -41,7 +41,7 @@ pub(in crate::driver) struct StreamKeyWatcher {
 struct HandshakeRateLimiter {
     since: Option<Instant>,
     all: u32,
-    by_host: SortedMap<IpAddr, u32>,
+    by_host: BTreeMap<IpAddr, u32>,
 }
 
 impl HandshakeRateLimiter {

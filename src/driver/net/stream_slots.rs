@@ -17,11 +17,11 @@
 //! or how many addresses they come from.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
 
 use crate::engine::StreamId;
 use crate::id::ReplicaId;
-use crate::util::sorted_map::SortedMap;
 
 /// Maximum number of incoming streams of members. Further ones take the slots of other streams.
 const MAX_MEMBER_STREAMS: usize = 1_024;
@@ -38,8 +38,8 @@ pub(in crate::driver) const MAX_NON_MEMBER_STREAMS: usize = if cfg!(test) { 16 }
 /// The incoming streams that are open.
 #[derive(Debug, Default)]
 pub(in crate::driver) struct InboundStreamSlots {
-    members: SortedMap<StreamId, ReplicaId>,
-    others: SortedMap<StreamId, NonMemberStream>,
+    members: BTreeMap<StreamId, ReplicaId>,
+    others: BTreeMap<StreamId, NonMemberStream>,
     /// Counts the changes of `others`, to tell their order.
     changes: u64,
 }
@@ -104,7 +104,7 @@ impl InboundStreamSlots {
         let welcome = self.others.values().filter(|other| other.is_welcome).count();
         let kind = welcome > MAX_NON_MEMBER_STREAMS / 2;
         let of_kind = || self.others.iter().filter(|(_, other)| other.is_welcome == kind);
-        let mut from = SortedMap::<IpAddr, usize>::new();
+        let mut from = BTreeMap::<IpAddr, usize>::new();
         of_kind().for_each(|(_, other)| *from.entry(other.from).or_default() += 1);
         of_kind().max_by_key(|(_, other)| (from.get(&other.from), Reverse(other.since))).map(|(stream, _)| *stream)
     }

@@ -2,6 +2,7 @@
 //!
 //! The event loop polls the future of each stream itself. A task of tokio would cost two task switches for each frame.
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -28,7 +29,6 @@ use crate::id::ReplicaId;
 use crate::time::{ExponentialBackoff, Throttle};
 use crate::util::log::log;
 use crate::util::log_scope::LogScope;
-use crate::util::sorted_map::SortedMap;
 use crate::wire::MAX_FRAME_BYTES;
 
 /// Maximum number of frames that wait to be written. The engine sends the next one after `Flushed`, so few ever wait.
@@ -43,8 +43,8 @@ const STREAM_EVICTION_LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// `tasks`; its inputs are dropped.
 pub(in crate::driver) struct StreamTasks {
     own: IpAddr,
-    open: SortedMap<StreamId, OpenStream>,
-    tasks: SortedMap<StreamId, StreamTask>,
+    open: BTreeMap<StreamId, OpenStream>,
+    tasks: BTreeMap<StreamId, StreamTask>,
     /// An incoming stream keeps its slot until its task has ended.
     slots: InboundStreamSlots,
     eviction_warnings: Throttle<(), Instant>,
@@ -83,8 +83,8 @@ impl StreamTasks {
         let (inbox, receiver) = mpsc::channel(MAX_QUEUED_STREAM_INPUTS);
         let streams = Self {
             own,
-            open: SortedMap::new(),
-            tasks: SortedMap::new(),
+            open: BTreeMap::new(),
+            tasks: BTreeMap::new(),
             slots: InboundStreamSlots::default(),
             eviction_warnings: Throttle::default(),
             next_accepted: 1,

@@ -13,6 +13,7 @@
 //! reported as stopped. There is one exception: the application's runtime has made no progress for the stall timeout.
 //! Then its tasks count as ended when they are asked to stop, and other nodes take over with higher fencing tokens.
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
@@ -30,7 +31,6 @@ use crate::driver::panic_guard::{catch_future_panic, catch_panic};
 use crate::engine::{AppHealth, RoleReport};
 use crate::roles::{FencingToken, InstanceId, RoleStart};
 use crate::util::log_scope::LogScope;
-use crate::util::sorted_map::SortedMap;
 
 /// The future that runs a role.
 pub type RoleFuture = Pin<Box<dyn Future<Output = Result<(), String>> + Send>>;
@@ -51,7 +51,7 @@ pub(in crate::driver) const MAX_QUEUED_ROLE_TASK_REPORTS: usize = 64;
 pub(crate) struct RoleTasks {
     runner: Box<dyn RoleRunner>,
     stop_grace: Duration,
-    running: SortedMap<(String, InstanceId), RoleTaskControlSenders>,
+    running: BTreeMap<(String, InstanceId), RoleTaskControlSenders>,
     tasks: JoinSet<()>,
     /// Reports of the tasks, in order.
     reports: mpsc::Receiver<RoleReport>,
@@ -97,7 +97,7 @@ impl RoleTaskControlSenders {
 impl RoleTasks {
     pub(crate) fn new(runner: Box<dyn RoleRunner>, stop_grace: Duration) -> Self {
         let (sender, reports) = mpsc::channel(MAX_QUEUED_ROLE_TASK_REPORTS);
-        let running = SortedMap::new();
+        let running = BTreeMap::new();
         let tasks = JoinSet::new();
         Self { runner, stop_grace, running, tasks, reports, sender, runtime: None, hung: false }
     }

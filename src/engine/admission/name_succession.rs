@@ -11,6 +11,7 @@
 //! news of a replica that superseded it. The result is a proof, and is part of the admission. A superseded node yields
 //! its name only after its rival has answered, since everything else can be forged.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rand::RngExt;
@@ -27,7 +28,6 @@ use crate::engine::timers::EngineTimer;
 use crate::id::ReplicaId;
 use crate::membership::{Identity, MemberRecord, SwimState};
 use crate::time::Instant;
-use crate::util::sorted_map::SortedMap;
 
 /// A replica that does not answer for this long has lost its name to the replica that wants it.
 const NAME_HOLDER_SILENCE_TIMEOUT: Duration = Duration::from_millis(500);
@@ -103,7 +103,7 @@ pub(in crate::engine) enum RivalRosterEntriesVerdict {
 /// The holder checks in progress, by the replica that is checked.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct NameHolderLivenessChecks {
-    open: SortedMap<ReplicaId, NameHolderLivenessCheck>,
+    open: BTreeMap<ReplicaId, NameHolderLivenessCheck>,
     /// The replica that took this node's name, and that answered the check.
     confirmed_rival: Option<ReplicaId>,
 }

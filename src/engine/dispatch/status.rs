@@ -1,5 +1,7 @@
 //! What the driver and tests can read from an engine.
 
+use std::collections::BTreeMap;
+
 use crate::agreement::Fingerprint;
 use crate::engine::placement::cluster_state;
 use crate::engine::queries::status::build_status;
@@ -9,7 +11,6 @@ use crate::id::ReplicaId;
 #[cfg(feature = "testkit")]
 use crate::roles::PlacementInput;
 use crate::roles::{Assignment, has_shards};
-use crate::util::sorted_map::SortedMap;
 
 impl Engine {
     /// The number of replicas in the roster, evicted ones included.
@@ -45,7 +46,7 @@ impl Engine {
 
     /// The fingerprint that each node reports, as far as this one knows.
     #[cfg(feature = "internals")]
-    pub(crate) fn reported_fingerprints(&self) -> &SortedMap<ReplicaId, Fingerprint> {
+    pub(crate) fn reported_fingerprints(&self) -> &BTreeMap<ReplicaId, Fingerprint> {
         self.system.reported_fingerprints()
     }
 

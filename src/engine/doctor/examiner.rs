@@ -1,6 +1,6 @@
 //! One probe report: rounds of probes to each address, until all have passed or the time is over.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -13,7 +13,6 @@ use crate::engine::api::probe_report::{ExaminedAddressOrigin, NetworkPathProbeRe
 use crate::engine::protocol::probe::{DoctorMessage, DoctorProbeRequest, DoctorProbeResponse, StreamConnectResult};
 use crate::membership::SwimState;
 use crate::time::Instant;
-use crate::util::sorted_map::SortedMap;
 
 /// Maximum number of examined members, and of all examined addresses. Of more members, the doctor takes a random
 /// sample, and says so in a finding.
@@ -43,8 +42,8 @@ pub(super) struct DoctorPathProber {
     round: u32,
     beacons: bool,
     skipped: usize,
-    paths: SortedMap<SocketAddr, DoctorProbedPath>,
-    streams: SortedMap<StreamId, OutboundDoctorStream>,
+    paths: BTreeMap<SocketAddr, DoctorProbedPath>,
+    streams: BTreeMap<StreamId, OutboundDoctorStream>,
 }
 
 #[derive(Debug)]

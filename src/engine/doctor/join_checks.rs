@@ -9,6 +9,7 @@
 //!
 //! Questions go only to addresses that have answered a ping.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -20,7 +21,6 @@ use crate::engine::transport::foreign_clusters::FOREIGN_CLUSTER_EVENT_INTERVAL;
 use crate::engine::{Event, JoinObstacle};
 use crate::id::ReplicaId;
 use crate::time::{Instant, Throttle};
-use crate::util::sorted_map::SortedMap;
 use crate::wire::MAX_PLAINTEXT_BYTES;
 
 /// Maximum number of addresses that are watched.
@@ -43,7 +43,7 @@ const JOIN_CHECK_TTL: Duration = Duration::from_secs(300);
 /// The addresses at which this node has announced itself, until the process there is a member.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct JoinChecks {
-    pending: SortedMap<SocketAddr, PendingJoin>,
+    pending: BTreeMap<SocketAddr, PendingJoin>,
     event_throttle: Throttle<SocketAddr>,
 }
 

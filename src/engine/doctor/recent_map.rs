@@ -1,9 +1,9 @@
 //! A small map whose entries have a time, and count only while they are recent.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::time::Instant;
-use crate::util::sorted_map::SortedMap;
 
 /// Maximum number of entries. Beyond it, the oldest is forgotten.
 const MAX_EXPIRING_MAP_ENTRIES: usize = 64;
@@ -13,11 +13,11 @@ const MAX_EXPIRING_MAP_ENTRIES: usize = 64;
 pub(super) const DOCTOR_PEER_PRESENCE_TTL: Duration = Duration::from_secs(15);
 
 #[derive(Clone, Debug)]
-pub(super) struct BoundedExpiringMap<K, V>(SortedMap<K, (Instant, V)>);
+pub(super) struct BoundedExpiringMap<K, V>(BTreeMap<K, (Instant, V)>);
 
 impl<K, V> Default for BoundedExpiringMap<K, V> {
     fn default() -> Self {
-        Self(SortedMap::new())
+        Self(BTreeMap::new())
     }
 }
 

@@ -1,5 +1,6 @@
 //! Answers the probes of another doctor. No probe causes more bytes in datagrams than it has.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -9,7 +10,6 @@ use crate::engine::StreamId;
 use crate::engine::api::probe_report::NetworkPathProbeResults;
 use crate::engine::protocol::probe::{DoctorMessage, DoctorProbeRequest, DoctorProbeResponse, StreamConnectResult};
 use crate::time::Instant;
-use crate::util::sorted_map::SortedMap;
 
 /// Maximum number of streams from other doctors, and of questions on each stream.
 const MAX_INBOUND_DOCTOR_STREAMS: usize = 64;
@@ -26,7 +26,7 @@ pub(super) struct DoctorProbeResponder {
     longest_datagrams: BoundedExpiringMap<u64, u16>,
     /// The addresses in the beacons of doctors.
     beacons: BoundedExpiringMap<SocketAddr, ()>,
-    inbound_streams: SortedMap<StreamId, InboundDoctorStream>,
+    inbound_streams: BTreeMap<StreamId, InboundDoctorStream>,
 }
 
 /// A stream that another doctor has opened.

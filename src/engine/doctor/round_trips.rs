@@ -4,6 +4,7 @@
 //!   asker ── Start ─▶ from ── Out ─▶ to ── Back ─▶ from ── Elapsed ─▶ asker
 //! ```
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rand::RngExt;
@@ -13,13 +14,12 @@ use crate::engine::protocol::probe::{DoctorMessage, RttMeasurementEndpoints, Rtt
 use crate::engine::{Reply, RequestId};
 use crate::id::ReplicaId;
 use crate::time::Instant;
-use crate::util::sorted_map::SortedMap;
 
 /// The result is the shortest of this many round trips. The first one may include a handshake.
 const DOCTOR_RTT_SAMPLE_COUNT: usize = 3;
 
 #[derive(Debug, Default)]
-pub(super) struct DoctorRoundTripMeter(pub(super) SortedMap<RequestId, RoundTripMeasurement>);
+pub(super) struct DoctorRoundTripMeter(pub(super) BTreeMap<RequestId, RoundTripMeasurement>);
 
 #[derive(Debug)]
 pub(super) struct RoundTripMeasurement {

@@ -16,7 +16,7 @@
 
 mod bootstrap;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -35,7 +35,6 @@ use crate::id::ReplicaId;
 use crate::membership::SwimState;
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
-use crate::util::sorted_map::SortedMap;
 
 /// The pause after a refusal whose reason will hardly have changed: the name, the protocol version, or a full cluster.
 const REFUSED_JOIN_RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -67,7 +66,7 @@ pub(in crate::engine) struct JoinState {
     /// No member is asked before this time, because all would refuse for the same reason.
     pause_until: Instant,
     /// Members that were asked and have not answered, and when they were asked.
-    pending_requests: SortedMap<ReplicaId, Instant>,
+    pending_requests: BTreeMap<ReplicaId, Instant>,
     /// The member that welcomed this node, and that sends its rows.
     contact_node: Option<ReplicaId>,
     /// Number of contact nodes that fell silent before all rows had arrived.
@@ -75,7 +74,7 @@ pub(in crate::engine) struct JoinState {
     /// The last contact node whose rows broke off, and when.
     lost_contact_node: Option<(ReplicaId, Instant)>,
     /// The last answer of each member, and when it came.
-    answers: SortedMap<ReplicaId, (Instant, JoinAnswer)>,
+    answers: BTreeMap<ReplicaId, (Instant, JoinAnswer)>,
     /// Members that closed a stream without a welcome.
     unanswered: UnansweredJoins,
     backoff: JoinBackoff,

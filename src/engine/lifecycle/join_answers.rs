@@ -1,10 +1,10 @@
 //! What members answer to a node that asks for admission, and what their silence means.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::id::ReplicaId;
 use crate::time::Instant;
-use crate::util::sorted_map::SortedMap;
 
 /// The pause before a member that could not admit this node is asked again. Also the time that a member has
 /// to answer before the next one is asked as well.
@@ -44,7 +44,7 @@ impl JoinAnswer {
 /// A member that is busy or out of stream slots does that. So does a process that ends, or a device on the path. The
 /// digests of the member show the difference: only a live node that has a cluster sends them.
 #[derive(Debug, Default)]
-pub(super) struct UnansweredJoins(SortedMap<ReplicaId, UnansweredJoin>);
+pub(super) struct UnansweredJoins(BTreeMap<ReplicaId, UnansweredJoin>);
 
 #[derive(Clone, Copy, Debug)]
 struct UnansweredJoin {

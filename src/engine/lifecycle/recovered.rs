@@ -1,6 +1,6 @@
 //! The content of the data directory, between the start of a node and the moment it becomes ready.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use crate::engine::SetAsideReason;
@@ -11,7 +11,6 @@ use crate::engine::protocol::message::DIRECTORY_ROW_KEY;
 use crate::id::{NodeId, ReplicaId};
 use crate::sabotage::{Rule, is_broken};
 use crate::store::{DISK_LIST_TABLE, Restore, Row};
-use crate::util::sorted_map::SortedMap;
 use crate::wire;
 
 /// What a node has loaded from its data directory.
@@ -32,7 +31,7 @@ pub(in crate::engine) struct RecoveredState {
     /// Whether the merge has begun.
     pub(in crate::engine) is_judged: bool,
     /// The list of disks, as this disk has it.
-    listed: SortedMap<u64, ListedDisk>,
+    listed: BTreeMap<u64, ListedDisk>,
     /// The listed nodes that an operator has forgotten before the merge.
     pub(in crate::engine) forgotten: BTreeSet<NodeId>,
 }

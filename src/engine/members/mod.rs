@@ -7,7 +7,7 @@ pub(super) mod roster;
 mod roster_tests;
 mod transitions;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::ops::Bound;
 use std::time::Duration;
@@ -24,7 +24,6 @@ use crate::id::{NodeId, ReplicaId};
 use crate::membership::{Identity, MemberRecord, Swim, SwimState, TcpLivenessWatcher};
 use crate::replication;
 use crate::time::{Instant, Stopwatch};
-use crate::util::sorted_map::SortedMap;
 
 /// How many members pass on the reports of a group. There are two, in case one is lost.
 const HUBS_PER_GROUP: usize = 2;
@@ -41,17 +40,17 @@ pub(in crate::engine) struct Members {
     pub(in crate::engine) watchers: TcpLivenessWatcher,
     pub(in crate::engine) roster: Roster,
     /// Members that announced that they leave, and when the announcement arrived.
-    pub(in crate::engine) leavers: SortedMap<ReplicaId, Instant>,
+    pub(in crate::engine) leavers: BTreeMap<ReplicaId, Instant>,
     /// When each member was found Down.
-    pub(in crate::engine) down_since: SortedMap<ReplicaId, Instant>,
+    pub(in crate::engine) down_since: BTreeMap<ReplicaId, Instant>,
     /// Down members whose hosts refused connections, so that their processes count as ended.
     pub(in crate::engine) known_dead: BTreeSet<ReplicaId>,
     /// Since when each member of the roster has been Down or unknown to SWIM.
-    pub(in crate::engine) silent_since: SortedMap<ReplicaId, Instant>,
+    pub(in crate::engine) silent_since: BTreeMap<ReplicaId, Instant>,
     /// The silences that began before this node joined. Only evictions count them.
-    pub(in crate::engine) inherited_silences: SortedMap<ReplicaId, Stopwatch>,
+    pub(in crate::engine) inherited_silences: BTreeMap<ReplicaId, Stopwatch>,
     /// Departed replicas that an old roster has brought back, and when. They stay here until they are heard.
-    pub(in crate::engine) revived: SortedMap<ReplicaId, Instant>,
+    pub(in crate::engine) revived: BTreeMap<ReplicaId, Instant>,
     /// Members that a datagram admitted, and that have neither been live since nor in a list on a stream. They may
     /// not exist.
     pub(in crate::engine) unverified: BTreeSet<ReplicaId>,
@@ -109,12 +108,12 @@ impl Members {
             watchers: TcpLivenessWatcher::new(identity.replica),
             swim: Swim::new(identity, &config.timing.membership, config.seed ^ 0x5757_494d),
             roster: Roster::default(),
-            leavers: SortedMap::new(),
-            down_since: SortedMap::new(),
+            leavers: BTreeMap::new(),
+            down_since: BTreeMap::new(),
             known_dead: BTreeSet::new(),
-            silent_since: SortedMap::new(),
-            inherited_silences: SortedMap::new(),
-            revived: SortedMap::new(),
+            silent_since: BTreeMap::new(),
+            inherited_silences: BTreeMap::new(),
+            revived: BTreeMap::new(),
             unverified: BTreeSet::new(),
             reports: Default::default(),
             last_quota_eviction_at: None,

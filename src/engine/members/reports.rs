@@ -7,19 +7,18 @@
 //!
 //! Any other eviction causes no event here: the member may live and readmit itself, or its goodbye may follow.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::engine::Event;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::{DownCause, Identity};
-use crate::util::sorted_map::SortedMap;
 
 /// What the application was last told about each member.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct MemberReports {
-    up: SortedMap<ReplicaId, NodeId>,
+    up: BTreeMap<ReplicaId, NodeId>,
     down: BTreeSet<ReplicaId>,
     /// The members whose goodbye needs no event any more.
     pub(in crate::engine) left: BTreeSet<ReplicaId>,

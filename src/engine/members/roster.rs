@@ -3,7 +3,7 @@
 //! The roster decides for which members stable time waits before a tombstone is collected, and whose messages are
 //! accepted. It changes only in this file. The engine then updates everything that depends on it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::crdt::{DepartureProof, NodeNamePrecedence, Roster, RosterEntry, SupersededReplica};
@@ -13,7 +13,6 @@ use crate::engine::members::{Members, OwnRosterStatus, RosterChange};
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::Identity;
 use crate::time::Instant;
-use crate::util::sorted_map::SortedMap;
 
 /// Number of roster entries that fit a datagram on every path. Each takes 10 bytes for its id, 5 for its
 /// length, 66 for the longest name and 47 for its name right.
@@ -209,7 +208,7 @@ impl Members {
         if stats.holds > 0 || stats.tombstones <= cx.config.tombstone_quota {
             return None;
         }
-        let longest = |since: &SortedMap<ReplicaId, Instant>, least: Duration| {
+        let longest = |since: &BTreeMap<ReplicaId, Instant>, least: Duration| {
             let members = since.iter().filter(|(replica, _)| self.roster.is_admitted(**replica));
             let members = members.filter(|(_, since)| now.since(**since) >= least);
             members.min_by_key(|(replica, since)| (**since, **replica)).map(|(replica, _)| *replica)

@@ -11,7 +11,7 @@
 //! relay only if the other end answered it recently, so both of its links work in both directions. Members that are
 //! Suspect or Down are not handled here: then the member may have failed, not the link, and membership decides.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use crate::engine::api::app_message::{AppMessage, MessageEvent, Unsent};
@@ -24,7 +24,6 @@ use crate::engine::timers::EngineTimer;
 use crate::engine::{Event, MemberLag, Output};
 use crate::id::ReplicaId;
 use crate::time::{ExponentialBackoff, Instant};
-use crate::util::sorted_map::SortedMap;
 
 /// How long a search for a relay takes before the waiting messages are returned. Also the pause before the next search.
 pub(super) const RELAY_SEARCH_TIMEOUT: Duration = Duration::from_secs(1);
@@ -40,11 +39,11 @@ const MAX_BYTES_AWAITING_RELAY: usize = 4 << 20;
 /// The broken links of this node, and the limit of what it relays for other members.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct BrokenLinksAndRelayLimit {
-    pub(super) broken: SortedMap<ReplicaId, BrokenLink>,
+    pub(super) broken: BTreeMap<ReplicaId, BrokenLink>,
     /// When the last event about a link was emitted.
-    pub(super) last_event_at: SortedMap<ReplicaId, Instant>,
+    pub(super) last_event_at: BTreeMap<ReplicaId, Instant>,
     /// When a link was last checked because a digest was not answered.
-    pub(super) last_probe_at: SortedMap<ReplicaId, Instant>,
+    pub(super) last_probe_at: BTreeMap<ReplicaId, Instant>,
     pub(in crate::engine) passing: RelayTokenBucket,
 }
 

@@ -12,7 +12,7 @@
 mod frame;
 mod link;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -21,7 +21,6 @@ use crate::engine::StreamId;
 use crate::engine::api::app_message::{AppMessage, CastMessageCounter};
 use crate::id::ReplicaId;
 use crate::time::Instant;
-use crate::util::sorted_map::SortedMap;
 pub(in crate::engine) use frame::{MessageHeader, QueueSize, QueuedMessage, ReceivedMessage, split_off_next_message};
 pub(in crate::engine) use link::{MessagingStream, PeerMessageLink};
 
@@ -53,7 +52,7 @@ pub(in crate::engine) struct ClosedMessageStream {
 /// The message queues and message streams of this node.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct MessageQueues {
-    pub(in crate::engine) links: SortedMap<ReplicaId, PeerMessageLink>,
+    pub(in crate::engine) links: BTreeMap<ReplicaId, PeerMessageLink>,
     /// Number of bytes that wait in all queues.
     bytes: usize,
     /// The waiting messages that this node relays for others.

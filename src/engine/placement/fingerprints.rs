@@ -1,11 +1,12 @@
 //! The fingerprint of the assignment input, kept role by role: a change of one role costs only the hash of that role.
 
+use std::collections::BTreeMap;
+
 use xxhash_rust::xxh3::Xxh3Default;
 
 use crate::agreement::{Fingerprint, FingerprintBuilder};
 use crate::id::ReplicaId;
 use crate::roles::{AffectedRoles, Assignment, PartitionPolicy, PlacementInput};
-use crate::util::sorted_map::SortedMap;
 
 /// Hashes of the parts of the assignment input.
 #[derive(Debug, Default)]
@@ -21,7 +22,7 @@ pub(in crate::engine) struct PlacementFingerprints {
 /// A hash of each role, and their sum, which does not depend on the order of changes.
 #[derive(Debug, Default)]
 struct OrderIndependentRoleHash {
-    roles: SortedMap<String, u128>,
+    roles: BTreeMap<String, u128>,
     sum: u128,
 }
 

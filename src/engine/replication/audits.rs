@@ -8,6 +8,7 @@
 //! Rows in flight make other buckets differ each time, or by other amounts. So the responder first serves the buckets
 //! that differ by the same amount again, and then random ones: a key that is written all the time hides its neighbours.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rand::seq::SliceRandom;
@@ -23,7 +24,6 @@ use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};
 use crate::store::{Bucket, BucketHashes, RepairSnapshot};
 use crate::time::Instant;
-use crate::util::sorted_map::SortedMap;
 
 /// For how long digests must differ before an audit. A node also begins at most one audit in this time.
 const AUDIT_INTERVAL: Duration = Duration::from_secs(5);
@@ -44,7 +44,7 @@ const LASTING_DIFFERENCE: Duration = Duration::from_secs(30);
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Audits {
     /// The live members whose last digests differed.
-    peers: SortedMap<ReplicaId, UnequalPeer>,
+    peers: BTreeMap<ReplicaId, UnequalPeer>,
     /// The member that has got the sums once.
     second_round: Option<ReplicaId>,
     paused_until: Instant,
@@ -56,7 +56,7 @@ struct UnequalPeer {
     unequal_digests: u32,
     due_at: Instant,
     /// By the last sums that it has sent.
-    differences: SortedMap<Bucket, BucketDifference>,
+    differences: BTreeMap<Bucket, BucketDifference>,
     /// For how long the oldest of them had stayed the same.
     difference_age: Duration,
 }
@@ -81,7 +81,7 @@ impl Audits {
         self.peers.entry(peer).or_insert_with(|| UnequalPeer {
             unequal_digests: 0,
             due_at: now + AUDIT_INTERVAL,
-            differences: SortedMap::new(),
+            differences: BTreeMap::new(),
             difference_age: Duration::ZERO,
         })
     }

@@ -1,6 +1,7 @@
 //! Digests: the state of each member, the missing rows that it reveals, and the reports that stable time needs.
 
-use std::collections::BTreeSet;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -19,7 +20,6 @@ use crate::sabotage::{Rule, is_broken};
 use crate::signals;
 use crate::store::{Row, RowGroups, StabilityReport};
 use crate::time::Instant;
-use crate::util::sorted_map::SortedMap;
 use crate::wire::Versions;
 
 /// How many random members are asked at a time; in a large cluster or at rest, only one. Answers are compared as well
@@ -76,7 +76,7 @@ pub(in crate::engine) struct DigestGossipState {
     /// The member whose report was passed on last. The next digest continues after it.
     report_cursor: ReplicaId,
     /// When each member's clock was reported as wrong.
-    clock_reported_at: SortedMap<ReplicaId, Instant>,
+    clock_reported_at: BTreeMap<ReplicaId, Instant>,
 }
 
 impl DigestGossipState {
@@ -93,7 +93,7 @@ impl DigestGossipState {
             has_equal_answer: false,
             recheck: BTreeSet::new(),
             report_cursor: ReplicaId(0),
-            clock_reported_at: SortedMap::new(),
+            clock_reported_at: BTreeMap::new(),
         }
     }
 
@@ -366,8 +366,8 @@ impl Replication {
         cx.stats.ahead += 1;
         let now = cx.now.instant;
         self.gossip.clock_reported_at.retain(|_, told| now.since(*told) < MIN_CLOCK_SKEW_EVENT_INTERVAL);
-        if !self.gossip.clock_reported_at.contains_key(&replica) {
-            self.gossip.clock_reported_at.insert(replica, now);
+        if let Entry::Vacant(unreported) = self.gossip.clock_reported_at.entry(replica) {
+            unreported.insert(now);
             cx.emit_event(Event::ClockAhead { replica, ahead });
         }
     }

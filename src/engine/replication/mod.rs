@@ -17,7 +17,7 @@ pub(super) mod sessions;
 mod slow_transfers;
 pub(super) mod timekeeping;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::engine::api::config::EngineConfig;
 use crate::engine::context::Context;
@@ -25,7 +25,6 @@ use crate::engine::members::{Members, RosterChange};
 use crate::id::ReplicaId;
 use crate::replication::RepairScheduler;
 use crate::time::Instant;
-use crate::util::sorted_map::SortedMap;
 
 /// The known state of the other nodes, and the rows on the way to and from them.
 pub(in crate::engine) struct Replication {
@@ -49,7 +48,7 @@ pub(in crate::engine) struct Replication {
     pub(in crate::engine) needs_bucket_repair: BTreeSet<ReplicaId>,
     /// Members of former islands, or with news on their disks, and when they were met, until their rows were equal or
     /// compared bucket by bucket. They may hold durable rows that were removed here, which no causal context shows.
-    pub(in crate::engine) uncompared_members: SortedMap<ReplicaId, Instant>,
+    pub(in crate::engine) uncompared_members: BTreeMap<ReplicaId, Instant>,
 }
 
 impl Replication {
@@ -69,7 +68,7 @@ impl Replication {
             timekeeping: timekeeping::Timekeeping::default(),
             roster_pruner: roster_pruning::RosterPruner::default(),
             needs_bucket_repair: BTreeSet::new(),
-            uncompared_members: SortedMap::new(),
+            uncompared_members: BTreeMap::new(),
         }
     }
 

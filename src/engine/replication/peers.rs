@@ -1,6 +1,6 @@
 //! The state of each other node beyond membership: its clock, its digest, and how many of this node's writes it holds.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::engine::protocol::message::DigestMessage;
@@ -8,7 +8,6 @@ use crate::id::ReplicaId;
 use crate::replication::{ClusterTime, PeerClockEstimator};
 use crate::store::MIN_SKIP_MS;
 use crate::time::{Instant, Now, Stamp};
-use crate::util::sorted_map::SortedMap;
 
 /// No datagram is on its way for longer than this.
 const MAX_DATAGRAM_LIFETIME: Duration = Duration::from_secs(60);
@@ -50,9 +49,9 @@ pub(in crate::engine) struct CompletePull {
 /// All nodes that ever sent a digest. A node is dropped when it is evicted from the roster.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct PeerSyncStates {
-    known: SortedMap<ReplicaId, PeerSyncState>,
+    known: BTreeMap<ReplicaId, PeerSyncState>,
     /// The clock offsets of live members. Only these count.
-    offsets: SortedMap<ReplicaId, i64>,
+    offsets: BTreeMap<ReplicaId, i64>,
     /// The number of live members, measured or not.
     live_count: usize,
     /// Whether this node has seen all rows of some member, since it was last alone in its roster.

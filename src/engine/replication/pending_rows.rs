@@ -17,7 +17,7 @@
 //! contact node yet, and their author has not listed the other node yet. Digests wait for the end of a join burst, and
 //! would show that only after a useless round of reports. So each joining node to a large cluster checks it once.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::engine::context::Context;
@@ -29,7 +29,6 @@ use crate::id::ReplicaId;
 use crate::membership::SwimState;
 use crate::replication::RepairKind;
 use crate::store::Row;
-use crate::util::sorted_map::SortedMap;
 
 /// The time after the admission of a member in which its first rows usually arrive.
 pub(in crate::engine) const FIRST_ROWS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -45,7 +44,7 @@ const MAX_REMEMBERED_BEACON_SENDERS: usize = 1_024;
 /// listed under its own id.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct RowsAwaitingAdmission {
-    rows: SortedMap<ReplicaId, Vec<Row>>,
+    rows: BTreeMap<ReplicaId, Vec<Row>>,
     count: usize,
     /// Replicas that sent a beacon. In a large cluster only a few members answer it, so the others know the joining
     /// node only once it is admitted.

@@ -11,6 +11,7 @@
 //! down. Rows wait in the backlog, then in the store's outbox. Rows that do not fit there are left
 //! to repair sessions. In a large cluster, where members pass rows on, nothing is pushed.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::engine::StreamId;
@@ -26,7 +27,6 @@ use crate::id::ReplicaId;
 use crate::replication::{self, DELTA_DATAGRAM_RATE, MAX_PUSHERS_IN_REPAIR_REQUEST, PushBacklog, PushCursor};
 use crate::store::{Row, RowGroups};
 use crate::time::{Instant, TokenBucket, TokenBucketRate};
-use crate::util::sorted_map::SortedMap;
 use crate::wire::Malformed;
 
 /// How long rows are collected for one frame. Longer saves system calls, and each row waits for half of it on average.
@@ -52,9 +52,9 @@ pub(in crate::engine) struct RowPushState {
     /// Until then, rows stay in the outbox, so that a frame carries many of them.
     batch_until: Instant,
     pub(in crate::engine) backlog: PushBacklog,
-    pub(in crate::engine) targets: SortedMap<ReplicaId, RowPushTarget>,
+    pub(in crate::engine) targets: BTreeMap<ReplicaId, RowPushTarget>,
     /// Peers that get no push, and until when.
-    reconnect_after: SortedMap<ReplicaId, Instant>,
+    reconnect_after: BTreeMap<ReplicaId, Instant>,
 }
 
 /// One peer that rows are pushed to.
@@ -82,8 +82,8 @@ impl RowPushState {
             extra_allowance: TokenBucket::new_full(now, EXTRA_DATAGRAM_RATE),
             batch_until: now,
             backlog: PushBacklog::default(),
-            targets: SortedMap::new(),
-            reconnect_after: SortedMap::new(),
+            targets: BTreeMap::new(),
+            reconnect_after: BTreeMap::new(),
         }
     }
 
@@ -135,7 +135,7 @@ impl RowPushState {
     /// one peer has everything, gives up the slowest peers and returns their streams.
     fn trim_backlog(&mut self) -> Vec<StreamId> {
         let slowest =
-            |to: &SortedMap<_, RowPushTarget>| to.values().map(|pushed| pushed.cursor.next_frame_number()).min();
+            |to: &BTreeMap<_, RowPushTarget>| to.values().map(|pushed| pushed.cursor.next_frame_number()).min();
         let mut given_up = Vec::new();
         loop {
             let end = self.backlog.next_frame_number();

@@ -3,7 +3,7 @@
 //! Every process has a new replica id, so the state that is kept for each replica grows
 //! with every restart. The store prunes the causal context; this module prunes the roster.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::crdt::Roster;
@@ -15,7 +15,6 @@ use crate::engine::transport::stream_table::StreamTable;
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::SwimState;
 use crate::time::{Instant, Stopwatch};
-use crate::util::sorted_map::SortedMap;
 
 /// Maximum number of evicted replicas in the roster, however recent their eviction is.
 const MAX_REMEMBERED_EVICTIONS: usize = 1_024;
@@ -48,7 +47,7 @@ impl MembershipPeriod {
 /// The membership period of each replica in the roster, which decides when an evicted one may be forgotten.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct RosterPruner {
-    periods: SortedMap<ReplicaId, MembershipPeriod>,
+    periods: BTreeMap<ReplicaId, MembershipPeriod>,
     /// The fingerprint and the length of the roster that `periods` was taken from.
     roster: (u64, usize),
     departed_hash: u64,

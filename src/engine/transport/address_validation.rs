@@ -24,6 +24,7 @@
 //! only pings. A ping is as long as its answer, and not longer than any datagram that names an address, except that a
 //! beacon can be made some bytes shorter. RFC 9000 §8.1 validates addresses for the same reason.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -38,7 +39,6 @@ use crate::engine::transport::Transport;
 use crate::id::ReplicaId;
 use crate::membership::{Identity, MemberRecord, Swim, SwimState};
 use crate::time::Instant;
-use crate::util::sorted_map::SortedMap;
 use crate::wire;
 
 /// An address that was not pinged for this long is forgotten. An address also stays validated for this long
@@ -111,7 +111,7 @@ struct PingedAddressState {
 
 /// The addresses that were pinged, and at which no live member is known yet.
 #[derive(Debug, Default)]
-pub(in crate::engine) struct PingedAddresses(SortedMap<SocketAddr, PingedAddressState>);
+pub(in crate::engine) struct PingedAddresses(BTreeMap<SocketAddr, PingedAddressState>);
 
 impl ActionsAfterAddressValidation {
     /// Adds later actions. A later datagram replaces the deferred one, but only another announcement replaces an
@@ -348,7 +348,7 @@ impl Transport {
         let (number, asks) = unpack_nonces(number);
         let is_asked = |contact: &PingedAddressState| contact.nonce == Some(number);
         let found = if self.contacts.0.get(&from).is_some_and(is_asked) {
-            self.contacts.0.get_key_value_mut(&from)
+            self.contacts.0.get_mut(&from).map(|contact| (&from, contact))
         } else {
             self.contacts.0.iter_mut().find(|(_, contact)| is_asked(contact))
         };

@@ -1,16 +1,16 @@
 //! The addresses that discovery named and those of former members. The last holder of rows tries them when it leaves.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use crate::time::Instant;
-use crate::util::sorted_map::SortedMap;
 
 /// Maximum number of addresses. The one that was noted longest ago is forgotten first.
 const MAX_KNOWN_PEER_ADDRESSES: usize = 64;
 
 /// Each address, and when it was noted last.
 #[derive(Debug, Default)]
-pub(in crate::engine) struct KnownAddresses(SortedMap<SocketAddr, Instant>);
+pub(in crate::engine) struct KnownAddresses(BTreeMap<SocketAddr, Instant>);
 
 impl KnownAddresses {
     pub(in crate::engine) fn insert(&mut self, now: Instant, address: SocketAddr) {

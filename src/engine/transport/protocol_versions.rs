@@ -10,6 +10,7 @@
 //! admit two joining nodes at the same moment, a pair without a common version can slip through. These two then report
 //! it.)
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -20,7 +21,6 @@ use crate::engine::transport::Transport;
 use crate::engine::{Event, NotReady, Output, StreamId};
 use crate::id::ReplicaId;
 use crate::time::{Instant, Throttle};
-use crate::util::sorted_map::SortedMap;
 use crate::wire::{self, MAX_MEMBERS, Malformed, Versions, WirePreamble};
 
 /// Minimum time before an address is sent the versions of this node again.
@@ -47,7 +47,7 @@ const MAX_NON_MEMBER_VERSION_ENTRIES: usize = 256;
 pub(in crate::engine) struct PeerProtocolVersions {
     own: Versions,
     /// By address, because a process sends to addresses and receives from them.
-    by_address: SortedMap<SocketAddr, Versions>,
+    by_address: BTreeMap<SocketAddr, Versions>,
     /// Whether any node has lately used other versions than this node.
     mixed: bool,
     /// The versions that all members have in common, as a member last
@@ -56,7 +56,7 @@ pub(in crate::engine) struct PeerProtocolVersions {
     reply_throttle: Throttle<SocketAddr>,
     event_throttle: Throttle<SocketAddr>,
     /// The nodes without a common version, and when each was last met.
-    mismatches: SortedMap<SocketAddr, (Versions, Instant)>,
+    mismatches: BTreeMap<SocketAddr, (Versions, Instant)>,
     /// The member whose versions kept this node out of the cluster, and when.
     last_refusal: Option<(SocketAddr, Versions, Instant)>,
 }
@@ -65,12 +65,12 @@ impl PeerProtocolVersions {
     pub(in crate::engine) fn new(own: Versions) -> Self {
         Self {
             own,
-            by_address: SortedMap::new(),
+            by_address: BTreeMap::new(),
             mixed: false,
             reported_common: own,
             reply_throttle: Throttle::default(),
             event_throttle: Throttle::default(),
-            mismatches: SortedMap::new(),
+            mismatches: BTreeMap::new(),
             last_refusal: None,
         }
     }

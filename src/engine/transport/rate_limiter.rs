@@ -1,11 +1,11 @@
 //! Limits how many datagrams of a sender are handled, and how many unknown addresses are contacted.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::engine::protocol::message::kind;
 use crate::id::ReplicaId;
 use crate::time::{Instant, TokenBucket, TokenBucketRate};
-use crate::util::sorted_map::SortedMap;
 use crate::wire::MAX_MEMBERS;
 
 /// How many datagrams of rows a member may send per second, and in a burst. It sends at most 4,000 per second
@@ -97,7 +97,7 @@ impl TrafficClass {
 pub(in crate::engine) struct RateLimiter {
     /// By sender, and whether the datagrams come from its known address. Otherwise a flood that only names a member
     /// would keep out what the member itself sends.
-    members: SortedMap<(ReplicaId, bool), [TokenBucket; TrafficClass::ALL.len()]>,
+    members: BTreeMap<(ReplicaId, bool), [TokenBucket; TrafficClass::ALL.len()]>,
     /// Of non-members: those that have not answered this node lately, and those that have.
     non_members: [TokenBucket; 2],
     contact_pings: TokenBucket,
@@ -113,7 +113,7 @@ impl RateLimiter {
             TokenBucket::new_full(now, CONTACT_PING_RATE_LIMIT),
         );
         let roster_changes = TokenBucket::new_full(now, ROSTER_CHANGE_RATE_LIMIT);
-        Self { members: SortedMap::new(), non_members, contact_pings, roster_changes, probes: non_members }
+        Self { members: BTreeMap::new(), non_members, contact_pings, roster_changes, probes: non_members }
     }
 
     /// Whether one more probe of a doctor is answered. Probes take no share of other traffic.

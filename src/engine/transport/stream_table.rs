@@ -6,6 +6,7 @@
 //!                 AwaitingPull ─▶ AwaitingAdmission (join) ─▶ Serving
 //! ```
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -22,7 +23,6 @@ use crate::id::ReplicaId;
 use crate::membership::Identity;
 use crate::replication::{RepairRequester, RepairResponder};
 use crate::time::Instant;
-use crate::util::sorted_map::SortedMap;
 
 /// How many sessions a node serves at once. Each keeps a snapshot in memory, and no tombstones are collected meanwhile.
 /// Further requests are refused as busy.
@@ -125,7 +125,7 @@ pub(in crate::engine) enum StreamPhase {
 /// All streams, by number.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct StreamTable {
-    pub(in crate::engine) open: SortedMap<StreamId, Stream>,
+    pub(in crate::engine) open: BTreeMap<StreamId, Stream>,
     pub(in crate::engine) unanswered: UnansweredStreams,
     opened: u64,
 }

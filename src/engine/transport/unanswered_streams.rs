@@ -2,6 +2,7 @@
 //!
 //! Without a stream, a joining node is not admitted and two islands do not merge. Each side then runs all roles.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -11,7 +12,6 @@ use crate::engine::transport::foreign_clusters::FOREIGN_CLUSTER_EVENT_INTERVAL;
 use crate::engine::{Event, JoinObstacle};
 use crate::id::ReplicaId;
 use crate::time::{Instant, Throttle};
-use crate::util::sorted_map::SortedMap;
 
 /// Maximum number of nodes whose streams are counted.
 const MAX_PEERS_WITH_UNANSWERED_STREAMS: usize = 64;
@@ -26,7 +26,7 @@ const UNANSWERED_STREAMS_TTL: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Default)]
 pub(in crate::engine) struct UnansweredStreams {
-    peers: SortedMap<ReplicaId, StreamAttempts>,
+    peers: BTreeMap<ReplicaId, StreamAttempts>,
     event_throttle: Throttle<SocketAddr>,
 }
 

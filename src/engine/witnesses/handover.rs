@@ -3,6 +3,8 @@
 //! It asks staying members in the name of each author, as if it passed a query on. Witnesses of all releases answer
 //! that when they hold the writes, and pull from the sender if the query comes again.
 
+use std::collections::BTreeMap;
+
 use rand::seq::SliceRandom;
 
 use super::knowledge::first_pause;
@@ -13,7 +15,6 @@ use crate::engine::protocol::message::DatagramMessage;
 use crate::engine::protocol::witness::{QueryId, WitnessQuery};
 use crate::id::ReplicaId;
 use crate::time::Instant;
-use crate::util::sorted_map::SortedMap;
 
 /// So many members are asked at a time for the writes of one author.
 const RECIPIENTS_PER_QUERY: usize = 3;
@@ -24,7 +25,7 @@ const HANDOVER_BIT: u64 = 1 << 63;
 /// The writes that this node has confirmed, and that no other witness is known to hold.
 #[derive(Debug, Default)]
 pub(super) struct ConfirmedWrites {
-    by_author: SortedMap<ReplicaId, u64>,
+    by_author: BTreeMap<ReplicaId, u64>,
     /// When to ask again, once the handover has begun.
     ask_at: Option<Instant>,
 }

@@ -1,5 +1,7 @@
 //! The side of the asker: one question for several terms, and the answers to it.
 
+use std::collections::BTreeMap;
+
 use rand::seq::IndexedRandom;
 
 use super::knowledge::{absent_writes, first_pause, is_superseded};
@@ -16,7 +18,6 @@ use crate::id::ReplicaId;
 use crate::replication::RepairKind;
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
-use crate::util::sorted_map::SortedMap;
 
 /// The pause between two queries doubles this often.
 const MAX_PAUSE_DOUBLINGS: u32 = 5;
@@ -39,7 +40,7 @@ pub(super) struct Round {
     /// The witnesses must hold this many writes of this node.
     pub(super) writes: u64,
     pub(super) requests: Requests,
-    answers: SortedMap<ReplicaId, ReceivedAnswer>,
+    answers: BTreeMap<ReplicaId, ReceivedAnswer>,
     /// The witnesses from which a pull was due while no session could start.
     postponed_pulls: Vec<ReplicaId>,
     asks: u32,
@@ -63,7 +64,7 @@ impl Round {
             ask_at: cx.now.instant,
             writes: 0,
             requests: Requests::default(),
-            answers: SortedMap::new(),
+            answers: BTreeMap::new(),
             postponed_pulls: Vec::new(),
             asks: 0,
             first_asked_at: cx.now.instant,

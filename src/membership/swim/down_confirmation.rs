@@ -33,6 +33,8 @@
 //! that is already queued. The mark is removed when that member has learned the subject's renewed identity. The next
 //! list exchange, or equal fingerprints of the lists, shows that.
 
+use std::collections::BTreeMap;
+
 use foca::Header;
 
 use super::{Swim, SwimOutput};
@@ -40,17 +42,16 @@ use crate::id::ReplicaId;
 use crate::membership::{Identity, MemberChange, MemberRecord, SwimDatagram, SwimState, SwimTiming, raw_datagrams};
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
-use crate::util::sorted_map::SortedMap;
 
 /// When each member was heard, since when members were away, and which down reports are being checked.
 #[derive(Debug, Default)]
 pub(super) struct DownReportVerifier {
-    last_heard: SortedMap<ReplicaId, Instant>,
-    away_since: SortedMap<ReplicaId, Instant>,
+    last_heard: BTreeMap<ReplicaId, Instant>,
+    away_since: BTreeMap<ReplicaId, Instant>,
     /// Members that are suspected and were not heard since.
-    suspected: SortedMap<ReplicaId, Suspicion>,
+    suspected: BTreeMap<ReplicaId, Suspicion>,
     /// Members that were reported as Down and are being pinged.
-    checks: SortedMap<ReplicaId, DownReportCheck>,
+    checks: BTreeMap<ReplicaId, DownReportCheck>,
 }
 
 /// A suspected member, no matter which member suspects it.

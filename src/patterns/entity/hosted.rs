@@ -1,6 +1,7 @@
 //! [`HostedEntityType`]: what the shards of one entity type share on this node.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
@@ -13,7 +14,6 @@ use super::spec::EntitySpec;
 use crate::cluster::messaging::{KeyActivity, KeyedInbox, MessageKey, ReceiverState};
 use crate::cluster::node::{Extension, Node};
 use crate::patterns::report_limit::ReportLimit;
-use crate::util::sorted_map::SortedMap;
 use crate::util::sync::IgnorePoison as _;
 use crate::values::KeyCodec;
 
@@ -24,7 +24,7 @@ const HUNG_CALL: Duration = Duration::from_secs(60);
 
 /// The entity types of which a node has run a shard, by name.
 #[derive(Default)]
-pub(crate) struct HostedEntityTypes(Mutex<SortedMap<String, Arc<HostedEntityType>>>);
+pub(crate) struct HostedEntityTypes(Mutex<BTreeMap<String, Arc<HostedEntityType>>>);
 
 impl Extension for HostedEntityTypes {}
 
@@ -42,7 +42,7 @@ impl HostedEntityTypes {
         self.0.lock().ignore_poison().get(entity).cloned()
     }
 
-    pub(crate) fn all(&self) -> SortedMap<String, Arc<HostedEntityType>> {
+    pub(crate) fn all(&self) -> BTreeMap<String, Arc<HostedEntityType>> {
         self.0.lock().ignore_poison().clone()
     }
 }
@@ -59,7 +59,7 @@ pub(crate) struct HostedEntityType {
     pub(super) slow_start_reports: ReportLimit,
     pub(super) abort_reports: ReportLimit,
     /// By their index.
-    shards: Mutex<SortedMap<u32, Weak<KeyedInbox>>>,
+    shards: Mutex<BTreeMap<u32, Weak<KeyedInbox>>>,
     pub(crate) describe_key: fn(&MessageKey) -> String,
     pub(super) keys: KeyCodec,
 }
@@ -92,7 +92,7 @@ impl HostedEntityType {
     /// The shards on this node, from this index on.
     pub(super) fn shards_from(&self, first: u32) -> Vec<(u32, Arc<KeyedInbox>)> {
         let shards = self.shards.lock().ignore_poison();
-        shards.iter_from(&first).filter_map(|(index, inbox)| Some((*index, inbox.upgrade()?))).collect()
+        shards.range(first..).filter_map(|(index, inbox)| Some((*index, inbox.upgrade()?))).collect()
     }
 
     /// The entities that hang in their start or in a call, the longest first. It looks at all entities.

@@ -1,5 +1,6 @@
 //! [`EntityTypeSummary`]: an entity type in numbers, for the metrics and the inspector.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
 use serde::Serialize;
@@ -9,7 +10,6 @@ use super::saved::SavedTypes;
 use crate::cluster::handle::Cluster;
 use crate::cluster::table::pending_effects_index::WorkKind;
 use crate::roles::ShardName;
-use crate::util::sorted_map::SortedMap;
 
 /// An entity type of the cluster, and its entities on this node.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -62,7 +62,7 @@ pub(crate) fn entity_summaries(cluster: &Cluster) -> Vec<EntityTypeSummary> {
     let status = cluster.status();
     let saved_types = SavedTypes::of(&cluster.node);
     let is_queue = |entity: &str| saved_types.get(entity).is_some_and(|saved| saved.is_queue);
-    let mut types = SortedMap::<&str, EntityTypeSummary>::new();
+    let mut types = BTreeMap::<&str, EntityTypeSummary>::new();
     for role in &status.roles {
         let Some(ShardName { entity, .. }) = ShardName::parse(&role.spec.name) else { continue };
         if is_queue(entity) {

@@ -1,6 +1,6 @@
 //! [`HostedQueue`]: what the shards and the worker of one queue share on this node.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
@@ -25,7 +25,6 @@ use crate::engine::{Event, EvictionReason};
 use crate::patterns::entity::saved::{SavedType, SavedTypes, Wakeup};
 use crate::patterns::report_limit::ReportLimit;
 use crate::util::log::log;
-use crate::util::sorted_map::SortedMap;
 use crate::util::sync::IgnorePoison as _;
 use crate::util::text::Escaped;
 use crate::values::RowError;
@@ -38,7 +37,7 @@ const MAX_REMEMBERED_EVICTIONS: usize = 1_024;
 
 /// The queues that a node has registered, by the name of their entity type.
 #[derive(Default)]
-pub(crate) struct HostedQueues(Mutex<SortedMap<String, Arc<HostedQueue>>>);
+pub(crate) struct HostedQueues(Mutex<BTreeMap<String, Arc<HostedQueue>>>);
 
 /// Jobs end before any role moves. So their ends can be saved also if no other node stays to keep the queue.
 impl Extension for HostedQueues {

@@ -1,5 +1,6 @@
 //! Opens presences. All handles to one name share one [`OpenPresence`], which stays until the node ends.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use serde::Serialize;
@@ -13,13 +14,12 @@ use super::typed::Presence;
 use crate::cluster::handle::Cluster;
 use crate::cluster::node::Extension;
 use crate::store::thread_holds_store_lock;
-use crate::util::sorted_map::SortedMap;
 use crate::util::sync::IgnorePoison as _;
 use crate::values::{Lww, describe_schema};
 
 /// The open presences of a node, by name.
 #[derive(Default)]
-struct OpenPresences(Mutex<SortedMap<String, Arc<OpenPresence>>>);
+struct OpenPresences(Mutex<BTreeMap<String, Arc<OpenPresence>>>);
 
 impl Extension for OpenPresences {}
 

@@ -1,24 +1,24 @@
 //! Which owners' entries a node shows: its own, those of the view, and those of members that linger.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::engine::{Liveness, Status};
 use crate::id::ReplicaId;
 use crate::time::Instant;
-use crate::util::sorted_map::SortedMap;
 
 /// The visible owners, as of one status.
 pub(super) struct OwnerVisibility {
     linger: Duration,
     status: Option<Arc<Status>>,
     /// Each with the time at which it left the view, if it lingers.
-    visible: SortedMap<ReplicaId, Option<Instant>>,
+    visible: BTreeMap<ReplicaId, Option<Instant>>,
 }
 
 impl OwnerVisibility {
     pub(super) fn new(linger: Duration) -> Self {
-        Self { linger, status: None, visible: SortedMap::new() }
+        Self { linger, status: None, visible: BTreeMap::new() }
     }
 
     pub(super) fn is_visible(&self, owner: ReplicaId) -> bool {

@@ -1,6 +1,7 @@
 //! The servers of one node.
 
 use std::any::Any;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -10,7 +11,6 @@ use tokio::sync::OwnedMutexGuard;
 use super::weak_map::WeakMap;
 use crate::cluster::node::{Aborted, Extension, LeaveFuture, LeaveLimits, Node};
 use crate::driver::{WatchReceiver, WatchSender};
-use crate::util::sorted_map::SortedMap;
 use crate::util::sync::IgnorePoison as _;
 
 /// How long to wait until aborted tasks are dropped, which happens at their next `await`.
@@ -21,7 +21,7 @@ pub(super) struct DistrServerRegistry {
     /// Turns true when the servers that still run are aborted.
     abort: WatchSender<bool>,
     /// The tables of the running servers that are not roles, by the number of the server.
-    tables: Mutex<SortedMap<u64, String>>,
+    tables: Mutex<BTreeMap<u64, String>>,
     /// The number of entries in `tables`.
     running: WatchSender<usize>,
     /// The servers that were aborted when all were asked to end.
@@ -88,7 +88,7 @@ impl DistrServerRegistry {
         self.next_id.fetch_add(1, Ordering::Relaxed)
     }
 
-    pub(super) fn update_running_servers(&self, change: impl FnOnce(&mut SortedMap<u64, String>)) {
+    pub(super) fn update_running_servers(&self, change: impl FnOnce(&mut BTreeMap<u64, String>)) {
         let mut tables = self.tables.lock().ignore_poison();
         change(&mut tables);
         self.running.set(tables.len());

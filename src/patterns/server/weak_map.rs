@@ -1,13 +1,13 @@
 //! Values by name that the map does not keep alive.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 use crate::store::SweepSchedule;
-use crate::util::sorted_map::SortedMap;
 
 /// Values by name, each until its last `Arc` is dropped. Insertions remove the entries of dropped values.
 pub(super) struct WeakMap<T: ?Sized> {
-    by_name: SortedMap<String, Weak<T>>,
+    by_name: BTreeMap<String, Weak<T>>,
     sweeps: SweepSchedule,
 }
 
@@ -26,6 +26,6 @@ impl<T: ?Sized> WeakMap<T> {
 
 impl<T: ?Sized> Default for WeakMap<T> {
     fn default() -> Self {
-        Self { by_name: SortedMap::new(), sweeps: SweepSchedule::default() }
+        Self { by_name: BTreeMap::new(), sweeps: SweepSchedule::default() }
     }
 }

@@ -1,12 +1,11 @@
 //! The timers that roles have open on this node.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use crate::cluster::node::{Extension, Node};
 use crate::time::WallTime;
-use crate::util::sorted_map::SortedMap;
 use crate::util::sync::IgnorePoison as _;
 
 /// The first two slots of a timer that are not done.
@@ -16,7 +15,7 @@ type OwedSlots = [Option<WallTime>; 2];
 #[derive(Default)]
 pub(crate) struct OpenTimers {
     /// By role and name.
-    pub(crate) owed: Mutex<SortedMap<(String, String), OwedSlots>>,
+    pub(crate) owed: Mutex<BTreeMap<(String, String), OwedSlots>>,
     /// The timers whose last tick was dropped before it was done.
     pub(crate) abandoned: Mutex<BTreeSet<(String, String)>>,
     pub(crate) ticks: AtomicU64,

@@ -4,14 +4,13 @@
 //! number, and acknowledges only on request. A sender repeats packets only if a probe finds a gap: a probe travels
 //! behind the packets, so a slow link causes no retransmission.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 use super::record::{TopicPacket, TopicRecord};
 use crate::cluster::messaging::begin_topic_message;
-use crate::util::sorted_map::SortedMap;
 use crate::wire;
 
 /// A packet takes at least this much of the window. So the window also bounds the number of packets.
@@ -23,7 +22,7 @@ pub(super) struct TopicLink {
     /// The topics that have records for the peer, in the order of their turns.
     pub(super) turns: VecDeque<Arc<str>>,
     /// The credit that is yet to be sent to the peer, by topic.
-    pub(super) credits: SortedMap<Arc<str>, usize>,
+    pub(super) credits: BTreeMap<Arc<str>, usize>,
     /// Whether the peer is Down or gone. It is sent nothing then.
     pub(super) is_suspended: bool,
     /// How often the peer was probed while it was not among the members.

@@ -6,7 +6,7 @@
 //!
 //! So a message that arrives costs the event loop the same, whatever the number of subscribers.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::task::{Poll, Waker};
 
 use bytes::Bytes;
@@ -14,7 +14,6 @@ use bytes::Bytes;
 use super::error::Missed;
 use super::flow::{CREDIT_WINDOW, credit_for};
 use crate::id::ReplicaId;
-use crate::util::sorted_map::SortedMap;
 
 /// Credit goes back to a publisher in steps of at least this size.
 const CREDIT_STEP: usize = CREDIT_WINDOW / 4;
@@ -100,7 +99,7 @@ pub(super) struct TopicLog {
     capacity: u64,
     unread_credit: usize,
     /// Credit that is free, and below [`CREDIT_STEP`].
-    freed: SortedMap<PublisherNode, usize>,
+    freed: BTreeMap<PublisherNode, usize>,
     /// Credit that the caller has to take and return.
     pub(super) due: Vec<(PublisherNode, usize)>,
     wakers: Vec<Waker>,

@@ -1,6 +1,6 @@
 //! What changes of the members, and the passing of time, do to topics.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::error::Missed;
@@ -9,7 +9,6 @@ use super::log::TopicLog;
 use super::state::TopicHubState;
 use crate::engine::{Liveness, Status};
 use crate::id::ReplicaId;
-use crate::util::sorted_map::SortedMap;
 
 /// With more links to former members than this, those links are forgotten.
 const MAX_LINKS_TO_FORMER_MEMBERS: usize = 4_096;
@@ -21,7 +20,7 @@ impl TopicHubState {
     /// Suspends the links to members that are Down or gone, and resumes the links to those that are back.
     pub(super) fn on_status(&mut self, status: &Status) {
         let others = status.members.iter().filter(|member| member.replica != status.replica);
-        let members: SortedMap<_, _> =
+        let members: BTreeMap<_, _> =
             others.map(|member| (member.replica, member.liveness != Liveness::Down)).collect();
         if members == self.links.members {
             return;

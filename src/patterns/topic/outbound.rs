@@ -1,5 +1,6 @@
 //! From a publish to the packets of the links.
 
+use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -90,7 +91,8 @@ impl TopicHubState {
         self.published_topics[word] |= bit;
         self.counters.published += 1;
         let mut sent = PublishOutcome::default();
-        let Some((name, entry)) = self.topics.get_key_value_mut(topic) else { return sent };
+        let only_topic = (Bound::Included(topic), Bound::Included(topic));
+        let Some((name, entry)) = self.topics.range_mut::<str, _>(only_topic).next() else { return sent };
         for (peer, flow) in &mut entry.flows {
             let is_taken = flow.offer(&message, takes_credit, &mut self.counters.backlog_bytes);
             *(if is_taken { &mut sent.taken } else { &mut sent.refused }) += 1;

@@ -1,6 +1,6 @@
 //! The state of all topics of a node. It lies under one lock, and wakes no task while that is held.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::task::Waker;
 
@@ -12,14 +12,13 @@ use super::link::TopicLink;
 use super::local::LocalTopic;
 use super::log::{PublisherNode, TopicLog};
 use crate::id::ReplicaId;
-use crate::util::sorted_map::SortedMap;
 
 /// One topic on this node.
 #[derive(Default)]
 pub(super) struct TopicEntry {
     pub(super) local: Option<LocalTopic>,
     /// Empty unless this node has published on the topic.
-    pub(super) flows: SortedMap<ReplicaId, TopicFlow>,
+    pub(super) flows: BTreeMap<ReplicaId, TopicFlow>,
     /// What publishers wait for while there is no room.
     pub(super) room: Option<Arc<Notify>>,
 }
@@ -49,11 +48,11 @@ pub(crate) struct TopicCounters {
 #[derive(Default)]
 pub(super) struct TopicLinks {
     /// A link outlives the membership of its peer. Otherwise a peer that returns could deliver a packet twice.
-    pub(super) by_peer: SortedMap<ReplicaId, TopicLink>,
+    pub(super) by_peer: BTreeMap<ReplicaId, TopicLink>,
     /// The peers whose links may have something to send.
     pub(super) due: BTreeSet<ReplicaId>,
     /// The other members, and whether each is live.
-    pub(super) members: SortedMap<ReplicaId, bool>,
+    pub(super) members: BTreeMap<ReplicaId, bool>,
     /// The number of packets that all links have made.
     pub(super) packets: u64,
 }
@@ -94,7 +93,7 @@ impl TopicLinks {
 /// See the module.
 #[derive(Default)]
 pub(super) struct TopicHubState {
-    pub(super) topics: SortedMap<Arc<str>, TopicEntry>,
+    pub(super) topics: BTreeMap<Arc<str>, TopicEntry>,
     pub(super) links: TopicLinks,
     /// One bit for each hash of a topic on which this node has ever published. Empty before the first message.
     pub(super) published_topics: Vec<u64>,
@@ -162,7 +161,7 @@ impl TopicHubState {
     }
 
     /// Ends all subscriptions and waits. The caller drops the result after it has released the lock.
-    pub(super) fn close(&mut self) -> SortedMap<Arc<str>, TopicEntry> {
+    pub(super) fn close(&mut self) -> BTreeMap<Arc<str>, TopicEntry> {
         self.is_closed = true;
         self.links = TopicLinks::default();
         self.wakeups.waiters.extend(self.drained.take());

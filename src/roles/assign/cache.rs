@@ -5,14 +5,13 @@
 //! [only the roles that can change](super::incremental) if that gives the same result, otherwise from scratch. So equal
 //! inputs give equal assignments, whatever happened before.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use xxhash_rust::xxh3::Xxh3;
 
 use super::incremental::{PlanSummary, SummarizedPlan};
 use super::{Assignment, AssignmentComputationInfo, PlacementInput, assign_roles_with_info};
 use crate::roles::AffectedRoles;
-use crate::util::sorted_map::SortedMap;
 
 /// The assignment for the last input.
 #[derive(Debug, Default)]
@@ -22,7 +21,7 @@ pub(crate) struct RoleAssignmentCache {
     /// `None` if the next computation has to cover all roles.
     summary: Option<PlanSummary>,
     /// Has only roles with a spec or a claim.
-    claim_hashes: SortedMap<String, u128>,
+    claim_hashes: BTreeMap<String, u128>,
     /// Whether the age of instances can matter for any role: some roles exclude each other, or two processes of one
     /// node are in the view.
     depends_on_age: bool,

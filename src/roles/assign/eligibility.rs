@@ -9,7 +9,6 @@ use super::{Candidate, PartitionPolicy, PlacementInput, RoleSpec};
 use crate::id::ReplicaId;
 use crate::roles::majority::Electorate;
 use crate::time::WallTime;
-use crate::util::sorted_map::SortedMap;
 
 /// The index of a candidate in the sorted list.
 pub(super) type CandidateIndex = usize;
@@ -112,7 +111,7 @@ pub(super) fn host_pools(
     node_of: &[usize],
 ) -> (Vec<HostPool>, Vec<usize>) {
     let mut pools = Vec::new();
-    let mut known: SortedMap<RoleHostRequirements<'_>, usize> = SortedMap::new();
+    let mut known: BTreeMap<RoleHostRequirements<'_>, usize> = BTreeMap::new();
     let mut pool_of_role = Vec::with_capacity(roles.len());
     for spec in roles {
         pool_of_role.push(*known.entry(host_requirements(spec)).or_insert_with(|| {
@@ -157,7 +156,7 @@ impl AntiAffinity {
         if roles.iter().all(|spec| spec.apart_from.is_empty()) {
             return apart;
         }
-        let mut numbers: SortedMap<&str, usize> =
+        let mut numbers: BTreeMap<&str, usize> =
             roles.iter().enumerate().map(|(index, spec)| (spec.name.as_str(), index)).collect();
         for (index, spec) in roles.iter().enumerate() {
             for name in spec.apart_from.iter().filter(|name| **name != spec.name) {

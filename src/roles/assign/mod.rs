@@ -75,7 +75,7 @@ mod role_plan;
 mod score;
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) use cache::RoleAssignmentCache;
 pub use eligibility::Obstacle;
@@ -92,15 +92,14 @@ use super::{
     RoleSpec,
 };
 use crate::id::ReplicaId;
-use crate::util::sorted_map::SortedMap;
 
 /// Which replicas should host which role.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Assignment {
-    hosts: SortedMap<String, Vec<ReplicaId>>,
+    hosts: BTreeMap<String, Vec<ReplicaId>>,
     /// Successors of displaced instances. They become hosts once the roles that exclude them have stopped there.
-    awaited: SortedMap<String, Vec<ReplicaId>>,
-    missing: SortedMap<String, u32>,
+    awaited: BTreeMap<String, Vec<ReplicaId>>,
+    missing: BTreeMap<String, u32>,
     policy_block: BTreeSet<String>,
     cap: usize,
 }

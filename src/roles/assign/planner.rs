@@ -3,7 +3,7 @@
 
 use std::cell::Cell;
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::eligibility::{self, AntiAffinity, CandidateIndex, HostPool};
@@ -14,7 +14,6 @@ use super::{Assignment, AssignmentComputationInfo, Balance, Candidate, InstanceI
 use crate::id::{NodeId, ReplicaId};
 use crate::roles::placement_input::split_off_claims;
 use crate::time::Stamp;
-use crate::util::sorted_map::SortedMap;
 
 /// A node that a failed role needs again after its exclusion.
 #[derive(Clone, Copy, Debug)]
@@ -75,7 +74,7 @@ impl<'a> PlacementPlanner<'a> {
         }
         let nodes = node_of.last().map_or(0, |last| last + 1);
         let voters = HostPool::new((0..candidates.len()).filter(|index| candidates[*index].is_voter), &node_of).nodes;
-        let seat_of: SortedMap<ReplicaId, CandidateIndex> =
+        let seat_of: BTreeMap<ReplicaId, CandidateIndex> =
             candidates.iter().enumerate().map(|(s, c)| (c.replica, s)).collect();
         let apart = AntiAffinity::new(roles, input, nodes, |holder| {
             seat_of.get(&holder).map(|candidate_index: &CandidateIndex| node_of[*candidate_index])

@@ -2,7 +2,7 @@
 //! above the cap.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::eligibility::CandidateIndex;
 use super::planner::PlacementPlanner;
@@ -10,7 +10,6 @@ use super::reasons::RemovalReason;
 use super::role_plan::PlacedInstance;
 use super::{Balance, PlacementReason};
 use crate::roles::StartAge;
-use crate::util::sorted_map::SortedMap;
 
 /// The order in which a node gives roles up: the role that suits it least comes first.
 type RoleSheddingSortKey = Reverse<Reverse<u64>>;
@@ -245,8 +244,8 @@ impl PlacementPlanner<'_> {
     }
 
     /// The instances that can be moved away from each node above the cap.
-    fn movable_instances_above_cap(&self) -> SortedMap<usize, Vec<(RoleSheddingSortKey, usize, CandidateIndex)>> {
-        let mut hosted: SortedMap<usize, Vec<_>> = SortedMap::new();
+    fn movable_instances_above_cap(&self) -> BTreeMap<usize, Vec<(RoleSheddingSortKey, usize, CandidateIndex)>> {
+        let mut hosted: BTreeMap<usize, Vec<_>> = BTreeMap::new();
         if self.instance_counts.iter().all(|count| *count <= self.cap) {
             return hosted;
         }

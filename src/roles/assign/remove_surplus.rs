@@ -1,12 +1,11 @@
 //! Removes surplus instances, and roles that exclude each other on one node.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::eligibility::CandidateIndex;
 use super::planner::PlacementPlanner;
 use super::reasons::RemovalReason;
 use super::{InstanceId, PlacementReason};
-use crate::util::sorted_map::SortedMap;
 
 /// The order of age: running instances come before instances that are on their way, then the older first.
 type InstanceAgeSortKey = (bool, InstanceId, usize);
@@ -37,7 +36,7 @@ impl PlacementPlanner<'_> {
     }
 
     fn instances_to_keep(&self, row: usize) -> BTreeSet<CandidateIndex> {
-        let mut open: SortedMap<CandidateIndex, _> = SortedMap::new();
+        let mut open: BTreeMap<CandidateIndex, _> = BTreeMap::new();
         for (candidate_index, host) in &self.rows[row].hosts {
             let node = self.node_of[*candidate_index];
             let first = (!host.is_incumbent(), self.older_conflicting_role(row, *candidate_index).is_some());

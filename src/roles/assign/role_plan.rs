@@ -1,13 +1,12 @@
 //! The placement of one role while an assignment is computed. It begins with the claims on that role.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::eligibility::{CandidateIndex, HostPool};
 use super::reasons::{PlacementReason, RemovalReason};
 use super::{ClaimWithHolder, InstanceId, PlacementInput, RoleSpec, has_successor_taken_over};
 use crate::id::ReplicaId;
 use crate::roles::StartAge;
-use crate::util::sorted_map::SortedMap;
 
 /// An instance that the planner has placed on a candidate.
 #[derive(Clone, Debug)]
@@ -54,7 +53,7 @@ pub(super) struct RolePlacementPlan<'a> {
     pub(super) excluded_nodes: usize,
     /// Whether the partition policy prevents it from running on this side.
     pub(super) policy_block: bool,
-    pub(super) hosts: SortedMap<CandidateIndex, PlacedInstance>,
+    pub(super) hosts: BTreeMap<CandidateIndex, PlacedInstance>,
     /// Candidates that get the role as soon as another role has left their node.
     pub(super) waits: BTreeSet<CandidateIndex>,
     /// Successors on whose nodes a role that must be kept apart is still in the way.
@@ -62,7 +61,7 @@ pub(super) struct RolePlacementPlan<'a> {
     /// Whether the [search](super::displacement) has moved one of its instances.
     pub(super) is_displaced: bool,
     /// Candidates that have the role and must give it up, each with the reason.
-    pub(super) given_up: SortedMap<CandidateIndex, RemovalReason>,
+    pub(super) given_up: BTreeMap<CandidateIndex, RemovalReason>,
     /// The index of its label in `PlacementPlanner::zones`, if the role is spread.
     pub(super) spread_label: Option<usize>,
 }
@@ -95,7 +94,7 @@ pub(super) fn role_plan_from_claims<'a>(
     claims: &[ClaimWithHolder],
     suited: &HostPool,
     input: &PlacementInput<'_>,
-    seat_of: &SortedMap<ReplicaId, CandidateIndex>,
+    seat_of: &BTreeMap<ReplicaId, CandidateIndex>,
     node_of: &[usize],
     policy_block: bool,
 ) -> RolePlacementPlan<'a> {
@@ -111,7 +110,7 @@ pub(super) fn role_plan_from_claims<'a>(
         seat_of.get(replica).copied().filter(|candidate_index| able.candidates.binary_search(candidate_index).is_ok())
     };
 
-    let mut hosts = SortedMap::new();
+    let mut hosts = BTreeMap::new();
     for holding in claims.iter().filter(|h| h.claim.intends_to_keep_role()) {
         if let Some(candidate_index) = candidate_index(&holding.holder) {
             let (started, pinned) = (holding.claim.started, holding.claim.pinned);
@@ -144,7 +143,7 @@ pub(super) fn role_plan_from_claims<'a>(
         }
     }
     let waits = BTreeSet::new();
-    let given_up = SortedMap::new();
+    let given_up = BTreeMap::new();
     RolePlacementPlan {
         spec,
         excluded_nodes: suited.nodes - able.nodes,

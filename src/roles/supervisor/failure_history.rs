@@ -4,12 +4,12 @@
 //! exclusion keeps a role down after its database is back. Specs are encoded and hashed, so `Restarts` cannot grow: the
 //! further rules apply to its default value. They change only this node's claim, so all releases agree on the result.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::roles::{Balance, Restarts, RoleSpec};
 use crate::time::{FailureWindow, Instant};
-use crate::util::sorted_map::SortedMap;
 
 /// No exclusion is doubled beyond this, and none is remembered for longer.
 const MAX_DOUBLED_EXCLUSION: Duration = Duration::from_secs(3_600);
@@ -34,7 +34,7 @@ pub(super) enum AfterFailure {
 
 /// The histories of the roles whose exclusions have ended lately.
 #[derive(Clone, Debug, Default)]
-pub(super) struct PastExclusions(SortedMap<String, PastExclusion>);
+pub(super) struct PastExclusions(BTreeMap<String, PastExclusion>);
 
 #[derive(Clone, Debug)]
 pub(super) struct PastExclusion {

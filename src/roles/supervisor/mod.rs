@@ -10,7 +10,7 @@ mod required_permit;
 mod token_issuing;
 mod types;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use token_issuing::HighestSeenRoleStamps;
@@ -31,7 +31,6 @@ use super::{FencingToken, Handover, InstanceId, PlacementInput, RoleSpec};
 use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};
 use crate::time::{Instant, Now, Stamp};
-use crate::util::sorted_map::SortedMap;
 
 /// The state machine for the roles of one node.
 ///
@@ -61,13 +60,13 @@ use crate::util::sorted_map::SortedMap;
 #[derive(Clone, Debug)]
 pub struct RoleSupervisor {
     own: ReplicaId,
-    instances: SortedMap<String, RoleInstance>,
+    instances: BTreeMap<String, RoleInstance>,
     own_specs: OwnSpecs,
     /// The role and the task of each pin, by its number.
-    pins: SortedMap<u64, (String, InstanceId)>,
+    pins: BTreeMap<u64, (String, InstanceId)>,
     exclusions: PastExclusions,
     /// The highest stamps seen of each role, as long as the clock may be below them.
-    highest_stamps: SortedMap<String, HighestSeenRoleStamps>,
+    highest_stamps: BTreeMap<String, HighestSeenRoleStamps>,
     /// The size of `highest_stamps` at which old entries are removed.
     prune_threshold: usize,
     outputs: VecDeque<SupervisorOutput>,
@@ -83,11 +82,11 @@ impl RoleSupervisor {
     pub fn new(own: ReplicaId, seed: u64) -> Self {
         Self {
             own,
-            instances: SortedMap::new(),
+            instances: BTreeMap::new(),
             own_specs: OwnSpecs::default(),
-            pins: SortedMap::new(),
+            pins: BTreeMap::new(),
             exclusions: PastExclusions::default(),
-            highest_stamps: SortedMap::new(),
+            highest_stamps: BTreeMap::new(),
             prune_threshold: token_issuing::MIN_ROLES_BEFORE_STAMP_PRUNING,
             outputs: VecDeque::new(),
             leaving: false,

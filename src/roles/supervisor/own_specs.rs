@@ -1,10 +1,11 @@
 //! The specs that this node runs with its own arguments. The assignment and its fingerprint keep those in force.
 
+use std::collections::BTreeMap;
+
 use crate::roles::RoleSpec;
-use crate::util::sorted_map::SortedMap;
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct OwnSpecs(SortedMap<String, RoleSpec>);
+pub(super) struct OwnSpecs(BTreeMap<String, RoleSpec>);
 
 impl OwnSpecs {
     pub(super) fn set(&mut self, role: String, spec: Option<RoleSpec>) {

@@ -1,9 +1,9 @@
 //! The table `_clock`, decoded: one durable row for each gap of the [`Timeline`].
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use crate::time::{TimeGap, Timeline};
-use crate::util::sorted_map::SortedMap;
 use crate::util::sync::IgnorePoison as _;
 
 /// The key of a row is the hash of its value. Sessions and disks merge this table before the rows that it keeps alive.
@@ -20,7 +20,7 @@ pub(in crate::store) type SharedTimeline = Arc<Mutex<Arc<Timeline>>>;
 
 #[derive(Debug, Default)]
 pub(in crate::store) struct ClockJumpTable {
-    by_key: SortedMap<Box<[u8]>, TimeGap>,
+    by_key: BTreeMap<Box<[u8]>, TimeGap>,
     pub(in crate::store) timeline: Arc<Timeline>,
     pub(in crate::store) shared: SharedTimeline,
     /// The timeline by which the index of expiring rows is ordered.

@@ -23,11 +23,11 @@
 //! time of a member that is present. Both facts carry over up to the time that both cover, if both have the same roster
 //! and the same context for absent and departed authors: they then know the same writes up to that time.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::id::ReplicaId;
 use crate::time::Stamp;
-use crate::util::sorted_map::SortedMap;
 
 /// The last stable time in which a member took part.
 #[derive(Clone, Debug)]
@@ -35,13 +35,13 @@ pub(in crate::store) struct Confirmation {
     pub(in crate::store) up_to: Stamp,
     /// The authors that had departed then, each with the hash of its context, which the member shared. `None` if
     /// the confirmation is inherited.
-    pub(in crate::store) departed: Option<Arc<SortedMap<ReplicaId, u64>>>,
+    pub(in crate::store) departed: Option<Arc<BTreeMap<ReplicaId, u64>>>,
 }
 
 /// The confirmations of members of the roster.
 #[derive(Debug, Default)]
 pub(in crate::store) struct Confirmations {
-    pub(in crate::store) members: SortedMap<ReplicaId, Confirmation>,
+    pub(in crate::store) members: BTreeMap<ReplicaId, Confirmation>,
     /// No confirmation is above this stamp.
     pub(in crate::store) highest: Stamp,
 }

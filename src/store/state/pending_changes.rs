@@ -1,5 +1,6 @@
 //! Changes that are reported when their batch ends, each key once.
 
+use std::collections::BTreeMap;
 use std::slice;
 use std::sync::Arc;
 
@@ -9,7 +10,6 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::store::rows::changes::RowChange;
 use crate::store::rows::table::StoredTable;
-use crate::util::sorted_map::SortedMap;
 
 /// The changes since the write lock was taken, in order.
 #[derive(Default, Debug)]
@@ -38,7 +38,7 @@ impl PendingChangeNotifications {
 
     fn notify_sinks_in_batches(&mut self) {
         let mut steps: Vec<(Arc<StoredTable>, ChangeBatch)> = Vec::new();
-        let mut index_by_table = SortedMap::new();
+        let mut index_by_table = BTreeMap::new();
         for (table, change) in self.0.drain(..) {
             let at = *index_by_table.entry(Arc::as_ptr(&table)).or_insert_with(|| {
                 let step = ChangeBatch::new(&table);

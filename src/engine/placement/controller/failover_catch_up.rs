@@ -3,6 +3,8 @@
 //! The [witnesses](crate::engine::witnesses) fetch these writes, once for each view and for all roles. No start waits
 //! longer than for a [live predecessor](super::predecessors).
 
+use std::collections::BTreeMap;
+
 use super::predecessors::role_handover_timeout;
 use crate::engine::Event;
 use crate::engine::context::Context;
@@ -12,7 +14,6 @@ use crate::engine::placement::view::View;
 use crate::id::ReplicaId;
 use crate::roles::AffectedRoles;
 use crate::time::Instant;
-use crate::util::sorted_map::SortedMap;
 
 /// The starts that wait for the writes of absent hosts.
 #[derive(Debug, Default)]
@@ -20,7 +21,7 @@ pub(super) struct FailoverCatchUp {
     /// Whether the writes were fetched since the view last changed, or the wait for them was given up.
     is_fetched: bool,
     /// The previous host of each role that waits.
-    roles: SortedMap<String, ReplicaId>,
+    roles: BTreeMap<String, ReplicaId>,
     /// Set while a role waits.
     pub(super) deadline: Option<Instant>,
 }

@@ -100,7 +100,7 @@ impl PlacementController {
         view: &View,
     ) {
         let is_due = cx.now.instant.since(self.tokens_pruned_at) >= FENCING_TOKEN_PRUNE_INTERVAL;
-        if !is_due || !(self.is_converged() || !is_broken(Rule::AllRolesWait)) || cx.is_leaving() {
+        if !is_due || (is_broken(Rule::AllRolesWait) && !self.is_converged()) || cx.is_leaving() {
             return;
         }
         self.tokens_pruned_at = cx.now.instant;

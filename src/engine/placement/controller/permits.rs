@@ -9,7 +9,7 @@
 //! | none, to start | it needs a majority, and this node is unconfirmed: an older cluster may run it |
 //! | none, to stop | it needs a majority, and joiners in their initial sync would complete it |
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::engine::context::Context;
 use crate::engine::members::Members;
@@ -23,7 +23,6 @@ use crate::membership::SwimState;
 use crate::roles::{AffectedRoles, AllowedRoleActions, Assignment, PartitionPolicy, PlacementInput, SupervisorInput};
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
-use crate::util::sorted_map::SortedMap;
 
 /// Whether Down members cost this node's side the majority.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -75,7 +74,7 @@ impl PlacementController {
         let mut due =
             self.pending.take_due(common, || asked.chain(self.supervisor.hosted_role_names()).cloned().collect());
         due.extend(approved.keys().cloned());
-        let mut groups: SortedMap<AllowedRoleActions, BTreeSet<String>> = SortedMap::new();
+        let mut groups: BTreeMap<AllowedRoleActions, BTreeSet<String>> = BTreeMap::new();
         for role in due {
             self.await_absent_host(cx, parts.system, parts.view, &role);
             let must_wait = if self.supervisor.has_instance(&role) {

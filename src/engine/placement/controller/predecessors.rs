@@ -9,6 +9,7 @@
 //! No start waits longer than the timeout. For a member that is Down, see
 //! [`failover_catch_up`](super::failover_catch_up).
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::engine::Event;
@@ -19,7 +20,6 @@ use crate::engine::placement::system_tables::{EarlyRelease, SystemTables};
 use crate::id::ReplicaId;
 use crate::roles::AffectedRoles;
 use crate::time::Instant;
-use crate::util::sorted_map::SortedMap;
 
 /// The timeout, in multiples of [`Timing::gap_timeout`](crate::engine::Timing::gap_timeout): 3 s in the preset `lan`.
 const ROLE_HANDOVER_TIMEOUT_FACTOR: u32 = 60;
@@ -35,7 +35,7 @@ pub(super) fn role_handover_timeout(cx: &Context) -> Duration {
 /// The previous hosts of roles, as long as this node lacks writes that they made before their release.
 #[derive(Debug, Default)]
 pub(super) struct AwaitedPreviousRoleHosts {
-    members: SortedMap<ReplicaId, AwaitedPreviousRoleHost>,
+    members: BTreeMap<ReplicaId, AwaitedPreviousRoleHost>,
     /// When to check the timeouts.
     pub(super) due: Option<Instant>,
 }
@@ -43,7 +43,7 @@ pub(super) struct AwaitedPreviousRoleHosts {
 #[derive(Debug, Default)]
 struct AwaitedPreviousRoleHost {
     /// For each role: the sequence number of its release, and when that arrived.
-    releases: SortedMap<String, (u64, Instant)>,
+    releases: BTreeMap<String, (u64, Instant)>,
     /// Up to which sequence number all writes were known at the last check.
     base: u64,
     has_left: bool,

@@ -18,6 +18,7 @@
 //!
 //! Proposals and votes are owner rows in the table of fingerprints. A cluster without further changes writes none.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::agreement::{Fingerprint, ProposalVote, RoleStepsProposal, VotesByProposer, collect_votes};
@@ -35,7 +36,6 @@ use crate::id::ReplicaId;
 use crate::roles::AllowedRoleActions;
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
-use crate::util::sorted_map::SortedMap;
 use crate::wire;
 
 /// Maximum number of steps in a proposal.
@@ -47,7 +47,7 @@ const MAX_PROPOSAL_ROLE_NAME_BYTES: usize = 32 << 10;
 /// The steps of this node that wait for a permit, its proposal, and its votes.
 #[derive(Debug, Default)]
 pub(super) struct RoleActionProposals {
-    steps: SortedMap<String, RoleActionAwaitingPermit>,
+    steps: BTreeMap<String, RoleActionAwaitingPermit>,
     /// The number of the last proposal.
     number: u64,
     /// The proposal that waits for votes.
@@ -82,7 +82,7 @@ struct ProposalAwaitingVotes {
     at: Instant,
     view: Fingerprint,
     /// The steps that were not withdrawn.
-    steps: SortedMap<String, ProposedRoleAction>,
+    steps: BTreeMap<String, ProposedRoleAction>,
 }
 
 #[derive(Debug)]
@@ -196,8 +196,8 @@ impl PlacementController {
         cx: &Context,
         system: &SystemTables,
         view: &View,
-    ) -> SortedMap<String, AllowedRoleActions> {
-        let mut approved = SortedMap::new();
+    ) -> BTreeMap<String, AllowedRoleActions> {
+        let mut approved = BTreeMap::new();
         let Some(open) = self.proposals.open.take() else { return approved };
         let waiting = |role: &String| self.proposals.steps.get(role).filter(|step| step.since <= open.at);
         let is_old = cx.now.instant.since(open.at) >= cx.config.timing.agreement_timeout;
@@ -240,7 +240,7 @@ impl PlacementController {
             return false;
         }
         let (now, view) = (cx.now.instant, self.input.fingerprints.view_without_roles);
-        let mut open = ProposalAwaitingVotes { at: now, view, steps: SortedMap::new() };
+        let mut open = ProposalAwaitingVotes { at: now, view, steps: BTreeMap::new() };
         let (mut steps, mut bytes) = (Vec::new(), 0);
         for role in self.role_actions_due_for_proposal(cx, members) {
             if self.permit_awaited_by_role(parts, &role).is_none() {

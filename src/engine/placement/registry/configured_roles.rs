@@ -8,7 +8,7 @@
 //! Rows are deleted for that, because a removal would outrank the configuration of a rollback. A node writes its spec
 //! again whenever the table has neither that nor a higher one. So a deletion that was wrong, as in a long split, mends.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use xxhash_rust::xxh3::xxh3_64;
@@ -22,7 +22,6 @@ use crate::engine::placement::voters::Voters;
 use crate::engine::{Denial, EngineConfig, Event, Features};
 use crate::roles::{AffectedRoles, RoleChange, RoleOrigin, RoleSpec, ShardName};
 use crate::time::Instant;
-use crate::util::sorted_map::SortedMap;
 use crate::wire;
 
 /// The name of the owner row, in the table of members. It holds the hashes, one after the other.
@@ -38,8 +37,8 @@ type SpecHash = [u8; 4];
 
 #[derive(Debug)]
 pub(super) struct ConfiguredRoles {
-    own: SortedMap<String, RoleSpec>,
-    undeclared: SortedMap<String, Undeclared>,
+    own: BTreeMap<String, RoleSpec>,
+    undeclared: BTreeMap<String, Undeclared>,
     /// Whether specs or members have changed since the last comparison.
     is_stale: bool,
 }
@@ -55,7 +54,7 @@ impl ConfiguredRoles {
     pub(super) fn new(config: &EngineConfig) -> Self {
         let specs = config.configured_roles().map(|spec| spec.clone().truncate_durations_to_millis());
         let own = specs.map(|spec| (spec.name.clone(), spec)).collect();
-        Self { own, undeclared: SortedMap::new(), is_stale: true }
+        Self { own, undeclared: BTreeMap::new(), is_stale: true }
     }
 
     pub(super) fn has(&self, role: &str) -> bool {
@@ -206,11 +205,11 @@ impl RoleRegistry {
         view: &View,
         voters: &Voters,
         input: &RoleAssignmentInput,
-    ) -> SortedMap<String, Undeclared> {
+    ) -> BTreeMap<String, Undeclared> {
         let rows = cx.member_rows(CONFIGURED_ROLES_ROW_KEY);
         let has_row = |member| rows.binary_search_by_key(&member, |(owner, _)| *owner).is_ok();
         if !system.members_with(Features::HAS_CONFIGURED_ROLES).all(has_row) {
-            return SortedMap::new();
+            return BTreeMap::new();
         }
         // Most members have the same configuration.
         let lists: BTreeSet<&[u8]> = rows.iter().map(|(_, hashes)| &hashes[..]).collect();
@@ -218,7 +217,7 @@ impl RoleRegistry {
         let is_live = |member| view.contains(member) || view.live_outside().contains(&member);
         let is_declared_by_live_member =
             |hash| rows.iter().any(|(owner, hashes)| is_live(*owner) && hashes.as_chunks().0.contains(&hash));
-        let mut undeclared = SortedMap::new();
+        let mut undeclared = BTreeMap::new();
         for RoleSpec { name, .. } in system.role_rows().effective_specs() {
             let Some(spec) = configured_spec_in_force(system, name) else { continue };
             let hash = hash_of(spec);

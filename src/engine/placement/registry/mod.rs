@@ -11,7 +11,7 @@
 
 mod configured_roles;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::agreement::FingerprintAgreement;
 use crate::engine::context::Context;
@@ -28,13 +28,12 @@ use crate::roles::{
 use crate::sabotage::{Rule, is_broken};
 use crate::store::RowKey;
 use crate::time::Stamp;
-use crate::util::sorted_map::SortedMap;
 use crate::wire;
 
 #[derive(Debug)]
 pub(in crate::engine) struct RoleRegistry {
     /// The roles of this node's configuration and of its calls to `add_role`, until they are removed.
-    declared: SortedMap<String, DeclaredRole>,
+    declared: BTreeMap<String, DeclaredRole>,
     /// The rows that `compact_role_rows` found superfluous at its last call.
     superfluous: BTreeSet<RowKey>,
     configured: configured_roles::ConfiguredRoles,
@@ -92,7 +91,7 @@ impl RoleSpecDifference {
 impl RoleRegistry {
     pub(in crate::engine) fn new(config: &EngineConfig) -> Self {
         let configured = configured_roles::ConfiguredRoles::new(config);
-        let mut registry = Self { declared: SortedMap::new(), superfluous: BTreeSet::new(), configured };
+        let mut registry = Self { declared: BTreeMap::new(), superfluous: BTreeSet::new(), configured };
         for spec in &config.roles {
             registry.declare(spec.clone().truncate_durations_to_millis());
         }
@@ -205,7 +204,7 @@ impl RoleRegistry {
         agreement: &FingerprintAgreement,
     ) {
         let is_first = view.is_first(cx);
-        if cx.is_leaving() || !is_first || !(agreement.is_converged() || !is_broken(Rule::AllRolesWait)) {
+        if cx.is_leaving() || !is_first || (is_broken(Rule::AllRolesWait) && !agreement.is_converged()) {
             return self.superfluous.clear();
         }
         let all_agree = agreement.is_agreed() && members.roster.members().all(|member| view.contains(member));

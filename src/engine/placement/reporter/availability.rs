@@ -10,7 +10,7 @@
 //! at which it is found Down. There is one exception. The two sides of a partition
 //! learn of their overlap only when they meet, and the claims show when it began.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::engine::Event;
@@ -21,7 +21,6 @@ use crate::engine::placement::view::View;
 use crate::id::ReplicaId;
 use crate::roles::{AffectedRoles, Claim, ClaimState, ClaimWithHolder, InstanceId, RoleSpec};
 use crate::time::{Instant, Stamp};
-use crate::util::sorted_map::SortedMap;
 
 /// A gap or overlap that lasts this long is reported before it ends.
 const ROLE_GAP_OR_OVERLAP_REPORT_DELAY: Duration = Duration::from_secs(10);
@@ -32,7 +31,7 @@ const ROLE_OVERLAP_END_DEBOUNCE: Duration = Duration::from_secs(1);
 /// The state of each role that has a spec.
 #[derive(Debug, Default)]
 pub(super) struct RoleAvailabilityTracker {
-    roles: SortedMap<String, RoleAvailabilityState>,
+    roles: BTreeMap<String, RoleAvailabilityState>,
     /// Roles with a gap or overlap that lasts or ended a moment ago.
     with_gap_or_overlap: BTreeSet<String>,
     /// Roles in a handover. Their state may change with time alone.
@@ -78,7 +77,7 @@ struct RoleAvailabilityState {
     /// The peak number of assigned instances that ran at the same time. An instance that never ran is not missing.
     peak_running: usize,
     /// Holders that yield to a successor, which runs first.
-    handovers: SortedMap<ReplicaId, TrackedRoleHandover>,
+    handovers: BTreeMap<ReplicaId, TrackedRoleHandover>,
     overlap: Option<RoleGapOrOverlap>,
     gap: Option<RoleGapOrOverlap>,
 }

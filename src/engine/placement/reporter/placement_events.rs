@@ -1,5 +1,7 @@
 //! Events about roles that no node can run, roles that a node gave up, and a different balance setting.
 
+use std::collections::BTreeMap;
+
 use crate::engine::Event;
 use crate::engine::api::status::Unplaced;
 use crate::engine::context::Context;
@@ -8,15 +10,14 @@ use crate::engine::placement::reporter::RoleReporter;
 use crate::engine::placement::system_tables::SystemTables;
 use crate::id::ReplicaId;
 use crate::roles::{AffectedRoles, Balance, ClaimState, ClaimWithHolder, InstanceId};
-use crate::util::sorted_map::SortedMap;
 
 /// What was reported already.
 #[derive(Debug, Default)]
 pub(super) struct PlacementNotifier {
     balance: Option<Balance>,
-    unplaced: SortedMap<String, Unplaced>,
+    unplaced: BTreeMap<String, Unplaced>,
     /// The instance that was given up, by role and member.
-    gave_up: SortedMap<(String, ReplicaId), InstanceId>,
+    gave_up: BTreeMap<(String, ReplicaId), InstanceId>,
 }
 
 impl PlacementNotifier {

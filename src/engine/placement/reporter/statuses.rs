@@ -1,7 +1,7 @@
 //! The published status of each role.
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::engine::context::Context;
@@ -11,7 +11,6 @@ use crate::engine::placement::system_tables::SystemTables;
 use crate::engine::{RoleHost, RoleStatus, Unplaced};
 use crate::id::NodeId;
 use crate::roles::{self, AffectedRoles, Balance, ClaimWithHolder, RoleAssignmentCache, RoleSpec};
-use crate::util::sorted_map::SortedMap;
 
 impl RoleReporter {
     /// Updates the published status of the affected roles: their specs, and where they run.
@@ -98,7 +97,7 @@ fn rebuild_statuses(
         hosts
     };
     // Many roles may share few kinds, and the search reads the kinds of all members. So the results are kept.
-    let meant = RefCell::new(SortedMap::new());
+    let meant = RefCell::new(BTreeMap::new());
     let meant = |kind: &str| {
         let mut meant = meant.borrow_mut();
         meant.entry(kind.to_owned()).or_insert_with(|| input.most_similar_role_kind_name(kind)).clone()

@@ -1,6 +1,6 @@
 //! Decodes the rows of the system tables.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -15,7 +15,6 @@ use crate::id::{NodeId, ReplicaId};
 use crate::roles::{AffectedRoles, Claim, FencingToken, InstanceId, IssuedFencingTokens, parse_fencing_token_row_key};
 use crate::signals;
 use crate::store::{RowKey, Store, TableName, split_owner_key};
-use crate::util::sorted_map::SortedMap;
 use crate::wire;
 
 /// The roles whose rows were read again, and that the caller has not processed yet.
@@ -49,20 +48,20 @@ impl ChangedRoles {
 /// The content of the rows that can be decoded.
 #[derive(Default, PartialEq, Debug)]
 pub(super) struct DecodedSystemRows {
-    pub(super) members: SortedMap<ReplicaId, MemberInfo>,
-    pub(super) features: SortedMap<ReplicaId, Features>,
-    pub(super) reports: SortedMap<ReplicaId, Fingerprint>,
-    pub(super) proposals: SortedMap<ReplicaId, RoleStepsProposal>,
-    pub(super) votes: SortedMap<ReplicaId, VotesByProposer>,
+    pub(super) members: BTreeMap<ReplicaId, MemberInfo>,
+    pub(super) features: BTreeMap<ReplicaId, Features>,
+    pub(super) reports: BTreeMap<ReplicaId, Fingerprint>,
+    pub(super) proposals: BTreeMap<ReplicaId, RoleStepsProposal>,
+    pub(super) votes: BTreeMap<ReplicaId, VotesByProposer>,
     pub(super) absent: BTreeSet<NodeId>,
     pub(super) withdrawn: BTreeSet<ReplicaId>,
-    pub(super) disks: SortedMap<u64, ListedDisk>,
-    pub(super) directories: SortedMap<ReplicaId, u64>,
-    pub(super) failing_disks: SortedMap<ReplicaId, BTreeSet<String>>,
-    pub(super) claims: SortedMap<(String, ReplicaId), Claim>,
+    pub(super) disks: BTreeMap<u64, ListedDisk>,
+    pub(super) directories: BTreeMap<ReplicaId, u64>,
+    pub(super) failing_disks: BTreeMap<ReplicaId, BTreeSet<String>>,
+    pub(super) claims: BTreeMap<(String, ReplicaId), Claim>,
     pub(super) roles: RoleSpecRows,
     pub(super) tokens: IssuedFencingTokens,
-    pub(super) loads: SortedMap<ReplicaId, u8>,
+    pub(super) loads: BTreeMap<ReplicaId, u8>,
 }
 
 impl DecodedSystemRows {
@@ -147,7 +146,7 @@ fn decode_row_value<T: Serialize + DeserializeOwned>(value: Option<&[u8]>) -> Op
     value.and_then(|value| wire::decode(value).ok())
 }
 
-fn insert_or_remove<K: Ord, V>(map: &mut SortedMap<K, V>, key: K, value: Option<V>) {
+fn insert_or_remove<K: Ord, V>(map: &mut BTreeMap<K, V>, key: K, value: Option<V>) {
     match value {
         Some(value) => drop(map.insert(key, value)),
         None => drop(map.remove(&key)),

@@ -1,6 +1,6 @@
 //! What the system tables held at the last [`SystemTables::refresh`].
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::agreement::{Fingerprint, RoleStepsProposal, VotesByProposer};
 use crate::engine::placement::system_tables::SystemTables;
@@ -12,7 +12,6 @@ use crate::engine::protocol::listed_disk::ListedDisk;
 use crate::engine::protocol::message::MemberInfo;
 use crate::id::{NodeId, ReplicaId};
 use crate::roles::{Claim, FencingToken, IssuedFencingTokens, entity_role_kind};
-use crate::util::sorted_map::SortedMap;
 
 impl SystemTables {
     pub(in crate::engine) fn names(&self) -> &SystemTableNames {
@@ -43,7 +42,7 @@ impl SystemTables {
     }
 
     /// What each member declares about itself.
-    pub(in crate::engine) fn members(&self) -> &SortedMap<ReplicaId, MemberInfo> {
+    pub(in crate::engine) fn members(&self) -> &BTreeMap<ReplicaId, MemberInfo> {
         &self.decoded.members
     }
 
@@ -68,17 +67,17 @@ impl SystemTables {
     }
 
     /// The fingerprint that each node reports.
-    pub(in crate::engine) fn reported_fingerprints(&self) -> &SortedMap<ReplicaId, Fingerprint> {
+    pub(in crate::engine) fn reported_fingerprints(&self) -> &BTreeMap<ReplicaId, Fingerprint> {
         &self.decoded.reports
     }
 
     /// The last proposal of each node.
-    pub(in crate::engine) fn proposals(&self) -> &SortedMap<ReplicaId, RoleStepsProposal> {
+    pub(in crate::engine) fn proposals(&self) -> &BTreeMap<ReplicaId, RoleStepsProposal> {
         &self.decoded.proposals
     }
 
     /// The votes of each node.
-    pub(in crate::engine) fn votes(&self) -> &SortedMap<ReplicaId, VotesByProposer> {
+    pub(in crate::engine) fn votes(&self) -> &BTreeMap<ReplicaId, VotesByProposer> {
         &self.decoded.votes
     }
 
@@ -92,22 +91,22 @@ impl SystemTables {
     }
 
     /// The list of disks, by the id of the directory.
-    pub(in crate::engine) fn listed_disks(&self) -> &SortedMap<u64, ListedDisk> {
+    pub(in crate::engine) fn listed_disks(&self) -> &BTreeMap<u64, ListedDisk> {
         &self.decoded.disks
     }
 
     /// The id of the data directory of each member that has one.
-    pub(in crate::engine) fn directories(&self) -> &SortedMap<ReplicaId, u64> {
+    pub(in crate::engine) fn directories(&self) -> &BTreeMap<ReplicaId, u64> {
         &self.decoded.directories
     }
 
     /// The entity types that the disk of each member holds up.
-    pub(in crate::engine) fn failing_disks(&self) -> &SortedMap<ReplicaId, BTreeSet<String>> {
+    pub(in crate::engine) fn failing_disks(&self) -> &BTreeMap<ReplicaId, BTreeSet<String>> {
         &self.decoded.failing_disks
     }
 
     /// All claims, by role and holder.
-    pub(in crate::engine) fn claims(&self) -> &SortedMap<(String, ReplicaId), Claim> {
+    pub(in crate::engine) fn claims(&self) -> &BTreeMap<(String, ReplicaId), Claim> {
         &self.decoded.claims
     }
 
@@ -119,7 +118,7 @@ impl SystemTables {
     /// The claims on a role, by holder.
     pub(in crate::engine) fn claims_on_role(&self, role: &str) -> impl Iterator<Item = (&(String, ReplicaId), &Claim)> {
         let first = (role.to_owned(), ReplicaId(0));
-        self.claims().iter_from(&first).take_while(move |((of, _), _)| of == role)
+        self.claims().range(first..).take_while(move |((of, _), _)| of == role)
     }
 
     /// Whether a member claims a role, in the view or not.

@@ -14,7 +14,7 @@
 //! dropped first. Removals of roles that no known configuration names are dropped before all others. So a
 //! program that adds and removes a role for each of its jobs cannot push out the removal of a configured role.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -22,7 +22,6 @@ use crate::roles::{RoleOrigin, RoleSpec, ShardName};
 use crate::sabotage::{Rule, is_broken};
 use crate::store::RowKey;
 use crate::time::Stamp;
-use crate::util::sorted_map::SortedMap;
 use crate::wire;
 
 /// Maximum number of removals that are kept.
@@ -45,7 +44,7 @@ pub(in crate::engine) struct RoleSpecRow {
 /// The rows that can be decoded.
 #[derive(Default, PartialEq, Debug)]
 pub(in crate::engine) struct RoleSpecRows {
-    rows: SortedMap<String, SortedMap<RoleSpecPrecedence, RoleSpecRow>>,
+    rows: BTreeMap<String, BTreeMap<RoleSpecPrecedence, RoleSpecRow>>,
     /// The number of roles whose effective row is a spec.
     spec_count: usize,
 }
@@ -100,7 +99,7 @@ impl RoleSpecRows {
 
     fn highest_ranked<'a>(
         &self,
-        rows: &'a SortedMap<RoleSpecPrecedence, RoleSpecRow>,
+        rows: &'a BTreeMap<RoleSpecPrecedence, RoleSpecRow>,
     ) -> Option<(RoleSpecPrecedence, &'a RoleSpecRow)> {
         rows.iter().max_by_key(|(rank, _)| self.rank_sort_key(**rank)).map(|(rank, row)| (*rank, row))
     }
@@ -129,7 +128,7 @@ impl RoleSpecRows {
     }
 
     pub(in crate::engine) fn keys_of(&self, role: &str) -> Vec<RowKey> {
-        self.rows.get(role).into_iter().flat_map(SortedMap::keys).map(|rank| role_row_key(role, *rank)).collect()
+        self.rows.get(role).into_iter().flat_map(BTreeMap::keys).map(|rank| role_row_key(role, *rank)).collect()
     }
 
     /// The keys of all rows of the shards of an entity type.

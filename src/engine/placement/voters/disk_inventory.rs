@@ -2,7 +2,7 @@
 //!
 //! It follows from rows, the roster and the view, so members that agree on these compute the same.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::crdt::Roster;
 use crate::engine::placement::system_tables::SystemTables;
@@ -10,7 +10,6 @@ use crate::engine::protocol::listed_disk::{DiskVoteStatus, ListedDisk};
 use crate::id::{NodeId, ReplicaId};
 use crate::roles::Electorate;
 use crate::sabotage::{Rule, is_broken};
-use crate::util::sorted_map::SortedMap;
 use crate::wire::MAX_MEMBERS;
 
 /// Where a listed disk is.
@@ -84,7 +83,7 @@ impl DiskInventory {
         if system.listed_disks().is_empty() {
             return Self::default();
         }
-        let mut holders = SortedMap::new();
+        let mut holders = BTreeMap::new();
         for (member, directory) in system.directories() {
             let keeps_list = system.has_features_row(*member) && !non_voters.contains(member);
             if keeps_list && view.contains(member) {

@@ -1,6 +1,6 @@
 //! What this node knows of the disks of its cluster. It feeds the [wait](super::disk_wait), and reports it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::disk_inventory::{DiskInventory, DiskPresence};
 use super::disk_wait::{DiskWait, ListFetch, Observation, WaitStage};
@@ -12,7 +12,6 @@ use crate::engine::placement::voters::Voters;
 use crate::engine::{AwaitedDisks, Event, Features};
 use crate::id::{NodeId, ReplicaId};
 use crate::time::Instant;
-use crate::util::sorted_map::SortedMap;
 
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Disks {
@@ -27,7 +26,7 @@ pub(in crate::engine) struct Disks {
     /// On a non-voter: the stage of the voters that have returned from a stop of all. Its own wait does not begin anew.
     stage_of_voters: Option<WaitStage>,
     /// The awaited disks in whose place another one or none has come, and when.
-    replaced: SortedMap<u64, (NodeId, Instant)>,
+    replaced: BTreeMap<u64, (NodeId, Instant)>,
 }
 
 impl Disks {

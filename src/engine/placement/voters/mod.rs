@@ -21,7 +21,7 @@ mod evicted_voters;
 mod moved_directories;
 mod problems;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::engine::context::Context;
 use crate::engine::members::Members;
@@ -31,7 +31,6 @@ use crate::engine::{Features, MemberSets};
 use crate::id::{MemberSetId, NodeId, ReplicaId};
 use crate::roles::{Electorate, is_voter};
 use crate::time::Instant;
-use crate::util::sorted_map::SortedMap;
 
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Voters {
@@ -42,7 +41,7 @@ pub(in crate::engine) struct Voters {
     /// The voters whose absence costs this side the majority.
     missing: Vec<NodeId>,
     /// The members of `View::live_outside` that belong to another island, and since when that is known.
-    islanders: SortedMap<ReplicaId, Instant>,
+    islanders: BTreeMap<ReplicaId, Instant>,
     has_majority_only_with_joiners: bool,
     absent: evicted_voters::EvictedNodesInQuorum,
     disks: disks::Disks,

@@ -1,5 +1,6 @@
 //! [`SavedType`]: the tables and counters of a type of saved entities on this node.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 
@@ -15,7 +16,6 @@ use crate::cluster::table::pending_effects_index::WorkKind;
 use crate::cluster::table::{SavedTable, TableConfig, TableError};
 use crate::patterns::entity::EntitySpec;
 use crate::time::WallTime;
-use crate::util::sorted_map::SortedMap;
 use crate::util::sync::IgnorePoison as _;
 use crate::values::entity_state::kept_row::KeptKey;
 use crate::values::entity_state::saved::{Saved, ranked_versions};
@@ -26,7 +26,7 @@ const MAX_CONCURRENT_WORK: usize = 16;
 
 /// The types that a node has registered, by name.
 #[derive(Default)]
-pub(crate) struct SavedTypes(Mutex<SortedMap<String, Arc<SavedType>>>);
+pub(crate) struct SavedTypes(Mutex<BTreeMap<String, Arc<SavedType>>>);
 
 impl Extension for SavedTypes {
     fn entity_key_with_names(&self, entity: &str, key: &[u8]) -> Option<Vec<u8>> {
