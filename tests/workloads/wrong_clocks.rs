@@ -4,6 +4,8 @@ use std::io::Cursor;
 use std::time::Duration;
 
 use unisono::doctor::Check;
+#[cfg(feature = "sabotage")]
+use unisono::internal::sabotage::{Rule, break_rules};
 use unisono::testkit::{Skew, TestCluster};
 use unisono::timer::Every;
 use unisono::{Builder, Cluster, Lww, RoleContext, RoleSpec, Table, TableConfig};
@@ -252,15 +254,18 @@ pub fn island_has_no_time(seed: u64) -> Result<(), String> {
     })
 }
 
-/// A node runs with the right time, and then without a clock. The seed decides how it starts again:
-/// with the right time, without a clock, or beside a node that founds the cluster.
-pub fn node_boots_without_a_clock(seed: u64) -> Result<(), String> {
+/// After a boot without a clock, release 0.1.1 stored rows with set stamps and expiries in 1970. The seed decides how
+/// such a disk is opened: with the right time, without a clock, or beside a node that founds the cluster.
+#[cfg(feature = "sabotage")]
+pub fn disk_has_unset_expiries(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| async move {
         settings(&start(&cluster, "n1").await).insert(&1, &1).unwrap();
         flush_and_unplug(&cluster, &["n1"]).await;
         cluster.set_skew("n1", unset_clock(&cluster));
+        let old_release = break_rules(&[Rule::BootClockDecides, Rule::StampsStayAhead, Rule::TimeNeverCorrected]);
         settings(&start(&cluster, "n1").await).insert_for(&0, &0, DAY).unwrap();
         flush_and_unplug(&cluster, &["n1"]).await;
+        drop(old_release);
         cluster.advance(2 * DAY).await;
         cluster.set_skew("n1", if cluster.seed() % 3 == 1 { unset_clock(&cluster) } else { Skew::default() });
         if cluster.seed() % 3 == 2 {

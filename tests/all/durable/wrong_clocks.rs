@@ -82,10 +82,11 @@ fn a_time_that_was_never_set_does_not_spread() {
     }
 }
 
+#[cfg(feature = "sabotage")]
 #[test]
-fn rows_written_after_a_boot_without_a_clock_keep_their_ttls() {
+fn rows_that_a_release_wrote_after_a_boot_without_a_clock_keep_their_ttls() {
     for seed in sample(0..3) {
-        assert_eq!(node_boots_without_a_clock(seed), Ok(()));
+        assert_eq!(disk_has_unset_expiries(seed), Ok(()));
     }
 }
 
