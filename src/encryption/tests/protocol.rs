@@ -117,8 +117,8 @@ fn sealed_bytes_are_pinned() {
         let sealed = header.seal(keys(numbers).keys(), CLUSTER, &[b"\0hi"]);
         sealed[34..].iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat()
     };
-    assert_eq!(hex(kind::DATA, 2, &[1]), "0132c6ba7afcffe4f9bfc2075877ad09a98b40d093e64477");
-    let beacon = "0232c6ba7aa91d4cfb8feeef0b2f49313434585671c9bd5a5d77a84b7bf5b7aa816608662a4f5cc13bccb30f2aa956";
+    assert_eq!(hex(kind::DATA, 2, &[1]), "0132c6ba7afcffe4a2eb9e51787c4c1dced072848c55fc27");
+    let beacon = "0232c6ba7aa91d4cfb8feeef31e014938d4faad12859d7544f7e28427bf5b7a5fa011741ae748f38217190254ffb8a";
     assert_eq!(hex(kind::BEACON, 0, &[1, 2]), beacon);
 }
 

@@ -31,7 +31,7 @@ fn a_stream_in_an_unreadable_version_is_answered_and_closed() {
     assert!(answer.is_some() && answer < close, "{said:?}");
     // The other side can read this answer.
     let opened = insert_stream(&mut engine.streams, true, StreamPhase::AwaitingWelcome);
-    let answer = wire::finish_datagram_in_version(2, theirs, wire::begin_datagram(wire::DATAGRAM_KIND_VERSIONS));
+    let answer = wire::finish_datagram_in_version(3, theirs, wire::begin_datagram(wire::DATAGRAM_KIND_VERSIONS));
     engine.handle(NOW, Input::Frame { stream: opened, bytes: answer });
     let told = |output: &Output| matches!(output, Output::Event(Event::NoCommonProtocol { .. }));
     assert!(drain_outputs(&mut engine).iter().any(told) && engine.streams.open.is_empty());
