@@ -24,7 +24,6 @@ mod full_disk;
 #[cfg(feature = "storage")]
 mod opened_volume;
 #[cfg(feature = "storage")]
-#[cfg(feature = "storage")]
 mod reserve;
 #[cfg(feature = "storage")]
 mod set_aside_files;

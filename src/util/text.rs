@@ -6,6 +6,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
+use encoding_rs::DecoderResult;
 use zeroize::Zeroizing;
 
 /// The byte order mark, which Windows puts at the start of a file.
@@ -57,15 +58,19 @@ fn decode_text(bytes: &[u8], invalid: InvalidText) -> Result<Zeroizing<String>, 
     let mut decoder = encoding_rs::UTF_8.new_decoder();
     let capacity = decoder.max_utf8_buffer_length(bytes.len()).expect("the size of the file is limited");
     let mut decoded = Zeroizing::new(String::with_capacity(capacity));
-    let (_, _, has_replaced) = decoder.decode_to_string(bytes, &mut decoded, true);
+    if invalid == InvalidText::Replace {
+        let _ = decoder.decode_to_string(bytes, &mut decoded, true);
+    } else if decoder.decode_to_string_without_replacement(bytes, &mut decoded, true).0 != DecoderResult::InputEmpty {
+        // It marks the place for the error below.
+        decoded.push('\0');
+    }
 
     let mut text = Zeroizing::new(String::with_capacity(decoded.len()));
     let mut letters = decoded.chars().peekable();
     while let Some(letter) = letters.next() {
         text.push(if letter == '\r' { letters.next_if_eq(&'\n').unwrap_or('\n') } else { letter });
     }
-    let refuses_replaced = has_replaced && invalid == InvalidText::Refuse;
-    match text.find(|letter| letter == '\0' || (refuses_replaced && letter == char::REPLACEMENT_CHARACTER)) {
+    match text.find('\0') {
         Some(offset) => Err(TextFileError::Encoding { line: text[..offset].split('\n').count() }),
         None => Ok(text),
     }
@@ -189,7 +194,8 @@ mod tests {
 
     #[test]
     fn bytes_that_are_no_text_are_refused_with_their_line() {
-        for bytes in [&b"a\r\n\xe4"[..], b"a\n\0", b"\xff\xfea\0\n\0\0\xd8", b"\xfe\xff\0a\0\nb"] {
+        for bytes in [&b"a\r\n\xe4"[..], b"a\n\0", b"\xef\xbf\xbd\n\xff", b"\xff\xfea\0\n\0\0\xd8", b"\xfe\xff\0a\0\nb"]
+        {
             let error = decode_text(bytes, InvalidText::Refuse).unwrap_err();
             assert!(matches!(error, TextFileError::Encoding { line: 2 }), "{bytes:?}: {error}");
         }
