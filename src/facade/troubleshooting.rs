@@ -165,6 +165,7 @@
 //! | A task exceeded its shutdown grace period (`RoleAborted`, `EntityAborted`). | Make it return when asked to stop, or raise `stop_grace`. |
 //! | A role failed while stopping (`RoleCleanupFailed`). | Read its error, and check its last writes. |
 //! | A graceful shutdown stopped a role before its replacement was up (`HandoverTimedOut`). | Set `leave_timeout` to more than twice the role's startup time. |
+//! | A job outlasted the shutdown grace period, and will run again (`JobInterrupted`). | Raise the queue's `stop_grace`, or make the job shorter. |
 //! | An evicted member rejoined, so finished jobs may run again (`JobsMayRepeat`). | Check the side effects of non-idempotent jobs. |
 //! | Casts (one-way messages) were dropped (`CastsDropped`). | If a queue was full, use `cast_within`. If loss is unacceptable, use calls. |
 //! | A running VM may have been cloned (`ReplicaChanged`, `Rekeyed`). | Clone a VM only before its node starts. |

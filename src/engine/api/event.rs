@@ -690,6 +690,13 @@ pub enum Event {
         /// The error message.
         why: String,
     },
+    /// A [job](crate::job) was still running when its shutdown grace period ended. It will run again.
+    JobInterrupted {
+        /// The queue name.
+        queue: String,
+        /// The job's id.
+        id: String,
+    },
     /// An evicted member rejoined. If the member holds [jobs](crate::job) that were finished in its absence, those jobs
     /// may run again.
     JobsMayRepeat {

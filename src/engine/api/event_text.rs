@@ -533,6 +533,11 @@ impl Event {
                 let remedy = "find it with `unisono jobs QUEUE`, then `retry` or `discard` it";
                 EventDescription::new(WARN, problem).with_remedy(remedy)
             }
+            Self::JobInterrupted { queue, id } => {
+                EventDescription::new(WARN, format!("job {id} in queue {queue} was interrupted and will run again"))
+                    .because("it outlasted the shutdown grace period")
+                    .with_remedy("raise the queue's `stop_grace`, or make the job shorter")
+            }
             Self::JobsMayRepeat { queue } => {
                 let problem = format!("an evicted member rejoined, so finished jobs in queue {queue} may run again");
                 EventDescription::new(WARN, problem).with_remedy("check the effects of jobs that are not idempotent")

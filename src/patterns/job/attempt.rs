@@ -183,6 +183,7 @@ impl<'a> Attempt<'a> {
         let endpoint = EndpointKind::Queue.named(self.worker.queue.name());
         let span = trace.map(|context| MessageSpan::process(&context, endpoint)).unwrap_or_default();
         span.set_message_id(&self.id);
+        let _listed = RunningJob::list(self);
         let end = tokio::select! {
             biased;
             end = span.instrument(self.run_handler(job, attempt)) => Some(end),
@@ -320,6 +321,22 @@ impl<'a> Attempt<'a> {
             cluster.node.emit_event(Event::EntityRetries { entity: queue.saved.name.to_string(), why: why.clone() });
         }
         reply
+    }
+}
+
+/// Keeps a job in [`Worker::running`].
+struct RunningJob<'a>(&'a Attempt<'a>);
+
+impl<'a> RunningJob<'a> {
+    fn list(attempt: &'a Attempt<'a>) -> Self {
+        attempt.worker.running.lock().ignore_poison().insert(attempt.run, attempt.id.clone());
+        Self(attempt)
+    }
+}
+
+impl Drop for RunningJob<'_> {
+    fn drop(&mut self) {
+        self.0.worker.running.lock().ignore_poison().remove(&self.0.run);
     }
 }
 

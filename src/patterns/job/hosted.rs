@@ -53,7 +53,7 @@ impl Extension for HostedQueues {
             for queue in &queues {
                 let for_handlers = grace_of(queue).saturating_sub(TIME_TO_SAVE_END).max(grace_of(queue) / 2);
                 queue.wait_for_worker(for_handlers.saturating_sub(began.elapsed())).await;
-                queue.is_grace_over.set(true);
+                queue.interrupt_jobs();
             }
             for queue in &queues {
                 queue.wait_for_worker(grace_of(queue).saturating_sub(began.elapsed())).await;
@@ -122,6 +122,17 @@ impl HostedQueue {
         }
     }
 
+    /// Ends the stop grace. A handler that blocks its thread could not report that itself.
+    fn interrupt_jobs(&self) {
+        if let Some(worker) = self.worker.get().and_then(Weak::upgrade) {
+            let running = std::mem::take(&mut *worker.running.lock().ignore_poison());
+            for id in running.into_values() {
+                worker.cluster.node.emit_event(Event::JobInterrupted { queue: self.spec.name.clone(), id });
+            }
+        }
+        self.is_grace_over.set(true);
+    }
+
     async fn wait_for_worker(&self, limit: Duration) {
         let _ = timeout(limit, self.is_working.subscribe().wait_for(|is_working| !is_working)).await;
     }
@@ -152,6 +163,8 @@ pub(super) struct Worker {
     pub(super) wakeup: Arc<Wakeup>,
     /// The keys that have an attempt on this node, or rest.
     pub(super) taken: Mutex<BTreeSet<Arc<[u8]>>>,
+    /// The ids of the jobs whose handlers run, by the number of the run.
+    pub(super) running: Mutex<BTreeMap<u64, String>>,
     /// Whether it has a free place, and has found no job for it.
     pub(super) is_idle: AtomicBool,
     /// The permits bound its length.
@@ -173,6 +186,7 @@ impl Worker {
             slow_shards: Mutex::default(),
             wakeup: Arc::default(),
             taken: Mutex::default(),
+            running: Mutex::default(),
             is_idle: AtomicBool::new(false),
             direct_starts,
         }

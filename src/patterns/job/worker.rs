@@ -30,7 +30,8 @@ pub(crate) fn open_queue(cluster: &Cluster, spec: &QueueSpec, is_durable: bool, 
     let (sender, direct_starts) = mpsc::unbounded_channel();
     let worker = Arc::new(Worker::new(cluster, queue, handler, sender));
     worker.queue.worker.get_or_init(|| Arc::downgrade(&worker));
-    cluster.node.spawner.spawn(async move {
+    // This is the application's runtime, so a handler that blocks does not stop the node.
+    tokio::spawn(cluster.node.spawner.attach(async move {
         let gone = worker.cluster.node.context.node_gone_signal();
         tokio::select! {
             biased;
@@ -38,7 +39,7 @@ pub(crate) fn open_queue(cluster: &Cluster, spec: &QueueSpec, is_durable: bool, 
             () = work_until_leave(&worker, direct_starts) => {}
         }
         worker.queue.is_working.set(false);
-    });
+    }));
 }
 
 async fn work_until_leave(worker: &Arc<Worker>, mut direct_starts: mpsc::UnboundedReceiver<PermittedJob>) {

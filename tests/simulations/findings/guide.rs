@@ -45,6 +45,7 @@ fn only_events_that_are_over_when_they_are_reported_have_no_finding() {
         "EntityAborted",
         "RoleCleanupFailed",
         "HandoverTimedOut",
+        "JobInterrupted",
         "JobsMayRepeat",
         "CastsDropped",
         "ReplicaChanged",
