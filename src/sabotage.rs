@@ -61,6 +61,8 @@ rules! {
     /// The rule: the last holder of rows tries the addresses that it knows before it leaves, and a cluster there pulls
     /// its rows.
     LastHolderGoes = "last-holder-goes";
+    /// A leaving node waits only until a staying member holds its own writes.
+    OnlyOwnRowsHandedOver = "only-own-rows-handed-over";
     /// A node keeps a replica id that another process uses, too.
     ///
     /// Breaks rule 23 of `src/store/DESIGN.md`.

@@ -43,6 +43,7 @@ pub use disk::stored_types::TypeChange;
 pub(crate) use reads::scan::ScanPosition;
 pub use repair::import::ImportCounts;
 pub use repair::merge::MergeOutcome;
+pub(crate) use repair::repair_snapshot::RowScan;
 pub use repair::repair_snapshot::{RepairSnapshot, TombstoneGcGuard};
 pub use rows::batch_lock::{ChangeBatchLock, thread_holds_store_lock};
 pub use rows::changes::{ChangeSink, ChangeSinks, Origin, RowChange};
@@ -148,6 +149,8 @@ pub struct Store {
     replica: AtomicU64,
     open: AtomicBool,
     closed: AtomicBool,
+    /// The most own writes that any member has acknowledged.
+    acked_writes: AtomicU64,
     /// While set, only the system writes.
     holds_application: AtomicBool,
     timeline: state::clock_jump_table::SharedTimeline,
@@ -194,6 +197,7 @@ impl Store {
             config,
             open: AtomicBool::new(false),
             closed: AtomicBool::new(false),
+            acked_writes: AtomicU64::new(0),
             holds_application: AtomicBool::new(false),
             timeline: Arc::clone(&core.gaps.shared),
             tables: RwLock::default(),
@@ -394,6 +398,31 @@ impl Store {
     /// Whether there is any row of an application.
     pub fn holds_rows(&self) -> bool {
         self.all_tables().iter().any(|table| !table.name().is_reserved() && !table.is_empty())
+    }
+
+    /// The number of own writes up to the last one that changed a row of an application.
+    pub(crate) fn last_application_write(&self) -> u64 {
+        let core = self.lock();
+        core.last_application_seq.min(core.context.contiguous_seq(core.replica))
+    }
+
+    pub(crate) fn set_acked_writes(&self, count: u64) {
+        self.acked_writes.store(count, Ordering::Relaxed);
+    }
+
+    /// How many own writes no member has acknowledged, up to the last one of the application. It needs no engine.
+    pub(crate) fn unacked_writes(&self) -> u64 {
+        self.last_application_write().saturating_sub(self.acked_writes.load(Ordering::Relaxed))
+    }
+
+    /// The known writes of the authors that have rows or tombstones here; none without a table of an application.
+    pub(crate) fn context_of_row_authors(&self) -> CausalContext {
+        let mut context = CausalContext::new();
+        if self.all_tables().iter().any(|table| !table.name().is_reserved()) {
+            let core = self.lock();
+            core.entries_per_author.keys().for_each(|author| _ = context.join(&core.context.of_replica(*author)));
+        }
+        context
     }
 
     /// All tables, in order.

@@ -134,6 +134,14 @@ impl Unsaved {
     pub fn is_empty(&self) -> bool {
         self.rows == 0
     }
+
+    pub(crate) fn add(&mut self, row: &crate::store::Row) {
+        const MAX_NAMED_ROWS: usize = 1_000;
+        self.rows += 1;
+        if self.names.len() < MAX_NAMED_ROWS {
+            self.names.push(format!("{}/{}", row.table.as_str(), row.key.escape_ascii()));
+        }
+    }
 }
 
 /// Same as [`Display`](std::fmt::Display): Rust prints `Debug` when `main` returns an error.
@@ -180,20 +188,19 @@ pub enum Reply {
     Role(Box<RoleChange>),
     /// The command was rejected, for the given reason.
     Denied(Denial),
-    /// This node left the cluster, and another member holds all its writes.
+    /// This node left the cluster, and staying members or its disk hold all its rows.
     Left,
     /// This node left as the last member, or all other members are leaving too. No remaining member holds the given
     /// rows.
     LeftLast(Unsaved),
-    /// This node left while other members remain, but none of them is known to hold the given rows, which this node
-    /// wrote.
+    /// This node left while other members remain, but none of them is known to hold the given rows.
     LeftWithUnsaved(Unsaved),
     /// This node left the cluster, and had to abort role tasks that did not stop in time.
     #[non_exhaustive]
     LeftWithAborted {
         /// The name of each aborted role, and how long its task was given to stop.
         aborted: Vec<(String, Duration)>,
-        /// The rows written by this node that no other member is known to hold.
+        /// The rows that no other member is known to hold.
         unsaved: Unsaved,
     },
     /// The explanation of a role's placement, or `None` if no role with that name is declared.

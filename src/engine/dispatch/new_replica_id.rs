@@ -52,6 +52,7 @@ impl Engine {
         let now = self.cx.now;
         let held = self.replication.on_replica_id_changed(now.instant);
         self.cx.store.take_new_id(now, new, held);
+        self.cx.store.set_acked_writes(0);
         self.cx.own_id = new;
         self.cx.config.identity.replica = new;
         self.members.watchers = TcpLivenessWatcher::new(new);

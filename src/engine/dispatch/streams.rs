@@ -108,7 +108,12 @@ impl Engine {
             (StreamPurpose::Repair, _) if state.mode == PullMode::Audit => {}
             (StreamPurpose::Repair, _) => self.replication.scheduler.on_session_ended(peer),
             (StreamPurpose::Push, _) => self.replication.on_push_ended(&mut self.cx, &mut self.streams, peer),
-            (StreamPurpose::LivenessProbe, _) => self.names.on_probe_stream_failed(peer, refused, refusal),
+            (StreamPurpose::LivenessProbe, _) => {
+                self.names.on_probe_stream_failed(peer, refused, refusal);
+                if refused {
+                    self.leave.on_connection_refused(peer);
+                }
+            }
             (StreamPurpose::Messaging, _) => {}
         }
     }

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use super::leave::{LeaveState, LeaveStep};
 use super::leave_stages::{LeaveProgress, LeaveStage};
-use super::unsaved_rows::find_unreplicated_rows;
+use super::row_handover::RowHandover;
+use super::unsaved_rows::{Remaining, UnsavedRowCount, with_own_writes};
+use crate::crdt::CausalContext;
 use crate::engine::context::{Context, OwnDepartureState};
 use crate::engine::members::Members;
 use crate::engine::members::roster::MAX_ROSTER_ENTRIES_PER_DATAGRAM;
@@ -30,24 +32,46 @@ impl LeaveState {
         members: &Members,
         replication: &Replication,
         orphaned: &[ReplicaId],
-    ) -> LeaveStep {
+    ) -> Option<LeaveStep> {
+        let LeaveStage::SavingRows { handover, .. } = &self.progress.as_ref()?.stage else { return None };
         cx.store.close();
-        let alone = self.are_all_live_members_leaving(members, replication)
-            || self.are_all_others_leaving_or_dead(cx, members, replication);
-        let unsaved = find_unreplicated_rows(
-            cx,
-            members,
-            self.most_own_writes_held_by_a_peer(members, replication),
-            alone,
-            orphaned,
-        );
+        let unsaved = Box::new(self.begin_count(cx, members, replication, handover, orphaned));
         if let Some(leaving) = &mut self.progress {
             let until = cx.now.instant + GOODBYE_ACK_TIMEOUT;
             let until = leaving.deadline.map_or(until, |deadline| deadline.min(until));
-            leaving.stage = LeaveStage::Goodbye { until, unsaved, alone, acknowledged_at: None, rounds: 0 };
+            leaving.stage = LeaveStage::Goodbye { until, unsaved, acknowledged_at: None, rounds: 0 };
             cx.departure = OwnDepartureState::Goodbye;
         }
-        LeaveStep::EvictSelf
+        Some(LeaveStep::EvictSelf)
+    }
+
+    /// `orphaned` are Down authors whose last writes only this node may hold.
+    fn begin_count(
+        &self,
+        cx: &Context,
+        members: &Members,
+        replication: &Replication,
+        handover: &RowHandover,
+        orphaned: &[ReplicaId],
+    ) -> UnsavedRowCount {
+        let mut held = handover.writes_held_elsewhere(cx, members, replication);
+        orphaned.iter().for_each(|author| _ = held.remove_replica(*author));
+        let own_held = self.most_own_writes_held_by_a_peer(members, replication);
+        if !self.are_all_live_members_leaving(members, replication)
+            && !self.are_all_others_leaving_or_dead(cx, members, replication)
+        {
+            return UnsavedRowCount::begin(cx, members, held, own_held, Remaining::LiveMembers);
+        }
+        let acked = |member| replication.peers.writes_acked_by(member, Instant::ZERO).flatten().unwrap_or(0);
+        let most_acked = handover.members_that_may_stay(cx, members, replication).map(acked).max();
+        let remaining =
+            most_acked.map_or(Remaining::Nobody, |acked| Remaining::DownMembers(with_own_writes(cx, held, acked)));
+        // A member that leaves too counts its own rows, unless it has said goodbye already.
+        let (known, mut counted_by_others) = (cx.store.context(), CausalContext::new());
+        for peer in members.live_roster_peers().iter().filter(|peer| has_same_roster(members, replication, **peer)) {
+            counted_by_others.join(&known.of_replica(*peer));
+        }
+        UnsavedRowCount::begin(cx, members, counted_by_others, own_held, remaining)
     }
 
     /// This node has evicted itself from the roster. Announces the goodbye to the other members.
@@ -68,7 +92,7 @@ impl LeaveState {
         messaging: &Messaging,
         noted: Option<Instant>,
     ) -> bool {
-        if !members.live_roster_peers().iter().all(|peer| has_acknowledged_goodbye(members, replication, *peer)) {
+        if !members.live_roster_peers().iter().all(|peer| has_same_roster(members, replication, *peer)) {
             return false;
         }
         let now = cx.now.instant;
@@ -89,11 +113,12 @@ impl LeaveState {
 
     pub(super) fn finish(&mut self, cx: &mut Context) -> Option<LeaveStep> {
         let leaving = self.progress.as_mut()?;
-        let LeaveStage::Goodbye { unsaved, alone, .. } = std::mem::replace(&mut leaving.stage, LeaveStage::Gone) else {
+        let LeaveStage::Goodbye { unsaved, .. } = std::mem::replace(&mut leaving.stage, LeaveStage::Gone) else {
             return None;
         };
         cx.departure = OwnDepartureState::Gone;
         cx.timers.stop(EngineTimer::LeaveTimeout);
+        let (unsaved, is_last) = unsaved.finish(cx);
         if !unsaved.is_empty() {
             cx.emit_event(Event::RowsLost { rows: unsaved.rows });
         }
@@ -102,12 +127,11 @@ impl LeaveState {
             Reply::LeftWithAborted { aborted, unsaved }
         } else if unsaved.is_empty() {
             Reply::Left
-        } else if alone {
+        } else if is_last {
             Reply::LeftLast(unsaved)
         } else {
             Reply::LeftWithUnsaved(unsaved)
         };
-        self.has_left_cleanly = matches!(reply, Reply::Left);
         Some(LeaveStep::Finish { request: leaving.request, reply })
     }
 
@@ -131,7 +155,7 @@ fn send_own_roster_admissions(net: &mut NetContext<'_>, replication: &Replicatio
     }
 }
 
-fn has_acknowledged_goodbye(members: &Members, replication: &Replication, peer: ReplicaId) -> bool {
+fn has_same_roster(members: &Members, replication: &Replication, peer: ReplicaId) -> bool {
     let last = replication.peers.get(peer).and_then(|peer| peer.last_answer.as_ref());
     last.is_some_and(|(_, last)| last.roster_fingerprint == members.roster.fingerprint())
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::leave_stages::{LeaveProgress, LeaveStage, LeaveTimeouts};
-use super::unsaved_rows::find_unreplicated_rows;
+use super::unsaved_rows::find_unsaved_own_rows;
 use crate::engine::context::{Context, OwnDepartureState};
 use crate::engine::members::Members;
 use crate::engine::messaging::Messaging;
@@ -27,6 +27,9 @@ const ROLE_STOP_GRACE_MARGIN: Duration = Duration::from_secs(1);
 /// How long the driver may take to abort a task at once.
 const ROLE_ABORT_TIMEOUT: Duration = Duration::from_millis(100);
 
+/// Lets other inputs in between two steps of counting the unsaved rows.
+const COUNT_STEP_PAUSE: Duration = Duration::from_micros(1);
+
 /// What the engine must do for the next step of leaving.
 #[derive(Debug)]
 pub(in crate::engine) enum LeaveStep {
@@ -45,10 +48,6 @@ pub(in crate::engine) struct LeaveState {
     pub(super) progress: Option<LeaveProgress>,
     /// Whether this node has begun to look for another cluster that could take its rows.
     pub(super) has_searched: bool,
-    /// Whether this node is gone because it lost its name or its data directory, and not by a leave.
-    has_withdrawn: bool,
-    /// Whether the leave has finished without lost rows or aborted roles. Later requests then succeed too.
-    pub(super) has_left_cleanly: bool,
 }
 
 impl LeaveState {
@@ -64,13 +63,12 @@ impl LeaveState {
     ) {
         let since = cx.now.instant;
         match &self.progress {
-            Some(_) if self.has_withdrawn => {
+            Some(LeaveProgress { stage: LeaveStage::Withdrawn, .. }) => {
                 // This node can ask no member any more, so earlier acknowledgements count.
                 let held = replication.peers.most_acked_writes;
-                let reply = Reply::LeftWithUnsaved(find_unreplicated_rows(cx, members, held, false, &[]));
+                let reply = Reply::LeftWithUnsaved(find_unsaved_own_rows(cx, members, held));
                 return cx.reply_to_command(request, reply);
             }
-            Some(_) if self.has_left_cleanly => return cx.reply_to_command(request, Reply::Left),
             Some(_) => {
                 self.on_leave_request_while_yielding(request);
                 return self.shorten_deadline(cx, timeouts.deadline);
@@ -166,8 +164,7 @@ impl LeaveState {
         placement: &mut PlacementController,
     ) {
         let timeouts = LeaveTimeouts { hand_over: Duration::ZERO, stop_grace: Duration::ZERO, deadline: None };
-        self.progress = Some(LeaveProgress::new(RequestId(0), cx.now.instant, timeouts, LeaveStage::Gone));
-        self.has_withdrawn = true;
+        self.progress = Some(LeaveProgress::new(RequestId(0), cx.now.instant, timeouts, LeaveStage::Withdrawn));
         cx.departure = OwnDepartureState::Gone;
         cx.store.close();
         placement.stop_all(cx.now);
@@ -192,21 +189,14 @@ impl LeaveState {
                 LeaveStage::HandingOver if placement.are_all_roles_handed_over() => {
                     self.enter_replicate_writes_stage(net, replication);
                 }
-                LeaveStage::SavingRows(until) => {
-                    let until = *until;
-                    if self.search_for_row_recipient(net, parts, replication) {
-                        return None;
-                    }
-                    let held = self.most_own_writes_held_by_a_peer(net.members, replication);
-                    if held >= until && self.close_store_and_await_last_writes(net.cx, net.members, held) {
-                        return None;
-                    }
-                    let is_saved = self.are_all_others_leaving_or_dead(net.cx, net.members, replication)
-                        || held >= until
-                        || (self.are_all_live_members_leaving(net.members, replication)
-                            && !net.cx.store.holds_anything());
-                    let may_go = is_saved && witnesses.hand_over(net, cluster_state!(parts));
-                    return may_go.then(|| self.enter_goodbye_stage(net.cx, net.members, replication, &[]));
+                LeaveStage::SavingRows { .. } => {
+                    let may_go =
+                        self.are_rows_saved(net, parts, replication) && witnesses.hand_over(net, cluster_state!(parts));
+                    return may_go.then(|| self.enter_goodbye_stage(net.cx, net.members, replication, &[]))?;
+                }
+                LeaveStage::Goodbye { unsaved, .. } if !unsaved.is_done() => {
+                    net.cx.timers.set_if_earlier(EngineTimer::LeaveTimeout, net.cx.now.instant + COUNT_STEP_PAUSE);
+                    return None;
                 }
                 LeaveStage::Goodbye { until, acknowledged_at: noted, .. } => {
                     let (until, noted) = (*until, *noted);
@@ -218,7 +208,11 @@ impl LeaveState {
                     let is_saved = self.most_own_writes_held_by_a_peer(net.members, replication) >= *until;
                     return is_saved.then(|| self.finish_yielding_name(net.cx, net.members, replication));
                 }
-                LeaveStage::Draining | LeaveStage::Stopping { .. } | LeaveStage::HandingOver | LeaveStage::Gone => {
+                LeaveStage::Draining
+                | LeaveStage::Stopping { .. }
+                | LeaveStage::HandingOver
+                | LeaveStage::Withdrawn
+                | LeaveStage::Gone => {
                     return None;
                 }
             }
@@ -235,7 +229,7 @@ impl LeaveState {
         witnesses: &mut Witnesses,
         messaging: &Messaging,
     ) -> Option<LeaveStep> {
-        match &self.progress.as_ref()?.stage {
+        match &mut self.progress.as_mut()?.stage {
             LeaveStage::Draining => {
                 let after = net.cx.now.instant.since(self.progress.as_ref()?.since);
                 for role in placement.yielding_roles() {
@@ -251,15 +245,21 @@ impl LeaveState {
                 self.enter_handover_stage(net.cx);
             }
             LeaveStage::HandingOver => self.enter_replicate_writes_stage(net, replication),
-            LeaveStage::SavingRows(_) => {
+            LeaveStage::SavingRows { .. } => {
                 let down = net.members.down_or_unknown_roster_peers();
                 let orphaned: Vec<_> = witnesses.authors_not_handed_over().filter(|it| down.contains(it)).collect();
-                return Some(self.enter_goodbye_stage(net.cx, net.members, replication, &orphaned));
+                return self.enter_goodbye_stage(net.cx, net.members, replication, &orphaned);
             }
             LeaveStage::YieldingName { .. } => {
                 return Some(self.finish_yielding_name(net.cx, net.members, replication));
             }
-            LeaveStage::Goodbye { .. } | LeaveStage::Gone => {}
+            LeaveStage::Goodbye { until, unsaved, .. } => {
+                if !unsaved.is_done() {
+                    unsaved.step(net.cx);
+                    net.cx.timers.set(EngineTimer::LeaveTimeout, *until);
+                }
+            }
+            LeaveStage::Withdrawn | LeaveStage::Gone => {}
         }
         self.advance(net, placement, parts, replication, witnesses, messaging)
     }
@@ -268,7 +268,7 @@ impl LeaveState {
     pub(in crate::engine) fn poll_members_for_acks(&mut self, net: &mut NetContext<'_>, replication: &mut Replication) {
         let Some(leaving) = &mut self.progress else { return };
         match &mut leaving.stage {
-            LeaveStage::Gone => return,
+            LeaveStage::Withdrawn | LeaveStage::Gone => return,
             LeaveStage::Goodbye { rounds, .. } => *rounds += 1,
             _ => {}
         }

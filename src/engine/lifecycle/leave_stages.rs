@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use crate::engine::{RequestId, Unsaved};
+use super::row_handover::RowHandover;
+use super::unsaved_rows::UnsavedRowCount;
+use crate::engine::RequestId;
 use crate::time::Instant;
 
 /// How long each part of leaving may take.
@@ -37,7 +39,7 @@ pub(super) struct LeaveProgress {
 ///   Draining      until all roles run elsewhere, or for half the timeout
 ///   Stopping      until no task runs here any more, or the remaining tasks were aborted
 ///   HandingOver   until the successors run the roles, or for a quarter of the timeout
-///   SavingRows    until a member holds every own write and those that this node has confirmed, or for the timeout
+///   SavingRows    until staying members hold every row, and the writes that this node has confirmed, or for the timeout
 ///   Goodbye       until all members have acknowledged it and late messages are answered, or for half a second
 /// ```
 ///
@@ -50,25 +52,28 @@ pub(super) enum LeaveStage {
         aborting: bool,
     },
     HandingOver,
-    /// The number of own writes that another member must hold. Rises at most once, when the store is closed.
-    SavingRows(u64),
+    SavingRows {
+        /// The number of own writes that another member must hold. It rises when the store is closed.
+        until: u64,
+        handover: RowHandover,
+    },
     Goodbye {
         until: Instant,
-        unsaved: Unsaved,
-        /// Whether no other member stays that could take the rows.
-        alone: bool,
+        unsaved: Box<UnsavedRowCount>,
         /// When all members had acknowledged the goodbye.
         acknowledged_at: Option<Instant>,
         /// How often the goodbye was sent.
         rounds: u32,
     },
-    /// This node yields its name to another process. `Gone` follows.
+    /// This node yields its name to another process. `Withdrawn` follows.
     YieldingName {
         /// The number of own writes that a member must hold before that.
         until: u64,
         /// The request of the application to leave, if it asked for that meanwhile.
         leave_request: Option<RequestId>,
     },
+    /// This node has lost its name or its data directory. It still answers a request to leave.
+    Withdrawn,
     Gone,
 }
 
@@ -90,8 +95,10 @@ impl LeaveProgress {
             LeaveStage::Draining => now + cut.since(now) / 2,
             LeaveStage::Stopping { .. } => cut,
             LeaveStage::HandingOver => keep(6, 1_200),
-            LeaveStage::SavingRows(_) => keep(12, 500),
-            LeaveStage::YieldingName { .. } | LeaveStage::Goodbye { .. } | LeaveStage::Gone => deadline,
+            LeaveStage::SavingRows { .. } => keep(12, 500),
+            LeaveStage::YieldingName { .. } | LeaveStage::Goodbye { .. } | LeaveStage::Withdrawn | LeaveStage::Gone => {
+                deadline
+            }
         })
     }
 }

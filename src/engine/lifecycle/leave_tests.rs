@@ -100,6 +100,26 @@ fn rows_that_no_other_member_took_are_named() {
 }
 
 #[test]
+fn many_lost_rows_are_counted_in_short_steps() {
+    let mut parts = engine_parts();
+    evict(&mut parts, PEER);
+    let cars = TableName::new("cars").unwrap();
+    for car in 0..20_000_u32 {
+        parts.cx.store.put(NOW, &cars, &car.to_be_bytes(), b"").unwrap();
+    }
+    let mut leaver = LeaveHarness::new(parts);
+    let mut step = leaver.advance();
+    while step.is_none() {
+        step = leaver.on_stage_timeout();
+    }
+    leaver.say_goodbye();
+    assert!(leaver.advance().is_none());
+    let (steps, finish) = (1..100).find_map(|steps| Some((steps, leaver.on_stage_timeout()?))).unwrap();
+    assert!(steps >= 3, "{steps}");
+    assert!(matches!(finish, LeaveStep::Finish { reply: Reply::LeftLast(lost), .. } if lost.rows == 20_000));
+}
+
+#[test]
 fn a_goodbye_repeats_only_admissions_that_the_member_may_lack_and_backs_off() {
     let rounds_with_roster = |parts: &mut EngineParts| {
         let mut rounds = Vec::new();

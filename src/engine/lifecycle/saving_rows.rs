@@ -1,8 +1,8 @@
-//! The stage of a leave in which the node waits until another member holds each of its writes.
+//! The stage of a leave in which the node waits until staying members hold each of its rows.
 
 use super::leave::LeaveState;
-use super::leave_stages::LeaveStage;
-use super::unsaved_rows::find_unreplicated_rows;
+use super::leave_stages::{LeaveProgress, LeaveStage};
+use super::row_handover::RowHandover;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::net_context::NetContext;
@@ -16,29 +16,51 @@ impl LeaveState {
     /// does not shorten this wait.
     pub(super) fn enter_replicate_writes_stage(&mut self, net: &mut NetContext<'_>, replication: &mut Replication) {
         let Some(leaving) = &mut self.progress else { return };
-        leaving.stage = LeaveStage::SavingRows(net.cx.store.contiguous_seq(net.cx.own_id));
+        let handover = RowHandover::new(net.cx, leaving.since);
+        leaving.stage = LeaveStage::SavingRows { until: net.cx.store.contiguous_seq(net.cx.own_id), handover };
         let timeout = leaving.timeouts.hand_over;
         let until = (leaving.since + timeout).max(net.cx.now.instant + timeout / 2);
         self.set_stage_timeout(net.cx, until);
         self.poll_members_for_acks(net, replication);
     }
 
-    /// Refuses further writes. The application or a compaction may have written rows after the first `held` writes.
-    /// Returns whether the stage goes on for these.
-    pub(super) fn close_store_and_await_last_writes(&mut self, cx: &Context, members: &Members, held: u64) -> bool {
-        cx.store.close();
-        let written = cx.store.contiguous_seq(cx.own_id);
-        let has_more = written > held && !find_unreplicated_rows(cx, members, held, false, &[]).is_empty();
-        if has_more && let Some(leaving) = &mut self.progress {
-            leaving.stage = LeaveStage::SavingRows(written);
+    /// Whether staying members hold the rows, or there is no member to wait for.
+    pub(super) fn are_rows_saved(
+        &mut self,
+        net: &mut NetContext<'_>,
+        parts: &mut PlacementParts<'_>,
+        replication: &mut Replication,
+    ) -> bool {
+        if self.search_for_row_recipient(net, parts, replication) {
+            return false;
         }
-        has_more
+        let held = self.most_own_writes_held_by_a_peer(net.members, replication);
+        let Some(LeaveProgress { stage: LeaveStage::SavingRows { until, handover }, .. }) = &mut self.progress else {
+            return false;
+        };
+        if held >= *until {
+            // The application or a compaction may have written more rows meanwhile.
+            net.cx.store.close();
+            *until = net.cx.store.last_application_write().max(*until);
+        }
+        handover.probe_down_members(net);
+        let are_all_held = handover.advance(net, replication) && held >= *until;
+        are_all_held
+            || self.are_all_others_leaving_or_dead(net.cx, net.members, replication)
+            || (self.are_all_live_members_leaving(net.members, replication) && !net.cx.store.holds_anything())
+    }
+
+    /// The host of a member has refused a connection.
+    pub(in crate::engine) fn on_connection_refused(&mut self, member: ReplicaId) {
+        if let Some(LeaveProgress { stage: LeaveStage::SavingRows { handover, .. }, .. }) = &mut self.progress {
+            handover.on_connection_refused(member);
+        }
     }
 
     /// Looks for another cluster if this node is the last holder of rows. Returns whether the search goes on.
     ///
     /// A node that is found joins or merges, pulls all rows, and then holds the writes of this node as any member.
-    pub(super) fn search_for_row_recipient(
+    fn search_for_row_recipient(
         &mut self,
         net: &mut NetContext<'_>,
         parts: &mut PlacementParts<'_>,

@@ -1,63 +1,119 @@
-//! Finds the rows that are lost when a node leaves.
+//! Counts the rows that are lost when a node leaves.
+//!
+//! System rows do not count: a node's rows about itself leave with it, and its roles are in its configuration.
 
+use crate::crdt::CausalContext;
 use crate::engine::Unsaved;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
-use crate::id::ReplicaId;
-use crate::store::Row;
+use crate::store::{Row, RowScan};
 
-/// Maximum number of unsaved rows that are named. The rest is only counted.
-const MAX_UNREPLICATED_ROWS_LISTED: usize = 1_000;
+/// Who remains when this node has left.
+#[derive(Debug)]
+pub(super) enum Remaining {
+    LiveMembers,
+    /// Only Down members, which may live beyond a partition. They are known to hold these writes.
+    DownMembers(CausalContext),
+    Nobody,
+}
 
-/// The rows that leave with this node, as `table/key`.
-///
-/// These are the rows written here that no other member certainly holds; one member holds the first `held`
-/// writes. If no other member is left, or all others leave (`alone`) or are Down, the rows of authors that do
-/// not live count too, because they exist only here. System rows do not count: a node's rows about itself leave
-/// with it, and its roles are in its configuration. Nor do the durable rows of the last node, if it has a disk.
-/// `orphaned` are Down authors whose last writes only this node may hold.
-pub(super) fn find_unreplicated_rows(
-    cx: &Context,
-    members: &Members,
-    held: u64,
-    alone: bool,
-    orphaned: &[ReplicaId],
-) -> Unsaved {
-    // A joining node has written nothing. The context lacks the rows that it has pulled so far.
-    if cx.store.has_deferred_dots() {
-        return Unsaved::default();
-    }
-    let known = cx.store.context();
-    let mut have = known.clone();
-    have.remove_replica(cx.own_id);
-    // A member that is only out of reach may still hold rows that were removed here, and needs their tombstones.
-    let is_last = members.roster.members().all(|member| member == cx.own_id);
-    if is_last || alone {
-        for gone in known.replicas().filter(|author| !members.live_roster_peers().contains(author)) {
-            have.remove_replica(gone);
-        }
-    }
-    for author in orphaned {
-        have.remove_replica(*author);
-    }
-    if held > 0 {
-        have.add_range(cx.own_id, 1, held);
-    }
-    let mut serving = cx.store.snapshot_for_repair(&have);
-    let mut unsaved = Unsaved::default();
-    while let Some(rows) = serving.next_rows(usize::MAX) {
-        // If no other member is left, losing a tombstone loses nothing.
-        let no_loss = |row: &Row| {
-            row.table.is_reserved()
-                || (is_last && row.entry.is_tombstone())
-                || ((is_last || alone) && cx.store.is_kept_on_disk(row))
+/// Counts in steps, so that many rows do not hold up the engine.
+#[derive(Debug)]
+pub(super) struct UnsavedRowCount {
+    /// `None` after the last row.
+    scan: Option<RowScan>,
+    held: CausalContext,
+    remaining: Remaining,
+    is_only_member: bool,
+    relies_on_disk: bool,
+    unsaved: Unsaved,
+    /// The part of `unsaved` that the Down members lack too.
+    lacked_by_down_members: Unsaved,
+}
+
+impl UnsavedRowCount {
+    /// Begins to count the rows whose dots are not in `held`. Of the own writes, the first `own_held` are held.
+    pub(super) fn begin(
+        cx: &Context,
+        members: &Members,
+        held: CausalContext,
+        own_held: u64,
+        remaining: Remaining,
+    ) -> Self {
+        let held = with_own_writes(cx, held, own_held);
+        // A joining node has written nothing. The context lacks the rows that it has pulled so far.
+        let is_needed = !cx.store.has_deferred_dots() && !cx.store.context().is_subset_ignoring(&held, &[]);
+        let mut count = Self {
+            scan: is_needed.then(|| cx.store.scan_rows_unknown_to(held.clone())),
+            held,
+            remaining,
+            is_only_member: members.roster.members().all(|member| member == cx.own_id),
+            relies_on_disk: false,
+            unsaved: Unsaved::default(),
+            lacked_by_down_members: Unsaved::default(),
         };
-        for row in rows.iter().filter(|row| !no_loss(row)) {
-            unsaved.rows += 1;
-            if unsaved.names.len() < MAX_UNREPLICATED_ROWS_LISTED {
-                unsaved.names.push(format!("{}/{}", row.table.as_str(), row.key.escape_ascii()));
-            }
+        count.step(cx);
+        count
+    }
+
+    pub(super) fn is_done(&self) -> bool {
+        self.scan.is_none()
+    }
+
+    pub(super) fn step(&mut self, cx: &Context) {
+        let Some(mut scan) = self.scan.take() else { return };
+        if scan.step(|row| self.count(cx, row)).is_continue() {
+            self.scan = Some(scan);
         }
     }
-    unsaved
+
+    fn count(&mut self, cx: &Context, row: &Row) {
+        // A live member should have got an own row, wherever else that is.
+        let is_owed = matches!(self.remaining, Remaining::LiveMembers) && row.entry.dot.replica == cx.own_id;
+        if !is_owed && cx.store.is_kept_on_disk(row) {
+            self.relies_on_disk = true;
+            return;
+        }
+        // A member that is only out of reach may still hold rows that were removed here, and needs their tombstones.
+        if self.is_only_member && row.entry.is_tombstone() {
+            return;
+        }
+        self.unsaved.add(row);
+        if matches!(&self.remaining, Remaining::DownMembers(held) if !held.contains(row.entry.dot)) {
+            self.lacked_by_down_members.add(row);
+        }
+    }
+
+    /// Counts the remaining rows at once. Also returns whether no member remains that should have got them.
+    pub(super) fn finish(mut self, cx: &Context) -> (Unsaved, bool) {
+        while !self.is_done() {
+            self.step(cx);
+        }
+        let (unsaved, is_last, held) = match self.remaining {
+            Remaining::LiveMembers => (self.unsaved, false, with_own_writes(cx, self.held, u64::MAX)),
+            Remaining::DownMembers(held) if !self.lacked_by_down_members.is_empty() => {
+                (self.lacked_by_down_members, false, held)
+            }
+            Remaining::DownMembers(_) | Remaining::Nobody => (self.unsaved, true, self.held),
+        };
+        if self.relies_on_disk {
+            cx.store.rely_on_disk_beyond(held);
+        }
+        (unsaved, is_last)
+    }
+}
+
+/// Replaces the own writes in a context by the first `count`. Later writes to system tables count as held too.
+pub(super) fn with_own_writes(cx: &Context, mut context: CausalContext, count: u64) -> CausalContext {
+    let count = if count >= cx.store.last_application_write() { cx.store.contiguous_seq(cx.own_id) } else { count };
+    context.remove_replica(cx.own_id);
+    if count > 0 {
+        context.add_range(cx.own_id, 1, count);
+    }
+    context
+}
+
+/// The rows of the own writes after the first `held`, for a node that is no member any more.
+pub(super) fn find_unsaved_own_rows(cx: &Context, members: &Members, held: u64) -> Unsaved {
+    UnsavedRowCount::begin(cx, members, cx.store.context(), held, Remaining::LiveMembers).finish(cx).0
 }

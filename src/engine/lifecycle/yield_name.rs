@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use super::leave::{LeaveState, LeaveStep};
 use super::leave_stages::{LeaveProgress, LeaveStage, LeaveTimeouts};
-use super::unsaved_rows::find_unreplicated_rows;
+use super::unsaved_rows::find_unsaved_own_rows;
 use crate::engine::context::{Context, OwnDepartureState};
 use crate::engine::members::Members;
 use crate::engine::placement::{PlacementController, SystemTables};
@@ -61,7 +61,7 @@ impl LeaveState {
         });
         LeaveStep::Withdraw(asked.map(|request| {
             let held = self.most_own_writes_held_by_a_peer(members, replication);
-            (request, Reply::LeftWithUnsaved(find_unreplicated_rows(cx, members, held, false, &[])))
+            (request, Reply::LeftWithUnsaved(find_unsaved_own_rows(cx, members, held)))
         }))
     }
 }

@@ -41,6 +41,8 @@ pub(in crate::engine) struct Members {
     pub(in crate::engine) roster: Roster,
     /// Members that announced that they leave, and when the announcement arrived.
     pub(in crate::engine) leavers: BTreeMap<ReplicaId, Instant>,
+    /// While this node leaves: the members whose digests say that they leave too, which is long before their goodbye.
+    pub(in crate::engine) leaving_too: BTreeSet<ReplicaId>,
     /// When each member was found Down.
     pub(in crate::engine) down_since: BTreeMap<ReplicaId, Instant>,
     /// Down members whose hosts refused connections, so that their processes count as ended.
@@ -109,6 +111,7 @@ impl Members {
             swim: Swim::new(identity, &config.timing.membership, config.seed ^ 0x5757_494d),
             roster: Roster::default(),
             leavers: BTreeMap::new(),
+            leaving_too: BTreeSet::new(),
             down_since: BTreeMap::new(),
             known_dead: BTreeSet::new(),
             silent_since: BTreeMap::new(),

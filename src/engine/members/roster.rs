@@ -67,7 +67,9 @@ impl Members {
     /// Whether this node may be the contact node of a joining node. A leaving node may be it only if no other member
     /// could: members that know the joining node only from this node may miss it once this node is gone.
     pub(in crate::engine) fn can_contact_node(&self, cx: &Context, identity: &Identity) -> bool {
-        let stays = |peer: &ReplicaId| *peer != identity.replica && !self.leavers.contains_key(peer);
+        let stays = |peer: &ReplicaId| {
+            *peer != identity.replica && !self.leavers.contains_key(peer) && !self.leaving_too.contains(peer)
+        };
         !cx.is_leaving() || (!cx.has_announced_own_departure() && !self.live_roster_peers().iter().any(stays))
     }
 

@@ -269,7 +269,11 @@ impl Replication {
         let (counts, known) = (net.members.live_roster_peers().contains(&sender), digest.known_writes);
         let outdated = self.peers.check_digest_outdated(sender, digest.sent);
         self.note_time_lag(net.cx, sender, digest.wall_ms);
+        if net.cx.is_leaving() && digest.contiguous_seq_of_receiver.is_none() {
+            net.members.leaving_too.insert(sender);
+        }
         self.peers.record_digest(net.cx.now, sender, net.cx.own_id, counts, digest);
+        net.cx.store.set_acked_writes(self.peers.most_acked_writes);
         if outdated {
             net.cx.stats.late += 1;
             return;
@@ -283,6 +287,7 @@ impl Replication {
         if own == theirs {
             self.uncompared_members.remove(&sender);
             self.peers.has_synced = true;
+            self.peers.agreed_contexts.record(&net.cx.store, sender, own.digest);
         }
         if own != theirs && net.cx.coalescer.join_burst_end(net.cx.now.instant).is_none() {
             // In a large cluster, enough other members ask it, too.

@@ -1,6 +1,7 @@
 //! Replication of rows between nodes: digests, deltas, push streams and repair sessions.
 
 mod acked_writes;
+mod agreed_contexts;
 mod audits;
 pub(super) mod deltas;
 pub(super) mod gossip;

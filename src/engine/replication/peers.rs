@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use super::agreed_contexts::AgreedContexts;
+use crate::crdt::CausalContext;
 use crate::engine::protocol::message::DigestMessage;
 use crate::id::ReplicaId;
 use crate::replication::{ClusterTime, PeerClockEstimator};
@@ -32,6 +34,8 @@ pub(in crate::engine) struct PeerSyncState {
     /// The clock of its own report in the last answer that had one, and when that question was sent.
     pub(in crate::engine) last_promise: Option<(Instant, Stamp)>,
     pub(in crate::engine) last_pull: Option<CompletePull>,
+    /// While this node leaves: the context with which the peer has begun a pull, and when that arrived.
+    pub(super) context_of_pull: Option<Box<(Instant, CausalContext)>>,
     /// Whether its roster has equalled that of this node since this node last learned of an admission.
     pub(in crate::engine) knows_all_admissions: bool,
     pub(super) resend_requested_at: Option<Instant>,
@@ -58,6 +62,7 @@ pub(in crate::engine) struct PeerSyncStates {
     pub(in crate::engine) has_synced: bool,
     /// The largest number of this node's writes that any member has ever said it holds.
     pub(in crate::engine) most_acked_writes: u64,
+    pub(in crate::engine) agreed_contexts: AgreedContexts,
     pub(in crate::engine) time: ClusterTime,
 }
 
@@ -121,6 +126,13 @@ impl PeerSyncStates {
         }
     }
 
+    /// The context of a pull of this peer, once the peer has answered a later question.
+    pub(in crate::engine) fn take_context_before_last_answer(&mut self, peer: ReplicaId) -> Option<CausalContext> {
+        let peer = self.known.get_mut(&peer)?;
+        let (asked, _) = peer.last_answer.as_ref()?;
+        peer.context_of_pull.take_if(|pull| pull.0 <= *asked).map(|pull| pull.1)
+    }
+
     /// Takes how many writes of a peer this node holds after a datagram with rows. It may only have forwarded some.
     pub(in crate::engine) fn record_deltas(&mut self, now: Instant, from: ReplicaId, held: u64) {
         if let Some(peer) = self.known.get_mut(&from)
@@ -153,6 +165,7 @@ impl PeerSyncStates {
     pub(in crate::engine) fn forget(&mut self, peer: ReplicaId) {
         self.known.remove(&peer);
         self.offsets.remove(&peer);
+        self.agreed_contexts.take(peer);
     }
 
     /// Forgets how many writes of this node each peer holds: they are writes under a former replica id.

@@ -430,6 +430,12 @@ impl Replication {
     pub(in crate::engine) fn serve_pull(&mut self, net: &mut NetContext<'_>, stream: StreamId, pull: &PullRequest) {
         let PullRequest { roster_fingerprint: knows, have, pushing_authors: expected } = pull;
         let Some(state) = net.streams.open.get_mut(&stream) else { return };
+        if net.cx.is_leaving()
+            && let PullRequesterState::Context(have) = have
+            && let Some(peer) = state.peer.and_then(|peer| self.peers.get_mut(peer))
+        {
+            peer.context_of_pull.get_or_insert_with(|| Box::new((net.cx.now.instant, have.clone())));
+        }
         let frame = self.packing.frame;
         let serve = match have {
             // There are no rows to send, so no snapshot is taken. `End` then claims only what the requester has.

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::crdt::{Record, RowKey};
+use crate::crdt::{CausalContext, Record, RowKey};
 use crate::store::Store;
 use crate::store::rows::row::{Row, TableName};
 use crate::store::rows::shard::Shard;
@@ -104,6 +104,18 @@ impl Store {
     pub fn is_kept_on_disk(&self, row: &Row) -> bool {
         let core = self.lock();
         core.disk_log.is_some() && core.durability.is_durable(&row.table, &row.key)
+    }
+
+    /// Notes that only the disk keeps the durable rows whose dots this context lacks.
+    pub(crate) fn rely_on_disk_beyond(&self, context: CausalContext) {
+        if let Some(log) = &mut self.lock().disk_log {
+            log.writes_needing_no_disk = Some(context);
+        }
+    }
+
+    /// The context of [`Self::rely_on_disk_beyond`]; `None` if no row depends on the disk.
+    pub(crate) fn writes_needing_no_disk(&self) -> Option<CausalContext> {
+        self.lock().disk_log.as_ref()?.writes_needing_no_disk.clone()
     }
 
     /// How many changes wait for the disk. If all rows are to be written, the number of rows in the store.

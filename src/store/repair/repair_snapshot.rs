@@ -11,6 +11,7 @@
 //! a shard that is still held.
 
 use std::collections::VecDeque;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -25,6 +26,9 @@ use crate::store::state::clock_jump_table::TIME_GAPS;
 
 /// About what a row takes on the wire beside its key and its value.
 const ROW_OVERHEAD_BYTES: u64 = 16;
+
+/// A step of a [`RowScan`] ends with the shard in which it passes this many rows.
+const ROWS_PER_SCAN_STEP: usize = 4_096;
 
 /// Prevents the collection of tombstones while it exists.
 #[derive(Debug)]
@@ -83,7 +87,32 @@ pub struct RepairSnapshot {
     _gc_guard: TombstoneGcGuard,
 }
 
+/// Visits rows of the application in short steps, in the order of a session.
+#[derive(Debug)]
+pub(crate) struct RowScan(RepairSnapshot);
+
+impl RowScan {
+    /// Breaks after the last row.
+    pub(crate) fn step(&mut self, mut visit: impl FnMut(&Row)) -> ControlFlow<()> {
+        let mut passed = 0;
+        while passed < ROWS_PER_SCAN_STEP {
+            let Some((table, shard)) = self.0.shards.pop_front() else { return ControlFlow::Break(()) };
+            passed += shard.len();
+            self.0.load_shard(table.clone(), &shard);
+            self.0.rows.drain(..).rev().for_each(|(_, record)| visit(&Row::from_record(table.clone(), &record)));
+        }
+        ControlFlow::Continue(())
+    }
+}
+
 impl Store {
+    /// The rows of the application whose dots `have` lacks.
+    pub(crate) fn scan_rows_unknown_to(&self, have: CausalContext) -> RowScan {
+        let mut snapshot = self.freeze_shards(|_| MissingRowFilter::Dots(have));
+        snapshot.shards.retain(|(table, _)| !table.is_reserved());
+        RowScan(snapshot)
+    }
+
     /// Starts a session with a replica that knows `have`. It sends every row whose dot that replica
     /// lacks, then this replica's context.
     pub fn snapshot_for_repair(self: &Arc<Self>, have: &CausalContext) -> RepairSnapshot {
@@ -116,34 +145,29 @@ impl Store {
     }
 
     fn take_repair_snapshot(&self, lacking: impl FnOnce(&BucketHashes) -> MissingRowFilter) -> RepairSnapshot {
-        let mut serving = {
-            let core = self.lock();
-            // Counted under the lock, under which `collect` checks it.
-            let hold = TombstoneGcGuard::new(&self.gc_guards);
-            let mut tables = self.all_tables();
-            if let Some(gaps) = tables.iter().position(|table| table.name().as_str() == TIME_GAPS) {
-                tables[..=gaps].rotate_right(1);
-            }
-            let filter = lacking(&core.sums.buckets);
-            let mut shards = VecDeque::new();
-            for table in tables {
-                for (number, shard) in table.snapshot_shards().into_iter().enumerate() {
-                    if !shard.is_empty() && filter.may_include_shard(table.name(), number) {
-                        shards.push_back((table.name().clone(), shard));
-                    }
-                }
-            }
-            RepairSnapshot {
-                context: core.context.clone(),
-                filter,
-                shards,
-                rows: Vec::new(),
-                table: None,
-                _gc_guard: hold,
-            }
-        };
+        let mut serving = self.freeze_shards(lacking);
         serving.load_next_shard();
         serving
+    }
+
+    fn freeze_shards(&self, lacking: impl FnOnce(&BucketHashes) -> MissingRowFilter) -> RepairSnapshot {
+        let core = self.lock();
+        // Counted under the lock, under which `collect` checks it.
+        let hold = TombstoneGcGuard::new(&self.gc_guards);
+        let mut tables = self.all_tables();
+        if let Some(gaps) = tables.iter().position(|table| table.name().as_str() == TIME_GAPS) {
+            tables[..=gaps].rotate_right(1);
+        }
+        let filter = lacking(&core.sums.buckets);
+        let mut shards = VecDeque::new();
+        for table in tables {
+            for (number, shard) in table.snapshot_shards().into_iter().enumerate() {
+                if !shard.is_empty() && filter.may_include_shard(table.name(), number) {
+                    shards.push_back((table.name().clone(), shard));
+                }
+            }
+        }
+        RepairSnapshot { context: core.context.clone(), filter, shards, rows: Vec::new(), table: None, _gc_guard: hold }
     }
 }
 
@@ -185,14 +209,18 @@ impl RepairSnapshot {
     fn load_next_shard(&mut self) {
         while self.rows.is_empty() {
             let Some((table, shard)) = self.shards.pop_front() else { return };
-            let table_hash = hash::table_hash(&table);
-            // A loop that only reads the dots waits for many records at once.
-            let mut rows = Vec::with_capacity(shard.len());
-            shard.iter().for_each(|record| rows.push((record.dot(), record)));
-            rows.retain(|(dot, record)| self.filter.includes(&table, table_hash, *dot, record));
-            self.rows.extend(rows.into_iter().map(|(dot, record)| (dot, record.clone())));
-            self.rows.sort_unstable_by(|(a, one), (b, other)| b.cmp(a).then_with(|| other.key().cmp(one.key())));
-            self.table = Some(table);
+            self.load_shard(table, &shard);
         }
+    }
+
+    fn load_shard(&mut self, table: TableName, shard: &Shard) {
+        let table_hash = hash::table_hash(&table);
+        // A loop that only reads the dots waits for many records at once.
+        let mut rows = Vec::with_capacity(shard.len());
+        shard.iter().for_each(|record| rows.push((record.dot(), record)));
+        rows.retain(|(dot, record)| self.filter.includes(&table, table_hash, *dot, record));
+        self.rows.extend(rows.into_iter().map(|(dot, record)| (dot, record.clone())));
+        self.rows.sort_unstable_by(|(a, one), (b, other)| b.cmp(a).then_with(|| other.key().cmp(one.key())));
+        self.table = Some(table);
     }
 }

@@ -79,6 +79,8 @@ pub(in crate::store) struct StoreState {
     /// See [`Store::time_lag`](crate::store::Store::time_lag).
     pub(in crate::store) time_lag: Duration,
     pub(in crate::store) seq: u64,
+    /// The highest sequence number that this replica has given to a row of the application.
+    pub(in crate::store) last_application_seq: u64,
     pub(in crate::store) context: CausalContext,
     /// Dots of merged rows that are not in the context yet: see `deferred_dots`.
     pub(in crate::store) deferred_dots: DeferredDots,
@@ -175,6 +177,7 @@ impl StoreState {
             retained_tombstones: RetainedTombstones::new(config.hash_seed),
             authors_with_reused_dots: BTreeSet::new(),
             held_dots: None,
+            last_application_seq: 0,
             disk_log: None,
             pending_changes: PendingChangeNotifications::default(),
             edits: None,

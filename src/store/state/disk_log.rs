@@ -132,6 +132,8 @@ pub(in crate::store) struct DiskLog {
     pub(in crate::store) addresses: Vec<SocketAddr>,
     pub(in crate::store) list: DiskListProgress,
     pub(in crate::store) last_checkpoint: Stamp,
+    /// Set by a leave that relies on the disk: the writes whose rows are held or counted without it.
+    pub(in crate::store) writes_needing_no_disk: Option<CausalContext>,
     pub(in crate::store) waker: Option<DiskWaker>,
     /// Is called instead for changes that may wait. `None` without a commit interval.
     pub(in crate::store) deferred_waker: Option<DiskWaker>,
