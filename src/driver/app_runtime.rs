@@ -37,6 +37,8 @@ pub(crate) const SILENCE_UNTIL_APP_STALLED: Duration = Duration::from_secs(5);
 /// How much of the time between two ticks counts as silence. During the rest, the whole process may have stood still.
 const MAX_SILENCE_PER_TICK: Duration = TICK_INTERVAL.saturating_add(Duration::from_millis(100));
 
+const THREAD_NAME: &str = "unisono";
+
 /// The thread of a node. Dropping this ends the thread and everything that runs on it.
 #[derive(Debug)]
 pub struct NodeThread {
@@ -55,7 +57,7 @@ impl NodeThread {
         let (end, ended) = oneshot::channel::<()>();
         let (tell, told) = std::sync::mpsc::sync_channel(1);
         #[expect(clippy::disallowed_methods, reason = "the driver may spawn, and this runtime needs a thread")]
-        std::thread::Builder::new().name("unisono".to_owned()).spawn(move || {
+        std::thread::Builder::new().name(THREAD_NAME.to_owned()).spawn(move || {
             // Built here, since a runtime that is dropped on the caller's thread may panic.
             let runtime =
                 match Builder::new_current_thread().event_interval(TASK_POLLS_PER_SOCKET_POLL).enable_all().build() {
@@ -72,6 +74,11 @@ impl NodeThread {
         })?;
         let runtime = told.recv().map_err(io::Error::other)??;
         Ok(Self { runtime, spin: Duration::ZERO, _end: end })
+    }
+
+    /// Whether the caller runs on the thread of some node.
+    pub(crate) fn is_current() -> bool {
+        std::thread::current().name() == Some(THREAD_NAME)
     }
 
     /// The runtime of this thread.

@@ -342,6 +342,7 @@ impl DriverParts {
             end,
             home: Arc::new(NodeTaskHome {
                 runtime: Handle::current(),
+                thread: Weak::new(),
                 log,
                 #[cfg(feature = "testkit")]
                 freezer: Arc::default(),

@@ -41,8 +41,9 @@ use crate::engine::{Command, Event, Input, MessageEvent, Output, Reply, RequestI
 
 /// Maximum number of inputs from one source before the others get their turn.
 pub(super) const MAX_INPUTS_PER_SOURCE_TURN: usize = 64;
-/// How long streams may take to write their last frames after the node has left.
-const SHUTDOWN_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
+/// The bounds of [`EventLoop::flush_timeout`].
+pub(super) const MAX_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
+const MIN_FLUSH_TIMEOUT: Duration = Duration::from_millis(10);
 
 pub(super) struct EventLoop<M> {
     pub(super) machine: EncryptingStateMachine<M>,
@@ -57,6 +58,8 @@ pub(super) struct EventLoop<M> {
     pub(super) pending: VecDeque<Input>,
     /// The replies to `Command::Leave`, sent when everything is closed.
     pub(super) leave_replies: Vec<(RequestId, Reply)>,
+    /// How long streams and aborted tasks may take to end after the node has left. A deadline shortens it.
+    pub(super) flush_timeout: Duration,
     pub(super) counts: Arc<DriverCounters>,
     pub(super) os_random: fn() -> Option<u64>,
     pub(super) alone: watch::Sender<bool>,
@@ -111,7 +114,9 @@ impl<M: StateMachine> EventLoop<M> {
 
     pub(super) fn on_request(&mut self, request: QueuedEngineRequest) {
         let command = self.channels.register_request(request);
-        if matches!(command, Command::Leave { .. }) {
+        if let Command::Leave { deadline_ms, .. } = &command {
+            let share = deadline_ms.map_or(Duration::MAX, |deadline_ms| Duration::from_millis(deadline_ms / 16));
+            self.flush_timeout = share.clamp(MIN_FLUSH_TIMEOUT, self.flush_timeout);
             self.discovery.close();
             if let Some(calls) = self.broadcast_task.take() {
                 calls.task.abort();
@@ -272,10 +277,8 @@ impl<M: StateMachine> EventLoop<M> {
     pub(super) async fn shut_down(mut self) {
         // An aborted task that never reaches an await, for example in a blocked application, is left to its runtime.
         let ended = async { tokio::join!(self.roles.shutdown(), self.tasks.shutdown()) };
-        let _ = tokio::join!(
-            tokio::time::timeout(SHUTDOWN_FLUSH_TIMEOUT, ended),
-            self.streams.shutdown(SHUTDOWN_FLUSH_TIMEOUT)
-        );
+        let _ =
+            tokio::join!(tokio::time::timeout(self.flush_timeout, ended), self.streams.shutdown(self.flush_timeout));
         drop((self.datagrams, self.address, self.machine));
         for (request, reply) in self.leave_replies {
             self.channels.reply(request, reply);

@@ -8,7 +8,7 @@ use tokio::task::JoinSet;
 
 use super::app_runtime::AppRuntimeWatchdog;
 use super::engine_channels::EngineChannels;
-use super::event_loop::{AddressChangeListeners, EventLoop, MAX_INPUTS_PER_SOURCE_TURN};
+use super::event_loop::{AddressChangeListeners, EventLoop, MAX_FLUSH_TIMEOUT, MAX_INPUTS_PER_SOURCE_TURN};
 use super::net::address_watcher::OwnAddressWatcher;
 use super::net::counters::DriverCounters;
 use super::net::datagrams::DatagramSocket;
@@ -77,6 +77,7 @@ impl BoundSockets {
             channels: port,
             pending: VecDeque::new(),
             leave_replies: Vec::new(),
+            flush_timeout: MAX_FLUSH_TIMEOUT,
             counts: Arc::clone(&counts),
             os_random: run.os_random,
             alone,
@@ -101,6 +102,10 @@ impl BoundSockets {
                 requests: orders,
             },
         };
-        Driver { discovery: finders, ..ends.into_driver(counts, beacons, sources.spawn(event_loop, thread)) }
+        let thread = thread.map(Arc::new);
+        let own_thread = thread.as_ref().map(Arc::downgrade).unwrap_or_default();
+        let mut driver = ends.into_driver(counts, beacons, sources.spawn(event_loop, thread));
+        Arc::get_mut(&mut driver.home).expect("there is no spawner yet").thread = own_thread;
+        Driver { discovery: finders, ..driver }
     }
 }

@@ -73,11 +73,11 @@ pub(super) fn node_gone(heartbeats: &AppRuntimeWatchdog) -> SourceFuture<()> {
 
 impl InputSources {
     /// Runs the event loop as a task. Dropping the returned value ends the task, and with it the
-    /// node's own thread, if it has one.
+    /// node's own thread, unless a leave keeps that.
     pub(super) fn spawn<M: StateMachine>(
         mut self,
         mut event_loop: EventLoop<M>,
-        thread: Option<NodeThread>,
+        thread: Option<Arc<NodeThread>>,
     ) -> AbortOnDrop {
         let log = event_loop.channels.log_scope().clone();
         AbortOnDrop(tokio::spawn(log.attach(async move {

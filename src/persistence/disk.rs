@@ -7,6 +7,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize, Serializer};
 use tokio::sync::{Notify, watch};
 
+use crate::crdt::CausalContext;
 use crate::engine::SetAsideReason;
 
 /// The status of a node's data directory, as returned by [`Cluster::storage`](crate::Cluster::storage).
@@ -69,6 +70,8 @@ pub(super) struct Progress {
     /// Since when a change has waited that is not on the disk.
     pub(super) behind_since: Option<tokio::time::Instant>,
     pub(super) is_closed: bool,
+    /// The contexts of the last successful commits: of the replicated tables, and of the local ones.
+    pub(super) committed: [CausalContext; 2],
 }
 
 /// The requests to a writer, and its progress. It writes in rounds; each takes all changes that were made before it.
@@ -127,6 +130,11 @@ impl Disk {
     pub async fn closed(&self) -> Option<String> {
         let mut progress = self.progress.subscribe();
         progress.wait_for(|now| now.is_closed).await.ok()?.status.error.clone()
+    }
+
+    /// The writes whose durable rows the disk has: of the replicated tables, and of the local ones.
+    pub(crate) fn committed_writes(&self) -> [CausalContext; 2] {
+        self.progress.borrow().committed.clone()
     }
 
     /// The present state, with this number of changes that wait in the store.

@@ -99,6 +99,8 @@ impl OpenedVolume {
             progress.status.data_dir = volume.path().to_owned();
             progress.status.file_bytes = volume.file_bytes();
             progress.status.set_aside.clone_from(&summary.set_aside);
+            progress.committed = [&summary.checkpoint, &summary.local_checkpoint]
+                .map(|checkpoint| checkpoint.as_ref().map(|it| it.context.clone()).unwrap_or_default());
         });
         set_aside_files::list(&*volume, &disk);
         for (store, types) in [&store, store.unsent()].into_iter().zip(&file.types) {

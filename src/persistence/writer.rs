@@ -12,6 +12,7 @@ use super::disk::Disk;
 use super::full_disk::commit_to_full_disk;
 use super::set_aside_files::{self, as_unicode};
 use super::volume::Volume;
+use crate::crdt::CausalContext;
 use crate::engine::{Event, SetAsideReason};
 use crate::store::{Store, TypeChange};
 use crate::time::{ExponentialBackoff, Now};
@@ -206,12 +207,21 @@ impl DiskWriter {
         if let Some(volume) = &self.volume {
             self.compaction.note_changes(&**volume, &changes);
         }
+        let contexts = changes.each_ref().map(|changes| changes.as_ref().map(|it| it.checkpoint.context.clone()));
         match &self.volume {
             Some(volume) if self.is_full => commit_to_full_disk(&**volume, file, &self.owner, changes)?,
             _ => file.commit(&self.owner, changes)?,
         }
         // The system accepts writes to a file that has no name any more.
         let is_deleted = self.volume.as_ref().is_some_and(|volume| volume.file_bytes() == 0);
+        self.disk.progress.send_if_modified(|progress| {
+            for (committed, context) in progress.committed.iter_mut().zip(contexts) {
+                if let Some(context) = if is_deleted { Some(CausalContext::new()) } else { context } {
+                    *committed = context;
+                }
+            }
+            false
+        });
         if is_deleted { Err(DataFileError::Io(std::io::Error::other("the data file was deleted"))) } else { Ok(true) }
     }
 

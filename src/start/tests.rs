@@ -169,7 +169,7 @@ async fn a_node_that_leaves_hands_over_its_rows_and_roles() {
     assert_eq!(running.load(Ordering::SeqCst), 1);
 
     assert_eq!(larry.status().phase, Phase::Left);
-    assert_eq!(larry.leave().await, Err(LeaveError::Gone(Ended::Left)));
+    assert!(larry.leave().await.unwrap().is_empty());
     assert_eq!(larry.converged().await, Err(WaitError::Stopped { why: Ended::Left }));
     assert_eq!(larry.wait_ready(TIMEOUT).await, Err(WaitError::Stopped { why: Ended::Left }));
     assert_eq!(larry.wait_until(|_| false, TIMEOUT).await, Err(WaitError::Stopped { why: Ended::Left }));

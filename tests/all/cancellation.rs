@@ -10,7 +10,7 @@ use tokio::time::{sleep, timeout};
 use unisono::entity::EntitySpec;
 use unisono::error::{CastError, LeaveError, RemoveRoleError};
 use unisono::job::{JobContext, QueueSpec};
-use unisono::member::Ended;
+use unisono::member::{Ended, Unsaved};
 use unisono::role::RoleResult;
 use unisono::server::{ServerConfig, ServerContext, ServerResult};
 use unisono::table::{Change, Lagged};
@@ -83,8 +83,8 @@ fn a_cancelled_leave_completes_and_the_next_call_gets_its_result() {
         cluster.advance(SECOND).await;
         timeout(SECOND, larry.leave()).await.unwrap_err();
         assert_larry_leaves(&cluster, &larry).await;
-        larry.leave().await.unwrap();
-        assert!(matches!(larry.leave().await, Err(LeaveError::Gone(_))));
+        let lost = larry.leave().await.unwrap();
+        assert_eq!(larry.leave().await, Ok(lost));
     });
 }
 
@@ -155,7 +155,7 @@ fn a_second_leave_returns_under_a_foreign_executor_although_the_budget_is_spent(
     };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     std::thread::spawn(move || runtime.block_on(application));
-    assert_eq!(result.recv_timeout(LONG).unwrap(), Err(LeaveError::Gone(Ended::Left)));
+    assert_eq!(result.recv_timeout(LONG).unwrap(), Ok(Unsaved::default()));
 }
 
 /// The node refuses commands while it closes its sockets, and only then answers the first leave.
@@ -178,7 +178,7 @@ async fn a_leave_during_the_shutdown_does_not_lose_the_result_of_an_earlier_one(
 }
 
 #[tokio::test]
-async fn simultaneous_leaves_of_a_single_node_all_succeed_unless_rows_are_lost() {
+async fn simultaneous_leaves_of_a_single_node_have_one_result() {
     let start = || Cluster::builder().name("test-joined-leaves").bind("127.0.0.1").port(0).own_thread(false).start();
     let node = start().await.unwrap();
     node.wait_ready(LONG).await.unwrap();
@@ -189,16 +189,46 @@ async fn simultaneous_leaves_of_a_single_node_all_succeed_unless_rows_are_lost()
     node.wait_ready(LONG).await.unwrap();
     node.table::<u8, Lww<()>>("rows").unwrap().insert(&1, &()).unwrap();
     let (first, second) = tokio::join!(node.leave(), node.leave());
-    assert_eq!((first.unwrap().rows, second), (1, Err(LeaveError::Gone(Ended::Left))));
+    assert_eq!((first.unwrap().rows, second.unwrap().rows), (1, 1));
 }
 
 #[test]
-fn a_leave_returns_an_error_at_once_if_the_runtime_of_the_caller_has_shut_down() {
+fn a_leave_succeeds_although_the_runtime_of_the_caller_has_shut_down() {
     let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let (running, ended) = (runtime(), runtime().handle().clone());
     let node = running.block_on(Cluster::builder().name("test-late-guard").bind("127.0.0.1").port(0).start()).unwrap();
     let _context = ended.enter();
-    assert!(matches!(block_on(node.leave()), Err(LeaveError::Gone(Ended::Runtime))));
+    assert_eq!(block_on(node.leave()), Ok(Unsaved::default()));
+}
+
+/// A node whose leave waits for a role, which never ends.
+fn start_with_deaf_role(runtime: &tokio::runtime::Runtime, name: &str, own_thread: bool) -> Cluster {
+    let builder = Cluster::builder().name(name).bind("127.0.0.1").port(0).own_thread(own_thread).stop_grace(LONG);
+    let builder = builder.role_kind("deaf", |_: RoleContext| std::future::pending()).role(RoleSpec::new("deaf"));
+    runtime.block_on(async {
+        let node = builder.start().await.unwrap();
+        node.converged().await.unwrap();
+        node
+    })
+}
+
+#[test]
+fn a_leave_ends_without_a_panic_if_the_runtime_of_the_node_shuts_down_meanwhile() {
+    for own_thread in [true, false] {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let node = start_with_deaf_role(&runtime, "test-late-shutdown", own_thread);
+        let mut leave = Box::pin(node.leave());
+        assert!(runtime.block_on(async { (&mut leave).now_or_never() }).is_none());
+        drop(runtime);
+        assert!(matches!(block_on(leave), Err(LeaveError::Gone(_))));
+    }
+}
+
+#[test]
+fn a_leave_needs_no_timers_of_its_caller() {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let node = start_with_deaf_role(&runtime, "test-no-timers", true);
+    assert_eq!(block_on(node.leave_within(SECOND / 10)).unwrap_err().aborted().len(), 1);
 }
 
 #[test]

@@ -66,9 +66,9 @@ known_anomalies! {
 
     // Tables and disks.
     DISK_FAILS_IN_LEAVE = "disk-fails-in-leave", LEAVE,
-        "The node's last changes could not be written to its data directory. Those changes are lost";
+        "The node's last changes could not be written to its data directory.";
     NO_MEMBER_TAKES_ROWS = "no-member-takes-rows", LEAVE,
-        "Some rows that this node wrote reached no other member in time, although there are other members.";
+        "Some rows reached no member that stays, although there are such members";
     ROW_WAS_IN_MEMORY = "row-was-in-memory", STORAGE,
         "A removed row can reappear permanently if it was written before its table was durable on all disks";
     STALE_DISK = "stale-disk", STORAGE, "its data file is quarantined, if the cluster ran for ten days without it.";

@@ -8,7 +8,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use super::events::Events;
-use crate::cluster::node::{Node, StopNodeOnDrop};
+use super::stop_on_drop::StopNodeOnDrop;
+use crate::cluster::node::Node;
 use crate::cluster::table::{Table, TableConfig, TableError};
 #[cfg(feature = "testkit")]
 use crate::driver::Ended;
@@ -19,8 +20,9 @@ use crate::values::TableValue;
 /// A handle to a running node of a cluster. Start a node with [`Cluster::builder`].
 ///
 /// Cloning is cheap, and all clones refer to the same node. **When the application drops its last clone, the node stops
-/// abruptly**, which looks like a crash to the other nodes; call [`Cluster::leave`] to shut down gracefully. Tables,
-/// and handles from a [`RoleContext`](crate::RoleContext), do not keep the node running.
+/// abruptly**, which looks like a crash to the other nodes; call [`Cluster::leave`] to shut down gracefully. The drop
+/// first blocks until one member and the disk have the node's last writes, for at most a second, and logs a warning if
+/// they lack some. Tables, and handles from a [`RoleContext`](crate::RoleContext), do not keep the node running.
 ///
 /// After the node has stopped, calls return errors that say so. [`Cluster::members`], [`Cluster::snapshot`] and table
 /// reads still return the last state.

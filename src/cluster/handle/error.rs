@@ -31,7 +31,7 @@ pub enum OperateError {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum LeaveError {
-    /// Some rows that this node wrote reached no other member in time, although there are other members.
+    /// Some rows reached no member that stays, although there are such members, live or possibly beyond a partition.
     #[error(
         "the node left the cluster, but no other member is known to hold {rows}; write the rows again on another node"
     )]
@@ -53,7 +53,7 @@ pub enum LeaveError {
         /// The rows that no other member is known to hold, as in [`LeaveError::Unsaved`]; usually none.
         rows: Unsaved,
     },
-    /// The node did not respond, and was stopped. Its most recent writes may be lost.
+    /// The node's own thread was stuck, so the node was stopped. Its most recent writes may be lost.
     #[error(
         "the node did not respond within {after:?} and was stopped; check its most recent writes, which may be lost"
     )]
@@ -61,31 +61,41 @@ pub enum LeaveError {
         /// How long the call waited.
         after: Duration,
     },
-    /// The node had already left or stopped.
+    /// The node had stopped without a graceful shutdown.
     #[error("this node has stopped or is shutting down: {0}; no action is needed")]
     Gone(Ended),
-    /// The node's last changes could not be written to its data directory. Those changes are lost unless another member
-    /// holds them.
+    /// The node's last changes could not be written to its data directory. This error also has all that
+    /// [`LeaveError::Unsaved`] and [`LeaveError::Aborted`] would have had.
     #[error(
-        "the node left the cluster, but its last changes were not written to the data directory: {why}; check the disk"
+        "the node left the cluster, but its last changes were not written to the data directory: \
+         {why}{}{}; check the disk",
+        format_unsaved_rows(rows),
+        format_aborted_tasks(tasks)
     )]
     #[non_exhaustive]
     Storage {
         /// The operating system's error message.
         why: String,
+        /// The aborted tasks, as in [`LeaveError::Aborted`].
+        tasks: Vec<Aborted>,
+        /// The rows that neither the disk nor another member is known to hold.
+        rows: Unsaved,
     },
 }
 
 impl LeaveError {
-    /// Returns the tasks that were aborted. The slice is empty unless this is [`LeaveError::Aborted`].
+    /// Returns the tasks that were aborted. Only [`LeaveError::Aborted`] and [`LeaveError::Storage`] have any.
     pub fn aborted(&self) -> &[Aborted] {
-        if let Self::Aborted { tasks, .. } = self { tasks } else { &[] }
+        if let Self::Aborted { tasks, .. } | Self::Storage { tasks, .. } = self { tasks } else { &[] }
     }
 
-    /// Returns the rows that no other member is known to hold, or `None` unless this is [`LeaveError::Unsaved`] or
-    /// [`LeaveError::Aborted`].
+    /// Returns the rows that no other member is known to hold, or `None` for [`LeaveError::NoAnswer`] and
+    /// [`LeaveError::Gone`].
     pub fn unsaved(&self) -> Option<&Unsaved> {
-        if let Self::Aborted { rows, .. } | Self::Unsaved { rows } = self { Some(rows) } else { None }
+        match self {
+            Self::Aborted { rows, .. } | Self::Unsaved { rows } | Self::Storage { rows, .. } => Some(rows),
+            Self::NoAnswer { .. } | Self::Gone(_) => None,
+        }
     }
 }
 
@@ -97,6 +107,10 @@ pub(super) fn format_truncated_list(items: &[impl ToString]) -> String {
         Some(more @ 1..) => format!("{shown} and {more} more"),
         _ => shown,
     }
+}
+
+fn format_aborted_tasks(tasks: &[Aborted]) -> String {
+    if tasks.is_empty() { String::new() } else { format!("; it aborted {}", format_truncated_list(tasks)) }
 }
 
 fn format_unsaved_rows(rows: &Unsaved) -> String {

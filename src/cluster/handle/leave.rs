@@ -6,39 +6,34 @@
 //!   leave_within: a part of it                            three quarters of the rest         all of it: the call returns
 //! ```
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::runtime::Handle;
 use tokio::task::coop::unconstrained;
-use tokio::time::Instant;
+use tokio::time::timeout;
 
 use super::Cluster;
 use super::error::LeaveError;
-use super::leave_task::LeaveTask;
-use crate::cluster::node::{Aborted, LeaveLimits};
-use crate::driver::{Ended, NodeGone};
-use crate::engine::{Command, Reply, Unsaved};
-use crate::time::span::saturating_millis;
-
-/// Extra time for a busy host, beyond the configured timeouts.
-const LEAVE_TIMEOUT_MARGIN: Duration = Duration::from_secs(5);
-
-/// Maximum part of a deadline that is kept for closing streams and sockets.
-const MAX_TIME_TO_CLOSE_SOCKETS: Duration = Duration::from_secs(1);
+use super::leave_task::{LeaveResult, LeaveTask};
+use crate::driver::Ended;
+use crate::engine::Unsaved;
 
 /// # Shutting down
 impl Cluster {
     /// Shuts this node down gracefully, handing its roles and rows over to the other members.
     ///
-    /// Stops this node's servers and jobs, and then moves its roles. Returns once another member holds every row that
-    /// this node wrote. The result lists the rows that are lost because this node was the last member, and is empty
-    /// otherwise.
+    /// Stops this node's servers and jobs, and then moves its roles. Returns once members that stay hold every row
+    /// that this node holds, whoever wrote it. A member that is still joining counts as one that stays. The result
+    /// lists the rows that are lost because this node was the last member, and is empty otherwise.
     ///
     /// The last member first tries the discovered addresses and those of former members, for about half a second, and
     /// hands its rows to any cluster that it finds there. It does not wait for members to restart that were already
     /// Down because their hosts refused connections. An unresponsive member may only be partitioned: if there are rows
     /// to hand over, the node waits for that member for at most
-    /// [`Config::leave_timeout`](crate::Config::leave_timeout). The node also waits that long if the last other member
-    /// dies during the shutdown, even if all rows are on its own disk.
+    /// [`Config::leave_timeout`](crate::Config::leave_timeout), and the rows that the member may lack are an error. The
+    /// node also waits that long if the last other member dies during the shutdown, even if all rows are on its own
+    /// disk.
     ///
     /// The application may write during the shutdown. Near the end, writes fail with
     /// [`WriteError::Gone`](crate::error::WriteError::Gone); all successful writes are handed over.
@@ -77,15 +72,13 @@ impl Cluster {
     /// there are other members, or tasks had to be aborted, which [`Event::RoleAborted`](crate::Event::RoleAborted)
     /// also reports. The node stops regardless, for all clones of this handle.
     ///
-    /// Of several concurrent callers, one gets the result. The others get [`LeaveError::Gone`], or possibly the same
-    /// result if no rows are lost. During or after a successful `unisono drain`, this method returns the result of that
-    /// drain.
+    /// A node shuts down once. All calls of this method, [`Cluster::leave_within`] and `unisono drain` get the same
+    /// result, also later ones.
     ///
     /// # Cancel safety
     ///
-    /// Once the future has been polled, the shutdown runs as a task on the current runtime. It completes even if the
-    /// future is dropped, as long as that runtime runs, and the next call gets its result. Dropping the last handle
-    /// still stops the node immediately.
+    /// Once the future has been polled, the shutdown runs as a task of the node. It completes even if the future is
+    /// dropped. Dropping the last handle still stops the node.
     ///
     /// # Examples
     ///
@@ -105,7 +98,7 @@ impl Cluster {
     /// ```
     #[doc(alias = "graceful_shutdown")]
     pub async fn leave(&self) -> Result<Unsaved, LeaveError> {
-        self.leave_or_await_drain(None).await
+        self.leave_after_drain_response(None).await
     }
 
     /// Shuts this node down like [`Cluster::leave`], but within `deadline`. Use it when the machine is about to be
@@ -120,13 +113,12 @@ impl Cluster {
     ///
     /// Tasks that have not stopped in time are aborted, and listed in the error.
     ///
-    /// If another `leave` call is in progress, this call shortens its time limit, and returns when that shutdown has
-    /// finished. The result is usually [`LeaveError::Gone`]: see `leave` on concurrent callers.
+    /// If the shutdown is already in progress, this call shortens its time limit.
     ///
     /// # Errors
     ///
-    /// Returns the errors of [`Cluster::leave`], and [`LeaveError::NoAnswer`] if the node missed the deadline because
-    /// its host was too busy.
+    /// Returns the errors of [`Cluster::leave`], and [`LeaveError::NoAnswer`] if the node's own thread is stuck at the
+    /// deadline. On an overloaded host, the call rather returns late, with the true result.
     ///
     /// # Cancel safety
     ///
@@ -148,7 +140,7 @@ impl Cluster {
     /// # Ok(()) }).unwrap();
     /// ```
     pub async fn leave_within(&self, deadline: Duration) -> Result<Unsaved, LeaveError> {
-        self.leave_or_await_drain(Some(deadline)).await
+        self.leave_after_drain_response(Some(deadline)).await
     }
 
     /// Returns why this node has stopped, or `None` while it is running.
@@ -205,99 +197,49 @@ impl Cluster {
         }
     }
 
-    /// Leaves at the request of an operator. The application's own call to leave gets the same result, once the guard
-    /// is dropped.
+    /// Leaves at the request of an operator. The application's own call to leave returns once the guard is dropped.
     #[cfg(feature = "inspector")]
-    pub(crate) async fn drain(&self) -> (Result<Unsaved, LeaveError>, impl Send + use<>) {
-        let mut drained = self.node.drain_result.clone().lock_owned().await;
-        let left = self.run_leave(None).await.inspect(|lost| *drained = Some(lost.clone()));
-        (left, drained)
+    pub(crate) async fn drain(&self) -> (LeaveResult, impl Send + use<>) {
+        let task = LeaveTask::of(&self.node);
+        let response = Arc::clone(&task.drain_response).lock_owned().await;
+        task.start(&self.node, None);
+        (self.leave_result(&task).await, response)
     }
 
-    async fn leave_or_await_drain(&self, deadline: Option<Duration>) -> Result<Unsaved, LeaveError> {
-        let began = Instant::now();
-        self.node.is_leaving.set(true);
-        let cluster = self.clone_non_owning();
-        let outcome = LeaveTask::run(&self.node, Box::pin(async move { cluster.run_leave(deadline).await })).await;
-        let Err(LeaveError::Gone(why)) = outcome else { return outcome };
-        // The node has stopped, so other leaves are about to finish, unless their runtime is not running.
-        let rest = deadline.map_or(LEAVE_TIMEOUT_MARGIN, |deadline| deadline.saturating_sub(began.elapsed()));
-        if let Ok(Some(result)) = tokio::time::timeout(rest, LeaveTask::unclaimed_result(&self.node)).await {
-            return result;
-        }
-        // Under a foreign `block_on`, nothing refills the cooperative budget.
-        let drained =
-            if why == Ended::Left { unconstrained(self.node.drain_result.lock()).await.clone() } else { None };
-        drained.ok_or(LeaveError::Gone(why))
+    async fn leave_after_drain_response(&self, deadline: Option<Duration>) -> LeaveResult {
+        let task = LeaveTask::of(&self.node);
+        task.start(&self.node, deadline);
+        // Under a foreign `block_on`, nothing refills the cooperative budget of the blocked task.
+        unconstrained(async {
+            let result = self.leave_result(&task).await;
+            drop(task.drain_response.lock().await);
+            result
+        })
+        .await
     }
 
-    async fn run_leave(&self, deadline: Option<Duration>) -> Result<Unsaved, LeaveError> {
-        if self.node.context.is_node_stopped() {
-            self.node.disk.get().into_iter().for_each(|disk| disk.close());
-            self.await_last_commit(deadline.unwrap_or(self.node.timeouts.leave)).await;
-            return Err(LeaveError::Gone(self.node.context.node_end_reason()));
-        }
-        let began = Instant::now();
-        let timeouts = self.node.timeouts;
-        self.node.is_leaving.set(true);
-        // The extensions go first, because they may still write to tables and send messages.
-        let limits =
-            LeaveLimits { began, stop_grace: timeouts.stop_grace, deadline: deadline.unwrap_or(Duration::MAX) };
-        let mut tasks = self.node.extensions.before_leave(limits).await;
-        let rest = deadline.map(|deadline| deadline.saturating_sub(began.elapsed()));
-        // The engine answers within this time. If it does not, the application must still be able to end.
-        let limit = rest.unwrap_or_else(|| timeouts.leave + self.node.max_role_stop_grace() + LEAVE_TIMEOUT_MARGIN);
-        let within = rest.map(|rest| rest - MAX_TIME_TO_CLOSE_SOCKETS.min(rest / 8));
-        let asked = Instant::now();
-        let left = tokio::time::timeout(limit, self.request_leave(within)).await;
-        if matches!(left, Ok(Err(LeaveError::Gone(_)))) {
-            // The event loop is ending. Stopping it now would drop its last frames, and its reply to another leave.
-            let gone = self.node.context.node_gone_signal();
-            let _ = tokio::time::timeout(limit.saturating_sub(asked.elapsed()), gone.wait_for(|gone| *gone)).await;
-        }
-        self.node.stop(Ended::Left);
-        let rest = deadline.map_or(timeouts.leave, |deadline| deadline.saturating_sub(began.elapsed()));
-        let disk_error = self.await_last_commit(rest).await;
-        let Ok(left) = left else { return Err(LeaveError::NoAnswer { after: began.elapsed() }) };
-        let reply = left?;
-        let rows = reply.unsaved().cloned().unwrap_or_default();
-        let others_stay = matches!(reply, Reply::LeftWithUnsaved(_)) && !rows.is_empty();
-        let roles = if let Reply::LeftWithAborted { aborted, .. } = reply { aborted } else { Vec::new() };
-        tasks.extend(roles.into_iter().map(|(role, after)| Aborted::Role { role, after }));
-        if !tasks.is_empty() {
-            Err(LeaveError::Aborted { tasks, rows })
-        } else if others_stay {
-            Err(LeaveError::Unsaved { rows })
-        } else {
-            disk_error.map_or(Ok(rows), |why| Err(LeaveError::Storage { why }))
-        }
-    }
-
-    /// Waits until the data directory of a node that has stopped is closed. Returns why it lacks rows, if it does.
-    async fn await_last_commit(&self, timeout: Duration) -> Option<String> {
-        let closed = tokio::time::timeout(timeout, self.node.disk.get()?.closed()).await;
-        closed.unwrap_or_else(|_| Some("the disk did not confirm the writes in time".to_owned()))
-    }
-
-    /// Asks the engine to leave, and returns its reply when it has left.
-    async fn request_leave(&self, within: Option<Duration>) -> Result<Reply, LeaveError> {
-        let timeouts = self.node.timeouts;
-        let timeout_ms = saturating_millis(timeouts.leave);
-        let stop_grace_ms = saturating_millis(timeouts.stop_grace);
-        let deadline_ms = within.map(saturating_millis);
-        let command = |request| Command::Leave { request, timeout_ms, stop_grace_ms, deadline_ms };
-        let mut replies = self
-            .node
-            .commander
-            .request(command)
-            .await
-            .map_err(|NodeGone| LeaveError::Gone(self.node.context.node_end_reason()))?;
-        loop {
-            match replies.next().await {
-                Some(reply) if reply.is_leave_result() => return Ok(reply),
-                Some(_) => {}
-                None => return Err(LeaveError::Gone(self.node.context.node_end_reason())),
+    async fn leave_result(&self, task: &LeaveTask) -> LeaveResult {
+        let result = match task.result().await {
+            Err(LeaveError::Gone(why)) => Err(LeaveError::Gone(self.ended().unwrap_or(why))),
+            result @ Err(LeaveError::NoAnswer { .. }) => {
+                self.node.stop(Ended::Left);
+                result
+            }
+            result => return result,
+        };
+        // The task could not wait for the last commit, and the program may be about to end.
+        if let Some(disk) = self.node.disk.get() {
+            disk.close();
+            let (writer, limit) = (Arc::clone(disk), task.rest().unwrap_or(self.node.timeouts.leave));
+            // The timers of the caller's runtime may be gone, or blocked by the caller.
+            let in_time =
+                Handle::try_current().map(|it| it.spawn(async move { timeout(limit, writer.closed()).await }));
+            tokio::select! {
+                biased;
+                _ = disk.closed() => {}
+                Some(Ok(_)) = async { Some(in_time.ok()?.await) } => {}
             }
         }
+        result
     }
 }

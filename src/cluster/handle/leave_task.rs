@@ -1,250 +1,231 @@
-//! [`LeaveTask`]: a leave that survives its caller, and keeps its result for the next one.
+//! The one task that shuts a node down. It runs on the node's runtime, whatever executor the callers have.
 //!
-//! A spawned task and the caller poll the same future. The task finishes the leave if the caller is dropped. The caller
-//! finishes it if the task cannot run, as under `block_on` in a destructor on a single-threaded runtime.
+//! ```text
+//!   leave, leave_within, drain ─┬─ the first call starts it ─▶ task ── heartbeats ─▶ watchdog, on the caller's runtime
+//!                               ├─ each lowers the deadline ──▶ │                      │ NoAnswer, if they stop
+//!                               └─ each waits for the result ◀──┴──────────────────────┘
+//! ```
 
-use std::collections::VecDeque;
-use std::future::poll_fn;
-use std::sync::{Arc, Mutex};
-use std::task::Poll;
+use std::convert::Infallible;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
 
-use futures_util::FutureExt as _;
-use futures_util::future::{BoxFuture, Shared, WeakShared};
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 use tokio::runtime::Handle;
-use tokio::task::JoinHandle;
-use tokio::task::coop::unconstrained;
+use tokio::task::yield_now;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::error::LeaveError;
-use crate::cluster::node::{Extension, Node};
-use crate::driver::Ended;
-use crate::engine::Unsaved;
+use crate::cluster::node::{Aborted, Extension, LeaveLimits, Node};
+use crate::driver::{Ended, WatchSender};
+use crate::engine::{Command, Reply, Unsaved};
+use crate::time::span::saturating_millis;
 use crate::util::sync::IgnorePoison as _;
 
-type LeaveResult = Result<Unsaved, LeaveError>;
+pub(super) type LeaveResult = Result<Unsaved, LeaveError>;
 
-struct SpawnedLeave {
-    task: JoinHandle<LeaveResult>,
-    /// Weak, because the future holds the node, which holds [`UnclaimedLeaves`].
-    future: WeakShared<BoxFuture<'static, LeaveResult>>,
-    /// Locked during each poll of `future`: see [`poll_exclusively`].
-    is_task_alive: Arc<Mutex<bool>>,
-}
+/// Maximum part of a deadline that is kept for closing streams, sockets and the disk.
+const MAX_TIME_TO_CLOSE: Duration = Duration::from_secs(1);
 
-/// Marks the end of the spawned task, and delays it while the caller polls the future.
-///
-/// A runtime drops its tasks before it shuts down its timers, which panic if they are polled afterwards.
-struct TaskGuard(Arc<Mutex<bool>>);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
+/// After a deadline, the node's thread counts as stuck once it has been silent for this long.
+const SILENCE_AFTER_DEADLINE: Duration = Duration::from_millis(500);
+/// Before it, the thread may be silent for this long beyond the configured timeouts.
+const SILENCE_MARGIN: Duration = Duration::from_secs(5);
 
-impl Drop for TaskGuard {
-    fn drop(&mut self) {
-        *self.0.lock().ignore_poison() = false;
-    }
-}
-
-impl SpawnedLeave {
-    /// The leave runs on the caller's runtime, because that of the node ends before the leave does. It keeps to that
-    /// runtime's timers if the caller moves to another executor.
-    fn spawn(mut leave: BoxFuture<'static, LeaveResult>) -> Self {
-        let runtime = Handle::current();
-        let leave = poll_fn(move |context| {
-            let _entered = runtime.enter();
-            leave.poll_unpin(context)
-        });
-        let shared = leave.boxed().shared();
-        let future = shared.downgrade().expect("the future has not been polled");
-        let is_task_alive = Arc::new(Mutex::new(true));
-        let guard = TaskGuard(Arc::clone(&is_task_alive));
-        let task = tokio::spawn(async move {
-            let guard = guard;
-            poll_exclusively(shared, &guard.0).await
-        });
-        Self { task, future, is_task_alive }
-    }
-}
-
-/// Awaits `future`, and never returns once the task has ended.
-///
-/// [`Shared`] ignores a poll that overlaps another. Without the lock, the task would lose a wakeup that arrives during
-/// the caller's last poll.
-async fn poll_exclusively(
-    mut future: Shared<BoxFuture<'static, LeaveResult>>,
-    is_task_alive: &Mutex<bool>,
-) -> LeaveResult {
-    poll_fn(|context| {
-        let is_task_alive = is_task_alive.lock().ignore_poison();
-        if *is_task_alive { future.poll_unpin(context) } else { Poll::Pending }
-    })
-    .await
-}
-
-/// Unlike [`tokio::task::yield_now`], this also returns under a foreign `block_on` that blocks the runtime.
-async fn yield_on_any_executor() {
-    let mut has_yielded = false;
-    poll_fn(|context| {
-        if std::mem::replace(&mut has_yielded, true) {
-            return Poll::Ready(());
-        }
-        context.waker().wake_by_ref();
-        Poll::Pending
-    })
-    .await;
-}
-
-/// The leaves whose callers were dropped.
-#[derive(Default)]
-struct UnclaimedLeaves(Mutex<VecDeque<SpawnedLeave>>);
-
-impl Extension for UnclaimedLeaves {}
-
+/// What the task and its callers share.
 pub(super) struct LeaveTask {
-    /// `None` once the result is taken.
-    leave: Option<SpawnedLeave>,
-    unclaimed: Arc<UnclaimedLeaves>,
+    /// Locked while a caller changes `deadline`.
+    is_started: Mutex<bool>,
+    deadline: WatchSender<Option<Instant>>,
+    result: OnceLock<LeaveResult>,
+    has_result: WatchSender<bool>,
+    /// The watchdog counts them, so a suspension of the whole process is only one.
+    missed_heartbeats: AtomicU32,
+    /// Held from the start of a drain until the inspector has written its response.
+    pub(super) drain_response: Arc<tokio::sync::Mutex<()>>,
+}
+
+impl Extension for LeaveTask {}
+
+/// Gives the callers a result if the task is dropped, as by a runtime that ends.
+struct GoneOnDrop(Arc<LeaveTask>);
+
+impl Drop for GoneOnDrop {
+    fn drop(&mut self) {
+        self.0.publish(Err(LeaveError::Gone(Ended::Runtime)));
+    }
 }
 
 impl LeaveTask {
-    pub(super) async fn run(node: &Node, leave: BoxFuture<'static, LeaveResult>) -> LeaveResult {
-        Self { leave: Some(SpawnedLeave::spawn(leave)), unclaimed: node.extensions.get_or_default() }.join().await
+    pub(super) fn of(node: &Node) -> Arc<Self> {
+        node.extensions.get_or_insert_with(|| Self {
+            is_started: Mutex::new(false),
+            deadline: WatchSender::new(None),
+            result: OnceLock::new(),
+            has_result: WatchSender::new(false),
+            missed_heartbeats: AtomicU32::new(0),
+            drain_response: Arc::default(),
+        })
     }
 
-    async fn join(mut self) -> LeaveResult {
-        let SpawnedLeave { task, future, is_task_alive } =
-            self.leave.as_mut().expect("only this method takes the result");
-        let joined = async {
-            let Some(future) = future.upgrade() else { return task.await };
-            // A runtime that shuts down cancels the task. Its timers and other tasks would never wake the future.
-            tokio::select! {
+    /// Starts the task unless it has been started, and lowers its deadline.
+    pub(super) fn start(self: &Arc<Self>, node: &Arc<Node>, within: Option<Duration>) {
+        let mut is_started = self.is_started.lock().ignore_poison();
+        let deadline = within.and_then(|within| Instant::now().checked_add(within));
+        self.deadline.set(deadline.into_iter().chain(self.deadline.get()).min());
+        if std::mem::replace(&mut *is_started, true) {
+            return;
+        }
+        drop(is_started);
+        node.is_leaving.set(true);
+        if let Ok(runtime) = Handle::try_current() {
+            let max_silence = node.timeouts.leave + node.max_role_stop_grace() + SILENCE_MARGIN;
+            runtime.spawn(Arc::clone(self).report_stuck_thread(max_silence));
+        }
+        // The event loop ends before the disk is closed, and would end the thread.
+        let (task, thread, owned) = (GoneOnDrop(Arc::clone(self)), node.spawner.keep_thread(), Arc::clone(node));
+        node.spawner.spawn(async move {
+            let (task, _thread) = (task, thread);
+            let result = tokio::select! {
                 biased;
-                joined = task => joined,
-                result = poll_exclusively(future, is_task_alive) => {
-                    // A single-threaded runtime now drops the tasks that the leave has aborted, and their sockets.
-                    yield_on_any_executor().await;
-                    Ok(result)
-                }
-            }
-        };
-        // Under a foreign `block_on`, nothing refills the cooperative budget of the blocked task.
-        let joined = unconstrained(joined).await;
-        self.leave = None;
-        match joined {
-            Ok(result) => result,
-            Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
-            Err(_) => Err(LeaveError::Gone(Ended::Runtime)),
-        }
-    }
-
-    /// Of concurrent leaves, one has the result, and the others fail with `Gone`. Cancel safe.
-    pub(super) async fn unclaimed_result(node: &Node) -> Option<LeaveResult> {
-        loop {
-            let unclaimed = node.extensions.get_or_default::<UnclaimedLeaves>();
-            let leave = unclaimed.0.lock().ignore_poison().pop_front()?;
-            let result = Self { leave: Some(leave), unclaimed }.join().await;
-            if !matches!(result, Err(LeaveError::Gone(_))) {
-                return Some(result);
-            }
-        }
-    }
-}
-
-impl Drop for LeaveTask {
-    fn drop(&mut self) {
-        self.unclaimed.0.lock().ignore_poison().extend(self.leave.take());
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::sync::mpsc;
-    use std::time::Duration;
-
-    use tokio::runtime::Builder;
-    use tokio::sync::oneshot;
-
-    use super::*;
-
-    fn spawn(leave: impl Future<Output = LeaveResult> + Send + 'static) -> LeaveTask {
-        LeaveTask { leave: Some(SpawnedLeave::spawn(leave.boxed())), unclaimed: Arc::default() }
-    }
-
-    #[test]
-    #[expect(clippy::disallowed_methods, reason = "another thread must drop the runtime")]
-    fn a_runtime_that_shuts_down_while_the_caller_polls_the_leave_causes_no_panic() {
-        let runtime = Builder::new_current_thread().enable_time().build().unwrap();
-        let handle = runtime.handle().clone();
-        let leave = async move {
-            let (sender, has_shut_down) = mpsc::channel();
-            std::thread::spawn(move || {
-                drop(runtime);
-                sender.send(())
-            });
-            // The shutdown must wait for this poll, so only a fault ends this wait early.
-            assert!(has_shut_down.recv_timeout(Duration::from_millis(100)).is_err());
-            tokio::time::sleep(Duration::from_secs(60)).await;
-            Ok(Unsaved::default())
-        };
-        let result = handle.block_on(async { spawn(leave).join().await });
-        assert_eq!(result, Err(LeaveError::Gone(Ended::Runtime)));
-    }
-
-    #[test]
-    fn a_wakeup_during_the_last_poll_of_the_caller_is_not_lost() {
-        let runtime = Builder::new_current_thread().enable_time().build().unwrap();
-        let (start_runtime, may_start) = mpsc::channel();
-        let (task_was_polled, was_polled) = mpsc::channel();
-        let (finish, has_finished) = oneshot::channel();
-        let leave = async move {
-            let mut is_first_poll = true;
-            poll_fn(move |context| {
-                if !std::mem::take(&mut is_first_poll) {
-                    return Poll::Ready(());
-                }
-                context.waker().wake_by_ref();
-                start_runtime.send(()).unwrap();
-                // The task must wait for this poll, so only a fault ends this wait early.
-                let _ = was_polled.recv_timeout(Duration::from_millis(100));
-                Poll::Pending
-            })
-            .await;
-            finish.send(()).unwrap();
-            Ok(Unsaved::default())
-        };
-        let handle = runtime.handle().clone();
-        std::thread::scope(|scope| {
-            scope.spawn(move || {
-                let _context = handle.enter();
-                assert_eq!(spawn(leave).join().now_or_never(), None);
-            });
-            may_start.recv().unwrap();
-            runtime.block_on(async {
-                tokio::task::yield_now().await;
-                let _ = task_was_polled.send(());
-                tokio::time::timeout(Duration::from_secs(10), has_finished).await.unwrap().unwrap();
-            });
+                result = task.0.shut_down(&owned) => result,
+                never = task.0.send_heartbeats() => match never {},
+            };
+            drop(owned);
+            // A single-threaded runtime now drops the tasks that the leave has aborted, and their sockets.
+            yield_now().await;
+            task.0.publish(result);
         });
     }
 
-    #[test]
-    fn a_leave_uses_the_timers_of_its_own_runtime_wherever_it_is_polled() {
-        let runtime = Builder::new_current_thread().enable_time().build().unwrap();
-        let task = {
-            let _context = runtime.enter();
-            spawn(async {
-                tokio::time::timeout(Duration::from_secs(60), async { Ok(Unsaved::default()) }).await.unwrap()
-            })
-        };
-        let without_timers = Builder::new_current_thread().build().unwrap();
-        assert_eq!(without_timers.block_on(task.join()), Ok(Unsaved::default()));
+    /// Cancel safe.
+    pub(super) async fn result(&self) -> LeaveResult {
+        self.has_result.subscribe().wait_for(|has_result| *has_result).await;
+        self.result.get().expect("the result is set first").clone()
     }
 
-    #[tokio::test]
-    async fn on_one_thread_the_tasks_that_a_leave_aborts_are_dropped_before_it_returns() {
-        let resource = Arc::new(());
-        let in_use = Arc::clone(&resource);
-        let leave = async move {
-            tokio::spawn(async move { drop(in_use) }).abort();
-            Ok(Unsaved::default())
+    /// The time that is left; `None` without a deadline.
+    pub(super) fn rest(&self) -> Option<Duration> {
+        self.deadline.get().map(|deadline| deadline.saturating_duration_since(Instant::now()))
+    }
+
+    /// Only the first result counts.
+    fn publish(&self, result: LeaveResult) {
+        self.result.get_or_init(|| result);
+        self.has_result.set(true);
+    }
+
+    async fn send_heartbeats(&self) -> Infallible {
+        loop {
+            self.missed_heartbeats.store(0, Ordering::Relaxed);
+            sleep(HEARTBEAT_INTERVAL).await;
+        }
+    }
+
+    async fn report_stuck_thread(self: Arc<Self>, max_silence: Duration) {
+        let began = Instant::now();
+        while timeout(HEARTBEAT_INTERVAL, self.result()).await.is_err() {
+            let silence = HEARTBEAT_INTERVAL * (self.missed_heartbeats.fetch_add(1, Ordering::Relaxed) + 1);
+            let is_overdue = self.rest() == Some(Duration::ZERO);
+            if silence >= if is_overdue { SILENCE_AFTER_DEADLINE } else { max_silence } {
+                self.publish(Err(LeaveError::NoAnswer { after: began.elapsed() }));
+            }
+        }
+    }
+
+    async fn shut_down(&self, node: &Node) -> LeaveResult {
+        // The extensions go first, because they may still write to tables and send messages.
+        let stop_extensions = |rest: Option<Duration>| {
+            let (stop_grace, deadline) = (node.timeouts.stop_grace, rest.unwrap_or(Duration::MAX));
+            node.extensions.before_leave(LeaveLimits { began: Instant::now(), stop_grace, deadline })
         };
-        spawn(leave).join().await.unwrap();
-        assert_eq!(Arc::strong_count(&resource), 1);
+        let gone = node.context.node_gone_signal();
+        let mut tasks = tokio::select! {
+            biased;
+            _ = gone.wait_for(|gone| *gone) => Vec::new(),
+            tasks = self.run_for_each_deadline(stop_extensions) => tasks,
+        };
+        let reply = self.request_leave(node).await.ok_or_else(|| LeaveError::Gone(node.context.node_end_reason()))?;
+        node.stop(Ended::Left);
+        let last_commit = |rest: Option<Duration>| await_last_commit(node, rest.unwrap_or(node.timeouts.leave));
+        let disk_error = self.run_for_each_deadline(last_commit).await;
+
+        let mut rows = reply.unsaved().cloned().unwrap_or_default();
+        let others_stay = matches!(reply, Reply::LeftWithUnsaved(_)) && !rows.is_empty();
+        let roles = if let Reply::LeftWithAborted { aborted, .. } = reply { aborted } else { Vec::new() };
+        tasks.extend(roles.into_iter().map(|(role, after)| Aborted::Role { role, after }));
+        if let Some(why) = disk_error {
+            add_uncommitted_rows(node, &mut rows).await;
+            Err(LeaveError::Storage { why, tasks, rows })
+        } else if !tasks.is_empty() {
+            Err(LeaveError::Aborted { tasks, rows })
+        } else if others_stay {
+            Err(LeaveError::Unsaved { rows })
+        } else {
+            Ok(rows)
+        }
+    }
+
+    /// Runs a step with the time that is left, and beside it once more whenever that shrinks. The first to end counts.
+    async fn run_for_each_deadline<F: Future>(&self, step: impl Fn(Option<Duration>) -> F) -> F::Output {
+        let (deadlines, mut runs) = (self.deadline.subscribe(), FuturesUnordered::new());
+        loop {
+            let deadline = deadlines.get();
+            runs.push(step(self.rest()));
+            tokio::select! {
+                biased;
+                Some(output) = runs.next() => return output,
+                _ = deadlines.wait_for(|now| *now != deadline) => {}
+            }
+        }
+    }
+
+    /// Asks the engine to leave, and returns its reply; `None` if the node stops before.
+    async fn request_leave(&self, node: &Node) -> Option<Reply> {
+        let request = || {
+            let timeout_ms = saturating_millis(node.timeouts.leave);
+            let stop_grace_ms = saturating_millis(node.timeouts.stop_grace);
+            let deadline_ms = self.rest().map(|rest| saturating_millis(rest - MAX_TIME_TO_CLOSE.min(rest / 8)));
+            node.commander.request(move |request| Command::Leave { request, timeout_ms, stop_grace_ms, deadline_ms })
+        };
+        let deadlines = self.deadline.subscribe();
+        let mut deadline = deadlines.get();
+        let mut replies = request().await.ok()?;
+        loop {
+            tokio::select! {
+                biased;
+                reply = replies.next() => return reply,
+                Some(lowered) = deadlines.wait_for(move |now| *now != deadline) => {
+                    deadline = lowered;
+                    // The engine answers the first request, also if it is too late for this one.
+                    let _ = request().await;
+                }
+            }
+        }
+    }
+}
+
+/// Waits until the data directory of a node that has stopped is closed. Returns why it lacks rows, if it does.
+async fn await_last_commit(node: &Node, limit: Duration) -> Option<String> {
+    let closed = timeout(limit, node.disk.get()?.closed()).await;
+    closed.unwrap_or_else(|_| Some("the disk did not confirm the writes in time".to_owned()))
+}
+
+/// Adds the durable rows that only the disk would have kept, and that it has not committed.
+async fn add_uncommitted_rows(node: &Node, rows: &mut Unsaved) {
+    let Some([replicated, local]) = node.disk.get().map(|disk| disk.committed_writes()) else { return };
+    let store = &node.context.store;
+    let replicated = store.writes_needing_no_disk().map(|mut safe| {
+        safe.join(&replicated);
+        (store, safe)
+    });
+    for (store, safe) in [replicated, Some((store.unsent(), local))].into_iter().flatten() {
+        let mut scan = store.scan_rows_unknown_to(safe);
+        while scan.step(|row| _ = store.is_kept_on_disk(row).then(|| rows.add(row))).is_continue() {
+            yield_now().await;
+        }
     }
 }

@@ -10,6 +10,7 @@ mod cluster;
 mod status_watch;
 mod wait_replicated;
 
+mod stop_on_drop;
 mod storage;
 
 mod roles;

@@ -27,7 +27,7 @@ use crate::driver::{
     CommandSender, DiscoveryTasks, Driver, Ended, EventChannel, NodeSpawner, WatchReceiver, WatchSender,
 };
 use crate::encryption::KeySet;
-use crate::engine::{Event, Phase, Status, Unsaved};
+use crate::engine::{Event, Phase, Status};
 use crate::id::{NodeId, ReplicaId};
 use crate::persistence::Disk;
 use crate::recording::{EventLogBuffer, RecordingWriter};
@@ -73,8 +73,6 @@ pub(crate) struct Node {
     pub(crate) recording_writer: Option<Arc<RecordingWriter>>,
     /// Held while `Cluster::what_if` computes, so that all such calls together use one processor at most.
     pub(crate) what_if_lock: Arc<tokio::sync::Mutex<()>>,
-    /// The result of a successful drain. Held while an operator drains the node.
-    pub(crate) drain_result: Arc<tokio::sync::Mutex<Option<Unsaved>>>,
     status: WatchReceiver<Arc<Status>>,
     /// The longest stop grace of a role that was started here, in milliseconds.
     longest_grace_ms: AtomicU64,
@@ -120,7 +118,6 @@ impl Node {
             event_log: Arc::clone(&driver.event_log),
             recording_writer,
             what_if_lock: Arc::default(),
-            drain_result: Arc::default(),
             status: driver.status(),
             longest_grace_ms: AtomicU64::new(0),
             events: driver.events.clone(),
@@ -192,13 +189,4 @@ impl Node {
 /// The last status of a node that has ended. The node may have been stopped before it could publish this phase.
 pub(crate) fn status_marked_as_left(status: Arc<Status>) -> Arc<Status> {
     if status.phase == Phase::Left { status } else { Arc::new(Status { phase: Phase::Left, ..Status::clone(&status) }) }
-}
-
-/// Held only by the handles of the application. Stops the node when the last of them is dropped.
-pub(crate) struct StopNodeOnDrop(pub(crate) Arc<Node>);
-
-impl Drop for StopNodeOnDrop {
-    fn drop(&mut self) {
-        self.0.stop(Ended::Stopped);
-    }
 }

@@ -1,10 +1,11 @@
 //! [`NodeSpawner`]: starts work of the library on the node's runtime, from any thread.
 
 use std::panic::{RefUnwindSafe, UnwindSafe};
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 
 use tokio::runtime::Handle;
 
+use crate::driver::NodeThread;
 use crate::util::log_scope::{LogScope, ScopedFuture};
 
 /// Keeps neither the node nor its runtime. After the end of the node, and by default, it drops its tasks.
@@ -19,9 +20,11 @@ impl RefUnwindSafe for NodeSpawner {}
 #[derive(Debug)]
 pub(in crate::driver) struct NodeTaskHome {
     pub(in crate::driver) runtime: Handle,
+    /// The thread of that runtime, if the node has its own.
+    pub(in crate::driver) thread: Weak<NodeThread>,
     pub(in crate::driver) log: LogScope,
     #[cfg(feature = "testkit")]
-    pub(in crate::driver) freezer: std::sync::Arc<super::freezer::Freezer>,
+    pub(in crate::driver) freezer: Arc<super::freezer::Freezer>,
 }
 
 impl NodeSpawner {
@@ -39,6 +42,19 @@ impl NodeSpawner {
         }
     }
 
+    /// Lets the node's own thread, if it has one, outlive the event loop.
+    pub(crate) fn keep_thread(&self) -> Option<Arc<NodeThread>> {
+        self.0.upgrade()?.thread.upgrade()
+    }
+
+    /// Whether the node is likely to go on while the calling thread waits for it.
+    pub(crate) fn runs_while_this_thread_blocks(&self) -> bool {
+        self.0.upgrade().is_some_and(|home| {
+            let has_other_thread = home.thread.strong_count() > 0 || home.runtime.metrics().num_workers() > 1;
+            has_other_thread && !NodeThread::is_current()
+        })
+    }
+
     /// A task that belongs to this node, for a runtime of the application.
     pub(crate) fn attach<F: Future + Send + 'static>(&self, task: F) -> ScopedFuture<F::Output> {
         self.log_scope().attach(self.freezable(task))
@@ -53,7 +69,7 @@ impl NodeSpawner {
     }
 
     #[cfg(feature = "testkit")]
-    pub(crate) fn freezer(&self) -> std::sync::Arc<super::freezer::Freezer> {
-        self.0.upgrade().map(|home| std::sync::Arc::clone(&home.freezer)).unwrap_or_default()
+    pub(crate) fn freezer(&self) -> Arc<super::freezer::Freezer> {
+        self.0.upgrade().map(|home| Arc::clone(&home.freezer)).unwrap_or_default()
     }
 }

@@ -14,7 +14,6 @@ use super::state::{InspectorApiError, InspectorState, InspectorStateExtractor};
 use super::views::as_millis_f64;
 use super::{access, backup, entities, jobs, page, rows, sse};
 use crate::cluster::handle::{Cluster, LeaveError};
-use crate::driver::Ended;
 use crate::id::NodeId;
 use crate::roles::{NewNode, ShardName, WhatIf};
 use crate::util::sync::IgnorePoison as _;
@@ -195,14 +194,18 @@ async fn post_drain_node(shared: InspectorStateExtractor) -> JsonResult {
     let text = match left {
         Ok(lost) if lost.is_empty() => format!("{node} has left, and no rows were lost"),
         Ok(lost) => format!("{node} has left as the last node, so {} rows were lost", lost.rows),
-        Err(LeaveError::Gone(Ended::Left)) => format!("{node} has already stopped or is shutting down"),
         Err(LeaveError::Gone(why)) => {
             return Err(InspectorApiError::unavailable(format!("{node} stopped without being drained: {why}")));
         }
         Err(why) if shared.options.shows_rows => return Err(InspectorApiError::unavailable(why)),
         Err(why) => {
             let (tasks, rows) = (why.aborted().len(), why.unsaved().map_or(0, |lost| lost.rows));
-            let how = format!("{tasks} tasks were aborted, and {rows} rows are known to be lost; check the node's log");
+            let disk = if let LeaveError::Storage { why, .. } = &why {
+                format!("its disk failed ({why}), ")
+            } else {
+                String::new()
+            };
+            let how = format!("{disk}{tasks} tasks were aborted, and {rows} rows may be lost; check the node's log");
             return Err(InspectorApiError::unavailable(format!("{node} did not shut down gracefully: {how}")));
         }
     };

@@ -3,8 +3,9 @@
 
 use super::sources;
 
-/// Values that hold no text of users: addresses, ids, errors of the operating system, and names of settings.
-const PLAIN: &[&str] = &["address", "self.address", "ip", "to", "from", "group", "error", "setting", "millis"];
+/// Values that hold no text of users: addresses, ids, numbers, errors of the operating system, and names of settings.
+const PLAIN: &[&str] =
+    &["address", "self.address", "ip", "to", "from", "group", "error", "setting", "millis", "unacked"];
 
 /// The values in calls of `tracing` that are displayed without `Escaped`.
 fn unescaped(source: &str) -> Vec<String> {

@@ -3,7 +3,7 @@
 use unisono::testkit::Skew;
 use unisono::{
     Event,
-    error::{LeaveError, WaitError, WriteError},
+    error::{WaitError, WriteError},
     member::{Ended, Phase},
 };
 
@@ -59,8 +59,7 @@ fn a_leave_hands_over_and_the_last_node_reports_lost_rows() {
         let [larry, gary] = cluster.start_all(["larry", "gary"], |builder| builder).await.unwrap();
         cluster.settle().await.unwrap();
         cars(&larry).insert(&car(1), &1).unwrap();
-        larry.leave().await.unwrap();
-        assert_eq!(larry.leave().await, Err(LeaveError::Gone(Ended::Left)));
+        assert!(larry.leave().await.unwrap().is_empty());
         assert_eq!(cars(&gary).get(&car(1)), Some(1));
         cluster.assert_converged().await;
         assert_eq!(gary.leave().await.unwrap().rows, 1);

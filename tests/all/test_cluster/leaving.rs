@@ -259,8 +259,8 @@ fn a_leave_under_way_can_be_hurried() {
         });
         cluster.advance(10 * SECOND).await;
         let (second, _) = timed(host.leave_within(10 * SECOND)).await;
-        assert_eq!(second, Err(LeaveError::Gone(unisono::member::Ended::Left)));
         let (left, took) = leaves.await.unwrap();
+        assert_eq!(second, left);
         assert_eq!(left.unwrap_err().aborted().len(), 1);
         assert!(took <= 20 * SECOND, "{took:?}");
     });
