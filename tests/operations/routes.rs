@@ -236,6 +236,24 @@ async fn the_application_leaves_without_an_error_after_a_drain() {
 }
 
 #[tokio::test]
+async fn a_drain_and_the_leave_after_it_report_a_failed_disk() {
+    let scratch = super::scratch::ScratchDir::new("drained-disk");
+    let larry =
+        Cluster::builder().name("test-drained-disk").port(0).data_dir(scratch.join("data")).start().await.unwrap();
+    larry.wait_ready(TIMEOUT).await.unwrap();
+    let server = serve(Inspector::new(&larry).allow_changes());
+    std::fs::remove_dir_all(scratch.join("data")).unwrap();
+    let cars = larry.table::<u32, unisono::Lww<u32>>(unisono::TableConfig::new("cars").durable()).unwrap();
+    cars.insert_many((0..2_000).map(|car| (car, car))).unwrap();
+    let headers = [LOCAL_HOST_HEADER, "Content-Type: application/json", "Connection: close"];
+    let body = std::io::read_to_string(http_request(&server, "POST /api/drain", &headers).1).unwrap();
+    assert!(body.contains("its disk failed") && body.contains("2000 rows"), "{body}");
+    let error = larry.leave().await.unwrap_err();
+    assert!(matches!(error, unisono::error::LeaveError::Storage { .. }), "{error}");
+    assert_eq!(error.unsaved().unwrap().rows, 2_000);
+}
+
+#[tokio::test]
 async fn the_router_works_below_a_path_of_the_application() {
     let larry = Cluster::builder().port(0).start().await.unwrap();
     let router = axum::Router::new().nest("/cluster/", Inspector::new(&larry).router_without_token().unwrap());

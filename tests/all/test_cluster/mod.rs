@@ -6,6 +6,7 @@ mod faults;
 mod fencing;
 mod handover;
 mod leaving;
+mod lost_rows;
 mod members;
 mod names;
 mod roles;

@@ -1,6 +1,7 @@
 //! Applications that block, with real sockets. Each node has a runtime of its own, so a blocking task stops the whole
 //! application.
 
+mod last_moments;
 mod nested_calls;
 mod placement;
 mod processes;

@@ -93,6 +93,7 @@ const CANARIES: &[Canary] = &[
     // Each of these two rules saves the rows that an error in the other would lose.
     Canary { also_broken: &[Rule::LastHolderGoes], ..canary(Rule::HastyFounding, DEPLOY, "no node holds") },
     Canary { also_broken: &[Rule::HastyFounding], ..canary(Rule::LastHolderGoes, DEPLOY, "no node holds") },
+    canary(Rule::OnlyOwnRowsHandedOver, Workload::Trials(crate::node_trials::leave_ledger::run_trial), "nobody counts"),
     canary(Rule::UncalibratedClock, DEPLOY, "know the same and hold"),
     canary(Rule::CounterRepeats, Workload::Engines(Plan::Lossy), "with a counter that it had used"),
     canary(Rule::RemovedKeyStays, Workload::Engines(Plan::Lossy), "under a key that it does not hold"),

@@ -18,6 +18,7 @@ mod failovers;
 mod fault_log;
 mod hosts;
 mod jobs;
+pub(crate) mod leave_ledger;
 mod ledgers;
 mod lone_node;
 mod named_calls;
