@@ -23,10 +23,16 @@
 //!
 //! # Threads and runtimes
 //!
-//! A node does network I/O on its own thread, `unisono`, and file I/O and DNS lookups on threads named `unisono-*`.
-//! Your roles, entities, servers and handlers run on the runtime that called [`start`](crate::Builder::start). If your
-//! runtime is blocked for [`stall_timeout`](crate::Config::stall_timeout), the roles fail over to other nodes. If your
-//! runtime is dropped, the node stops. A single-threaded runtime runs only within `block_on`.
+//! | Thread | What runs there |
+//! |---|---|
+//! | The runtime that called [`start`](crate::Builder::start) | your roles and their factories, servers, entities with their alarms and `resolve`, job handlers, message handlers, timers and discovery strategies |
+//! | `unisono`, the node's own thread | network I/O, membership, replication and the shutdown; your `tracing` subscriber; index functions and a key's `Ord`, for rows from other nodes |
+//! | `unisono-*` | file I/O and DNS lookups |
+//! | The calling thread | update closures; index functions and a key's `Ord`, for local writes |
+//!
+//! Code that blocks your runtime therefore does not make the node look Down. If your runtime is blocked for
+//! [`stall_timeout`](crate::Config::stall_timeout), the roles fail over to other nodes. If your runtime is dropped, the
+//! node stops. A single-threaded runtime runs only within `block_on`.
 //!
 //! Mailboxes take part in tokio's cooperative scheduling: a busy role or entity gets the messages that are already
 //! queued, and then yields to other tasks. To take a batch without waiting, use
@@ -36,14 +42,14 @@
 //! Table reads and writes, casts, replies and `publish` need no runtime, never wait for the network and never log, so
 //! even a logger or a thread-local's destructor may use them.
 //!
-//! Async methods work on any tokio runtime with timers enabled; **`call` and `leave` panic without timers**. Worker
-//! threads with their own runtimes, as in actix-web, can therefore share one node. From another executor, spawn the
-//! future on tokio:
+//! Async methods work on any tokio runtime with timers enabled; **without timers, `call` panics, and so does a task
+//! that `leave` spawns**. Worker threads with their own runtimes, as in actix-web, can therefore share one node. From
+//! another executor, spawn the future on tokio:
 //!
 //! ```
-//! # async fn leave(runtime: tokio::runtime::Handle, cluster: unisono::Cluster)
+//! # async fn converge(runtime: tokio::runtime::Handle, cluster: unisono::Cluster)
 //! # -> Result<(), Box<dyn std::error::Error>> {
-//! runtime.spawn(async move { cluster.leave().await }).await??;
+//! runtime.spawn(async move { cluster.converged().await }).await??;
 //! # Ok(())
 //! # }
 //! ```

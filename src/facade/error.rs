@@ -29,7 +29,7 @@
 //! - **[`WaitError::Timeout`] says what the node was still waiting for**, such as a member, a table or a role. Log the
 //!   error, or match on its [`Blocker`], the unmet condition.
 //! - **A node that has left the cluster cannot rejoin**; start a new node instead. After `leave`, the node's handles
-//!   return errors that say it has left.
+//!   return errors that say it has left, and `leave` returns the same result again.
 //!
 //! # Overload
 //!
