@@ -128,7 +128,7 @@ async fn drain_hands_over_before_it_returns() {
     assert_output(&path, "drain", 0, "gary has left, and no rows were lost").await;
     assert_eq!((cars(&larry).get("XYZ 789"), gary.is_ready()), (Some(2), false));
     wait_for_line(larrys.at(), "top --json", "\"to\":\"larry\",\"why\":\"gary left").await;
-    assert_output(&path, "drain", 0, "already stopped").await;
+    assert_output(&path, "drain", 0, "gary has left, and no rows were lost").await;
     std::fs::remove_file(path).unwrap();
 }
 
