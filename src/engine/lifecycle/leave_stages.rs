@@ -39,7 +39,7 @@ pub(super) struct LeaveProgress {
 ///   Draining      until all roles run elsewhere, or for half the timeout
 ///   Stopping      until no task runs here any more, or the remaining tasks were aborted
 ///   HandingOver   until the successors run the roles, or for a quarter of the timeout
-///   SavingRows    until staying members hold every row, and the writes that this node has confirmed, or for the timeout
+///   SavingRows    until staying members hold every row and every write that it has confirmed, or for the timeout
 ///   Goodbye       until all members have acknowledged it and late messages are answered, or for half a second
 /// ```
 ///

@@ -269,7 +269,8 @@ impl Replication {
         let (counts, known) = (net.members.live_roster_peers().contains(&sender), digest.known_writes);
         let outdated = self.peers.check_digest_outdated(sender, digest.sent);
         self.note_time_lag(net.cx, sender, digest.wall_ms);
-        if net.cx.is_leaving() && digest.contiguous_seq_of_receiver.is_none() {
+        let is_staying = digest.contiguous_seq_of_receiver.is_some();
+        if net.cx.is_leaving() && !is_staying {
             net.members.leaving_too.insert(sender);
         }
         self.peers.record_digest(net.cx.now, sender, net.cx.own_id, counts, digest);
@@ -287,7 +288,10 @@ impl Replication {
         if own == theirs {
             self.uncompared_members.remove(&sender);
             self.peers.has_synced = true;
-            self.peers.agreed_contexts.record(&net.cx.store, sender, own.digest);
+            // A member that leaves may not hand over what it has got since.
+            if is_staying {
+                self.peers.agreed_contexts.record(&net.cx.store, sender, own.digest);
+            }
         }
         if own != theirs && net.cx.coalescer.join_burst_end(net.cx.now.instant).is_none() {
             // In a large cluster, enough other members ask it, too.
