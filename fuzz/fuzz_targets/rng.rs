@@ -2,7 +2,7 @@
 //! `testkit::Rng`. Each small choice takes one byte, so a changed byte changes one choice. Unique values, such as ids,
 //! do not come from the bytes. After the last byte the numbers are pseudorandom, so that the cluster can heal.
 
-use unisono::testkit;
+use unisono::internal::testkit;
 
 /// A stream of choices.
 pub(crate) struct Rng {
