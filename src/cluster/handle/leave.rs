@@ -230,7 +230,8 @@ impl Cluster {
         // The task could not wait for the last commit, and the program may be about to end.
         if let Some(disk) = self.node.disk.get() {
             disk.close();
-            let (writer, limit) = (Arc::clone(disk), task.rest().unwrap_or(self.node.timeouts.leave));
+            let writer = Arc::clone(disk);
+            let limit = task.rest().unwrap_or(self.node.timeouts.leave);
             // The timers of the caller's runtime may be gone, or blocked by the caller.
             let in_time =
                 Handle::try_current().map(|it| it.spawn(async move { timeout(limit, writer.closed()).await }));

@@ -85,10 +85,12 @@ impl LeaveTask {
             let max_silence = node.timeouts.leave + node.max_role_stop_grace() + SILENCE_MARGIN;
             runtime.spawn(Arc::clone(self).report_stuck_thread(max_silence));
         }
+        let task = GoneOnDrop(Arc::clone(self));
         // The event loop ends before the disk is closed, and would end the thread.
-        let (task, thread, owned) = (GoneOnDrop(Arc::clone(self)), node.spawner.keep_thread(), Arc::clone(node));
+        let thread = node.spawner.keep_thread();
+        let owned = Arc::clone(node);
         node.spawner.spawn(async move {
-            let (task, _thread) = (task, thread);
+            let _thread = thread;
             let result = tokio::select! {
                 biased;
                 result = task.0.shut_down(&owned) => result,
@@ -139,7 +141,8 @@ impl LeaveTask {
     async fn shut_down(&self, node: &Node) -> LeaveResult {
         // The extensions go first, because they may still write to tables and send messages.
         let stop_extensions = |rest: Option<Duration>| {
-            let (stop_grace, deadline) = (node.timeouts.stop_grace, rest.unwrap_or(Duration::MAX));
+            let stop_grace = node.timeouts.stop_grace;
+            let deadline = rest.unwrap_or(Duration::MAX);
             node.extensions.before_leave(LeaveLimits { began: Instant::now(), stop_grace, deadline })
         };
         let gone = node.context.node_gone_signal();
@@ -171,7 +174,8 @@ impl LeaveTask {
 
     /// Runs a step with the time that is left, and beside it once more whenever that shrinks. The first to end counts.
     async fn run_for_each_deadline<F: Future>(&self, step: impl Fn(Option<Duration>) -> F) -> F::Output {
-        let (deadlines, mut runs) = (self.deadline.subscribe(), FuturesUnordered::new());
+        let deadlines = self.deadline.subscribe();
+        let mut runs = FuturesUnordered::new();
         loop {
             let deadline = deadlines.get();
             runs.push(step(self.rest()));

@@ -34,7 +34,8 @@ impl Drop for StopNodeOnDrop {
 
 /// The dropping thread may run a runtime, and may hold the lock of the store or of the logger.
 fn flush_on_another_thread(node: &Arc<Node>) {
-    let (can_send, log) = (node.spawner.runs_while_this_thread_blocks(), node.spawner.log_scope());
+    let can_send = node.spawner.runs_while_this_thread_blocks();
+    let log = node.spawner.log_scope();
     let node = Arc::clone(node);
     let (done, is_done) = mpsc::channel::<()>();
     let flush = async move {
