@@ -204,7 +204,7 @@ impl LeaveTask {
                 reply = replies.next() => return reply,
                 Some(lowered) = deadlines.wait_for(move |now| *now != deadline) => {
                     deadline = lowered;
-                    // The engine answers the first request, also if it is too late for this one.
+                    // The engine answers the first request, even if it is too late for this one.
                     let _ = request().await;
                 }
             }

@@ -122,7 +122,7 @@ impl HostedQueue {
         }
     }
 
-    /// Ends the stop grace. A handler that blocks its thread could not report that itself.
+    /// Ends the shutdown grace period. A handler that blocks its thread could not report that itself.
     fn interrupt_jobs(&self) {
         if let Some(worker) = self.worker.get().and_then(Weak::upgrade) {
             let running = std::mem::take(&mut *worker.running.lock().ignore_poison());
