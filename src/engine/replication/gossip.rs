@@ -280,18 +280,29 @@ impl Replication {
             return;
         }
         let own = self.own_digest_summary(net.cx, net.members);
+        self.gossip.has_equal_answer |= is_answer && own == theirs;
+        // A member that leaves may not hand over what it has got since.
+        if own == theirs && is_staying {
+            self.peers.agreed_contexts.record(&net.cx.store, sender, own.digest);
+        }
+        self.repair_if_digests_differ(net, sender, [own, theirs], known);
+    }
+
+    /// `known`: the number of writes that the sender knows.
+    fn repair_if_digests_differ(
+        &mut self,
+        net: &mut NetContext<'_>,
+        sender: ReplicaId,
+        [own, theirs]: [StateDigests; 2],
+        known: u64,
+    ) {
         if let Some(peer) = self.peers.get_mut(sender) {
             peer.knows_all_admissions |= own.roster == theirs.roster;
         }
-        self.gossip.has_equal_answer |= is_answer && own == theirs;
         self.audits.on_digest(net.cx.now.instant, sender, own == theirs);
         if own == theirs {
             self.uncompared_members.remove(&sender);
             self.peers.has_synced = true;
-            // A member that leaves may not hand over what it has got since.
-            if is_staying {
-                self.peers.agreed_contexts.record(&net.cx.store, sender, own.digest);
-            }
         }
         if own != theirs && net.cx.coalescer.join_burst_end(net.cx.now.instant).is_none() {
             // In a large cluster, enough other members ask it, too.
