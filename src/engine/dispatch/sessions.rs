@@ -25,6 +25,9 @@ impl Engine {
     ) {
         let theirs = roster.as_ref().map(Roster::fingerprint);
         let tells_members = members.is_some();
+        if let Some(roster) = roster.as_ref().filter(|_| !self.cx.has_joined_or_founded_cluster()) {
+            self.members.forget_evictions_unknown_to_contact_node(&self.cx, roster);
+        }
         let members = members.map(|records| self.filter_trusted_member_records(stream, peer, records));
         self.merge_peer_membership(stream, peer, roster, members);
         self.replication.begin_pull(net!(self), stream, peer, theirs, tells_members);

@@ -73,6 +73,17 @@ impl Members {
         !cx.is_leaving() || (!cx.has_announced_own_departure() && !self.live_roster_peers().iter().any(stays))
     }
 
+    /// Call this on a joining node, before it merges the roster of its contact node. It would refuse the owner rows of
+    /// members that it has evicted, and the contact node adopts no such eviction without a pull from this node.
+    pub(in crate::engine) fn forget_evictions_unknown_to_contact_node(&mut self, cx: &Context, theirs: &Roster) {
+        for node in theirs.members().filter_map(|member| Some(&theirs.get(member)?.node)) {
+            if let Some(holder) = self.roster.replica_holding_node_name(node).filter(|holder| *holder != cx.own_id) {
+                // This keeps a holder that is a member.
+                self.roster.forget(holder);
+            }
+        }
+    }
+
     /// The replicas whose admission may change when `other` is merged: those whose entries change, those that they
     /// replace, and this node.
     fn replicas_affected_by(&self, cx: &Context, other: &Roster) -> BTreeSet<ReplicaId> {

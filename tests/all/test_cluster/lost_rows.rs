@@ -57,6 +57,24 @@ fn a_joiner_gets_all_rows_or_the_error_counts_them() {
 }
 
 #[test]
+fn a_joiner_whose_contact_node_leaves_joins_through_a_member_that_missed_the_leave() {
+    TestCluster::run_seeds(1..5, |cluster| async move {
+        let [_, gary] = start_settled(&cluster, ["larry", "gary"]).await;
+        let rows = write_burst(&gary, 500_000);
+        cluster.settle().await.unwrap();
+        let partition = cluster.partition(&[&["larry"]]);
+        cluster.advance(5 * SECOND).await;
+        let _link = cluster.network().add(NetworkRule::slow_streams(20_000).from(&[cluster.index("gary")]));
+        let jerry = cluster.start("jerry", |builder| builder).await.unwrap();
+        cluster.advance(SECOND).await;
+        let _ = gary.leave_within(SECOND).await;
+        partition.heal();
+        jerry.wait_ready(LONG).await.unwrap();
+        assert_eq!(archive(&jerry).len(), rows);
+    });
+}
+
+#[test]
 fn a_node_that_is_cut_off_counts_the_rows_that_the_others_lack() {
     TestCluster::run(1, |cluster| async move {
         let [larry, ..] = start_settled(&cluster, ["larry", "gary", "jerry"]).await;
