@@ -19,6 +19,7 @@ const REANNOUNCE_TO_MEMBER_ONE_IN_N: u32 = 4;
 pub(in crate::engine) fn on_address_discovered(net: &mut NetContext<'_>, address: SocketAddr) {
     net.transport.known_addresses.insert(net.cx.now.instant, address);
     contact_address_from_discovery(net, address, REANNOUNCE_TO_MEMBER_ONE_IN_N, false);
+    net.transport.note_named_by_strategy(net.cx.now.instant, address);
 }
 
 /// Contacts an address that discovery or a beacon (`calls`) named. If a live member listens there, at most one

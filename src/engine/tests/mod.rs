@@ -11,6 +11,7 @@ mod duplicate_id;
 mod extreme_values;
 mod hubs;
 mod join_checks;
+mod key_refusals;
 mod large_cluster;
 mod mass_start;
 mod member_lists;

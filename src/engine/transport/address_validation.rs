@@ -106,6 +106,8 @@ struct PingedAddressState {
     is_from_beacon: bool,
     /// Whether a strategy named it.
     is_from_strategy: bool,
+    /// When a running strategy last named it. A stored or former address does not count.
+    named_at: Option<Instant>,
     is_reported: bool,
 }
 
@@ -167,6 +169,7 @@ impl PingedAddresses {
             is_discovered: false,
             is_from_beacon: false,
             is_from_strategy: false,
+            named_at: None,
             is_reported: false,
         })
     }
@@ -221,6 +224,15 @@ impl Transport {
     /// Whether a strategy named this address, and not a beacon.
     pub(in crate::engine) fn is_from_discovery_strategy(&self, address: SocketAddr) -> bool {
         self.contacts.0.get(&address).is_some_and(|contact| contact.is_from_strategy)
+    }
+
+    /// Call this after the address was pinged.
+    pub(in crate::engine) fn note_named_by_strategy(&mut self, now: Instant, address: SocketAddr) {
+        self.contacts.0.entry(address).and_modify(|contact| contact.named_at = Some(now));
+    }
+
+    pub(super) fn last_named_by_strategy(&self, address: SocketAddr) -> Option<Instant> {
+        self.contacts.0.get(&address)?.named_at
     }
 
     /// The addresses that a strategy named, and that lead to a live member which advertises another one.
