@@ -26,6 +26,7 @@ slow_tests=(
     scenarios::islands_that_lived_apart_for_a_day
     schedule::variants::the_rules_hold_on_the_second_thousand_seeds
     soak::nothing_grows_in_thirty_days
+    startup_checks::a_node_whose_seed_refuses_its_key_never_bootstraps
     upstream_bugs::thresholds::writes_reach_all_nodes_around_the_relay_threshold
 )
 

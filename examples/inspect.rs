@@ -6,10 +6,11 @@
 //!
 //! Start more nodes with other names, kill one, and watch its roles move. All variables of `Settings::with_env` apply.
 //! With `UNISONO_STORAGE_DATA_DIR` and the feature `storage`, the table is durable.
-//! With `UNISONO_TOKEN`, the inspector requires that token. An argument such as `127.0.0.1:4869` is the address of the
-//! inspector; the default is a free port on loopback. A second argument such as `1000000` adds a table with that many
-//! articles, small tables of other forms, and a queue with a job that fails; the inspector then allows changes. A third
-//! one adds that many carts, which are entities, besides a busy one and one that hangs. The alarm of the first fails.
+//! The printed link signs in, with the token of `UNISONO_TOKEN` or a new one. An argument such as `127.0.0.1:4869` is
+//! the address of the inspector; the default is a free port on loopback. A second argument such as `1000000` adds a
+//! table with that many articles, small tables of other forms, and a queue with a job that fails; the inspector then
+//! allows changes. A third one adds that many carts, which are entities, besides a busy one and one that hangs. The
+//! alarm of the first fails.
 
 #![allow(clippy::print_stdout, reason = "a program for a terminal")]
 
@@ -24,6 +25,7 @@ use unisono::entity::{EntitySpec, SavedContext, SavedEntity};
 use unisono::inspector::Inspector;
 use unisono::job::{JobContext, JobOptions, QueueSpec};
 use unisono::role::RoleError;
+use unisono::security::Key;
 use unisono::{Cluster, Counter, Lww, RoleContext, RoleSpec, Set, TableConfig};
 
 unisono::signals! {
@@ -51,17 +53,14 @@ async fn main() -> Result<(), Box<dyn Error>> {
     }
     let cluster = builder.start().await?;
 
-    let (mut inspector, mut fragment) = (Inspector::new(&cluster).show_rows(), String::new());
-    if let Ok(token) = env::var("UNISONO_TOKEN") {
-        // A browser does not send this part of a link to the server.
-        fragment = format!("#token={token}");
-        inspector = inspector.token(token);
-    }
+    let token = env::var("UNISONO_TOKEN").or_else(|_| Key::generate().map(|random| random.expose_base64()))?;
+    let mut inspector = Inspector::new(&cluster).token(&token).show_rows();
     if env::args().nth(2).is_some() {
         inspector = inspector.allow_changes();
     }
     let inspector = inspector.serve(env::args().nth(1).as_deref().unwrap_or("127.0.0.1:0").parse()?)?;
-    println!("open {}/{fragment}", inspector.at());
+    // A browser does not send the part after `#` to the server.
+    println!("open {}/#token={token}", inspector.at());
 
     tokio::select! {
         biased;

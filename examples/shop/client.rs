@@ -1,6 +1,7 @@
 //! What the script has in place of a browser: JSON over HTTP, and a WebSocket to a room.
 
 use std::net::SocketAddr;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use futures_util::stream::SplitSink;
@@ -11,6 +12,7 @@ use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_tungstenite::{MaybeTlsStream, WebSocketStream, connect_async, tungstenite::Message};
+use unisono::security::Key;
 
 use crate::fleet::Node;
 use crate::{Result, TIMEOUT};
@@ -44,6 +46,10 @@ pub(crate) struct HttpError {
     body: String,
 }
 
+/// The token of all inspectors of this run.
+pub(crate) static TOKEN: LazyLock<String> =
+    LazyLock::new(|| Key::generate().expect("the system has random numbers").expose_base64());
+
 pub(crate) async fn get(at: SocketAddr, path: &str) -> Result<Value> {
     timeout(TIMEOUT, request(at, "GET", path, "")).await?
 }
@@ -54,7 +60,8 @@ pub(crate) async fn post(at: SocketAddr, path: &str, body: &Value) -> Result<Val
 
 /// HTTP/1.0, so that the answer ends with the connection.
 async fn request(at: SocketAddr, method: &str, path: &str, body: &str) -> Result<Value> {
-    let headers = format!("Host: {at}\r\nContent-Type: application/json\r\nContent-Length: {}", body.len());
+    let content = format!("Content-Type: application/json\r\nContent-Length: {}", body.len());
+    let headers = format!("Host: {at}\r\nAuthorization: Bearer {}\r\n{content}", *TOKEN);
     let (mut stream, mut answer) = (TcpStream::connect(at).await?, String::new());
     stream.write_all(format!("{method} {path} HTTP/1.0\r\n{headers}\r\n\r\n{body}").as_bytes()).await?;
     stream.read_to_string(&mut answer).await?;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use crate::Result;
-use crate::client::until;
+use crate::client::{TOKEN, until};
 use crate::data_dirs::DataDirs;
 use crate::process::Process;
 
@@ -45,7 +45,7 @@ impl Fleet {
         let peers: Vec<_> = self.running.iter().map(|(node, _)| node.cluster.to_string()).collect();
         let mut args = vec!["node", &cluster, name, data_dir.to_str().ok_or("TMPDIR is not UTF-8")?, &port];
         args.extend(peers.iter().map(String::as_str));
-        let started = Process::spawn_piped(Command::new(&self.program).args(args));
+        let started = Process::spawn_piped(Command::new(&self.program).args(args).env("UNISONO_TOKEN", &*TOKEN));
         let mut process = started.map_err(|why| format!("{} failed to start: {why}", self.program.display()))?;
         let line = process.read_line()?.ok_or_else(|| format!("{name} has not started"))?;
         let mut addresses = line.split(' ').map(|address| address.trim_start_matches("http://").parse());

@@ -16,13 +16,14 @@
 //! | a directory of its nodes | a role on every node, and presence |
 //! | settings | a durable table |
 //!
-//! The inspector of each node shows the tables as JSON. Try `unisono --at ADDRESS tables entity:saved-cart`, or
+//! The inspector of each node shows the tables as JSON. With the token of the printed links in `UNISONO_TOKEN`, try
+//! `unisono --at ADDRESS tables entity:saved-cart`, or
 //! `unisono --at ADDRESS set settings shop '{"banner": "Sale", "limit": 10, "window_seconds": 10}'`.
 //!
 //! With `--features example-otlp`, each node sends its [traces](unisono::traces) to `OTEL_EXPORTER_OTLP_ENDPOINT`.
 //!
-//! Read `service.rs`: it is the whole service, and the only file that uses the library. The rest starts its processes
-//! ([`fleet`]), and uses them from outside as a browser does ([`script`], [`upgrade`]).
+//! Read `service.rs`: it is the whole service. The rest starts its processes ([`fleet`]), and uses them from outside
+//! as a browser does ([`script`], [`upgrade`]).
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a program for a terminal")]
 
@@ -151,7 +152,7 @@ async fn keep_running() -> Result {
     let mut fleet = Fleet::new()?;
     println!("Three nodes run the shop. Open two of them, as different users:\n");
     for name in fleet::NAMES {
-        println!("    {name:5}  http://{}/", fleet.start(name, 0)?.web);
+        println!("    {name:5}  http://{}/#token={}", fleet.start(name, 0)?.web, *client::TOKEN);
     }
     println!("\nThe page shows their process ids. Kill one; it restarts after {RESTART_DELAY:?}. Ctrl-C stops all.");
     loop {

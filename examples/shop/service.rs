@@ -44,7 +44,8 @@ pub(crate) async fn run(
     let builder = builder.role_kind("report", run_report).role(RoleSpec::new("report"));
     let cluster = builder.declarative_roles(true).start().await?;
     cluster.wait_ready(TIMEOUT).await?;
-    let inspector = Inspector::new(&cluster).show_rows().allow_changes().serve((Ipv4Addr::LOCALHOST, 0).into())?;
+    let inspector = Inspector::new(&cluster).token(std::env::var("UNISONO_TOKEN")?).show_rows().allow_changes();
+    let inspector = inspector.serve((Ipv4Addr::LOCALHOST, 0).into())?;
     let (inspector_url, address) = (inspector.at(), cluster.address());
 
     let routes = Router::new()

@@ -244,7 +244,7 @@ mod tests {
             own_port = 4871
             peers = ["app"]
             discovery = [{ kind = "static", peers = ["fd00::5"], id = "old site", log_results = true }, { kind = "local" },
-                { kind = "file", path = "peers", interval = 50 }, { kind = "self" },
+                { kind = "file", path = "peers", interval = "50ms" }, { kind = "self" },
                 { kind = "multicast", interfaces = ["eth1"], ttl = 2, interval = "9s" }]
         "#;
         assert_eq!(strategy_names(text).unwrap(), ["static", "old site", "local", "file", "self", "multicast"]);

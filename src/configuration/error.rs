@@ -32,9 +32,9 @@ pub(super) const MAX_TOML_BYTES: usize = 2 << 20;
 /// use unisono::{config::Settings, error::ConfigError};
 ///
 /// let mut settings = Settings::default();
-/// settings.founding.min_nodes = 0;
+/// settings.founding.min_nodes = 5_000;
 /// let error = settings.check().unwrap_err();
-/// assert_eq!(error, ConfigError::MinNodes { value: 0 });
+/// assert_eq!(error, ConfigError::MinNodes { value: 5_000 });
 /// assert_eq!(error.field(), "founding.min_nodes");
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -77,7 +77,7 @@ pub enum ConfigError {
         /// The name of the environment variable.
         variable: String,
     },
-    /// The cluster name is empty or too long.
+    /// The cluster name is too long.
     #[error("cluster: the name is {bytes} bytes long; use a name of 1 to {} bytes", MAX_CLUSTER_NAME_BYTES)]
     Cluster {
         /// The length of the cluster name, in bytes.
@@ -274,7 +274,7 @@ pub enum ConfigError {
         /// The duplicate handler name.
         handler: String,
     },
-    /// [`min_nodes`](crate::config::FoundingConfig::min_nodes) is 0, or exceeds the maximum cluster size.
+    /// [`min_nodes`](crate::config::FoundingConfig::min_nodes) exceeds the maximum cluster size.
     #[error("founding.min_nodes: {value} is out of range; use a number from 1 to {}", crate::wire::MAX_MEMBERS)]
     MinNodes {
         /// The configured value of `min_nodes`.
@@ -302,6 +302,32 @@ pub enum ConfigError {
         /// A description of the problem and its remedy.
         why: String,
     },
+    /// A file or an environment variable gives durations without a unit.
+    #[error("{}", describe_missing_units(durations))]
+    #[non_exhaustive]
+    MissingUnits {
+        /// Each setting or variable, and its number.
+        durations: Vec<(String, u64)>,
+    },
+    /// A name or a path in a file or an environment variable has a control character, a leading `$`, or white space
+    /// around it.
+    #[error("{field}: {value:?} {why}")]
+    #[non_exhaustive]
+    Text {
+        /// The name of the setting.
+        field: &'static str,
+        /// The invalid value.
+        value: String,
+        /// A description of the problem and its remedy.
+        why: &'static str,
+    },
+}
+
+fn describe_missing_units(durations: &[(String, u64)]) -> String {
+    let describe = |(setting, number): &(String, u64)| {
+        format!("{setting}: {number} has no unit; write \"{number}ms\" for milliseconds, or \"{number}s\" for seconds")
+    };
+    durations.iter().map(describe).collect::<Vec<_>>().join("\n")
 }
 
 // With `#[from]`, a report of the chain of errors would repeat the message.
@@ -335,7 +361,9 @@ impl ConfigError {
             Self::LastPort | Self::PortZero => "port",
             Self::Wildcard { .. } => "bind",
             Self::KeyFile { .. } | Self::KeysAndFile => "security.key_file",
+            Self::MissingUnits { durations } => &durations[0].0,
             Self::Host { field, .. }
+            | Self::Text { field, .. }
             | Self::Key { field, .. }
             | Self::Target { field, .. }
             | Self::HostPort { field, .. }

@@ -20,7 +20,7 @@ use super::security::SecurityConfig;
 use super::timing::TimingConfig;
 use crate::discovery::{LocalAddress, Lookup, Nets, StaticList, Strategy};
 use crate::encryption::KeySet;
-use crate::engine::{Event, Timing};
+use crate::engine::Timing;
 use crate::id::NodeId;
 use crate::recording::RecorderConfig;
 use crate::roles::{Balance, RoleSpec};
@@ -30,12 +30,12 @@ use crate::roles::{Balance, RoleSpec};
 /// `Config` is a part of [`Settings`](crate::config::Settings), which holds every setting. **To load a file or
 /// environment variables, use `Settings`.**
 ///
-/// Every field has a default; `Config::default()` describes a node on the loopback network. Values are validated when
-/// the node starts, or by [`Config::check`], not when they are set. An invalid value causes a [`ConfigError`] that
+/// `Config::default()` describes a node on the loopback network, and lacks only the cluster name. Values are validated
+/// when the node starts, or by [`Config::check`], not when they are set. An invalid value causes a [`ConfigError`] that
 /// names the field and the remedy.
 ///
-/// In a file or an environment variable, a duration is a string such as `"5s"` or `"1m 30s"`. A number without a unit
-/// is read as milliseconds, and logs a warning.
+/// In a file or an environment variable, a duration is a string such as `"5s"` or `"1m 30s"`. Any duration but 0 needs
+/// a unit.
 ///
 /// # Examples
 ///
@@ -52,7 +52,8 @@ use crate::roles::{Balance, RoleSpec};
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
-    /// The cluster name, 1 to 64 bytes. Nodes ignore clusters with a different name. Default: `unisono`.
+    /// The cluster name, 1 to 64 bytes. Nodes ignore clusters with a different name. Default: empty, which means
+    /// unset; a node does not start without a name.
     pub cluster: String,
     /// This node's stable name, unique within the cluster: 1 to 64 bytes without spaces or control characters; see
     /// [`NodeId`]. Default: host name and `own_port`, as in `larry:4871`. Set `node` if the name must survive a port
@@ -64,6 +65,8 @@ pub struct Config {
     /// The node listens on its host's address in this subnet and sends discovery broadcasts to the subnet (link-local
     /// multicast for IPv6). For several subnets, use commas or a TOML array: the node listens in the first subnet in
     /// which its host has an address. IPv4 nodes and IPv6 nodes cannot reach each other.
+    ///
+    /// Outside loopback, a node also needs [`security`](Self::security) and `founding.min_nodes`.
     #[serde(deserialize_with = "string_or_list")]
     pub net: String,
     /// The cluster port: the UDP port for broadcast discovery, shared by all nodes on a host. All nodes must use the
@@ -153,8 +156,8 @@ pub struct Config {
     /// node's load. Default: every 30 s.
     #[serde(deserialize_with = "super::monitor::table_or_bool")]
     pub monitor: MonitorConfig,
-    /// This node's cluster keys, which encrypt and authenticate traffic. Default: none, so any process that reaches the
-    /// node can join, read and write.
+    /// This node's cluster keys, which encrypt and authenticate traffic. Default: none. Outside loopback, a node
+    /// needs a key, or the mode `off`.
     pub security: SecurityConfig,
     /// The flight recorder, which records a node's run for replay. Default: the node keeps its event log in memory, and
     /// records no file.
@@ -187,12 +190,12 @@ impl Preset {
 }
 
 impl Config {
-    /// A warning for each setting that is unset while a label has its name.
-    pub(crate) fn misplaced_settings(&self) -> Vec<Event> {
-        let unset = Self::default();
-        let settings = [("cluster", self.cluster == unset.cluster), ("net", self.net == unset.net)];
-        let misplaced = settings.into_iter().filter(|(name, is_unset)| *is_unset && self.labels.contains_key(*name));
-        misplaced.map(|(name, _)| Event::SettingAsLabel { setting: name.to_owned() }).collect()
+    /// The name under which releases before 0.2 ran a cluster without one.
+    pub(crate) const UNNAMED_CLUSTER: &str = "unisono";
+
+    /// The cluster name of a probe or a simulated node, which need none.
+    pub(crate) fn name_or_unnamed(&self) -> &str {
+        if self.cluster.is_empty() { Self::UNNAMED_CLUSTER } else { &self.cluster }
     }
 
     /// Maximum length of a cluster name, in bytes.
@@ -200,7 +203,8 @@ impl Config {
     /// The default [cluster port](Config::port), 4870.
     pub const DEFAULT_PORT: u16 = 4_870;
 
-    /// Validates every field and the key file, without using the network. Starting a node runs the same checks.
+    /// Validates every field and the key file, without using the network. Only the values that are present are
+    /// checked: [`Builder::check`](crate::Builder::check) also reports the missing ones.
     ///
     /// [`Settings::check`](crate::config::Settings::check) also validates the settings outside `Config`.
     ///
@@ -213,7 +217,7 @@ impl Config {
 
     pub(crate) fn to_validated(&self) -> Result<ValidatedConfig, ConfigError> {
         let bytes = self.cluster.len();
-        if !(1..=Self::MAX_CLUSTER_NAME).contains(&bytes) {
+        if bytes > Self::MAX_CLUSTER_NAME {
             return Err(ConfigError::Cluster { bytes });
         }
         let node = self.node.as_ref().map(NodeId::new).transpose()?;
@@ -246,7 +250,7 @@ impl Config {
             leave_timeout: check_duration("leave_timeout", self.leave_timeout)?,
             stall_timeout: check_duration("stall_timeout", self.stall_timeout)?,
             monitor: self.monitor,
-            keys: self.security.load_key_set(&self.cluster)?,
+            keys: self.security.load_key_set(self.name_or_unnamed())?,
         })
     }
 }
@@ -301,7 +305,7 @@ impl Config {
 impl Default for Config {
     fn default() -> Self {
         Self {
-            cluster: "unisono".to_owned(),
+            cluster: String::new(),
             node: None,
             net: "127.0.0.0/8".to_owned(),
             port: Self::DEFAULT_PORT,
@@ -399,7 +403,6 @@ mod tests {
         let twice = vec![RoleSpec::new("gate"), RoleSpec::new("gate")];
         let local = DiscoveryConfig::new(DiscoveryKind::Local {});
         let cases: Vec<(&str, ConfigError)> = vec![
-            ("cluster", check_error(|config| config.cluster = String::new())),
             ("cluster", check_error(|config| config.cluster = "c".repeat(65))),
             ("node", check_error(|config| config.node = Some("two words".into()))),
             ("net", check_error(|config| config.net = "127.0.0.1".into())),

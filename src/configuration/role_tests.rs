@@ -25,7 +25,7 @@ fn a_file_can_set_every_field_of_a_role() {
 
         [roles.restarts]
         max_failures = 0
-        exclusion = 5000
+        exclusion = "5s"
 
         [[roles]]
         name = "siren"

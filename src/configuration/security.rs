@@ -23,16 +23,16 @@ const MAX_KEY_FILE_BYTES: usize = 16 << 10;
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct SecurityConfig {
-    /// Up to four cluster keys in order of preference, each 32 random bytes in base64. Default: none, so all traffic is
-    /// unencrypted.
+    /// Up to four cluster keys in order of preference, each 32 random bytes in base64. Default: none. Outside
+    /// loopback, a node needs a key, unless `mode` is `off`.
     #[serde(deserialize_with = "non_empty_keys", skip_serializing_if = "Vec::is_empty")]
     pub keys: Vec<Key>,
     /// A file with one cluster key per line, as an alternative to `keys`. `#` starts a comment. The node requires the
     /// file at startup, and reloads it every 10 s. Default: none.
     pub key_file: Option<PathBuf>,
     /// Whether the node also communicates, unencrypted, with nodes that have no key. Default:
-    /// [`require`](Mode::Require). Setting `mode` without a key is an error, so setting it guarantees that the node
-    /// never starts without a key.
+    /// [`require`](Mode::Require). With `require` or `prefer`, the node never starts without a key. `off` states that
+    /// the network is trusted, and is an error beside a key.
     pub mode: Option<Mode>,
 }
 
@@ -49,7 +49,7 @@ impl SecurityConfig {
     pub(super) fn load_key_set(&self, cluster: &str) -> Result<KeySet, ConfigError> {
         let empty = KeySet::empty(cluster).with_mode(self.mode.unwrap_or_default());
         let keys = match &self.key_file {
-            None if self.keys.is_empty() && self.mode.is_none() => return Ok(empty),
+            None if self.keys.is_empty() && matches!(self.mode, None | Some(Mode::Off)) => return Ok(empty),
             None => self.keys.clone(),
             Some(path) if self.keys.is_empty() => read_key_file(path)?,
             Some(_) => return Err(ConfigError::KeysAndFile),

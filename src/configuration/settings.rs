@@ -26,7 +26,7 @@ use crate::wire::MAX_MEMBERS;
 /// use unisono::{Cluster, config::Settings};
 ///
 /// let mut settings = Settings::default();
-/// settings.config.net = "10.20.0.0/16".into();
+/// settings.config.cluster = "parking".into();
 /// settings.founding.join_only = true;
 /// assert_eq!(settings.check(), Ok(()));
 /// let builder = Cluster::builder().settings(settings);
@@ -50,11 +50,14 @@ pub struct Settings {
     pub founding: FoundingConfig,
     /// Where the node stores its durable tables.
     pub storage: StorageConfig,
+    /// A message for each unknown `UNISONO_*` variable that `with_env` has seen.
+    #[serde(skip)]
+    pub(crate) ignored_variables: Vec<String>,
 }
 
 impl Settings {
-    /// Validates every setting and the key file, without using the network or the data directory. Starting a node runs
-    /// the same checks.
+    /// Validates every setting and the key file, without using the network or the data directory. Only the values that
+    /// are present are checked: [`Builder::check`](crate::Builder::check) also reports the missing ones.
     ///
     /// # Errors
     ///
@@ -83,7 +86,7 @@ pub(crate) fn check_commit_interval(storage: &StorageConfig) -> Result<Duration,
 pub(crate) fn check_founding_config(founding: &FoundingConfig) -> Result<(), ConfigError> {
     check_duration_or_zero("founding.wait", founding.wait)?;
     check_duration_or_zero("founding.wait_for_disks", founding.wait_for_disks)?;
-    if !(1..=MAX_MEMBERS).contains(&founding.min_nodes) {
+    if founding.min_nodes > MAX_MEMBERS {
         return Err(ConfigError::MinNodes { value: founding.min_nodes });
     }
     Ok(())

@@ -5,6 +5,7 @@
 //! ```
 
 mod document;
+mod loaded_texts;
 mod substitution;
 mod unknown_variables;
 pub(super) mod variable_table;
@@ -19,7 +20,8 @@ use toml::de::DeTable;
 use super::error::{ConfigError, MAX_TOML_BYTES};
 use super::settings::Settings;
 use crate::util::text::{InvalidText, read_text_file};
-use document::{deserialize_toml_table, parse_toml_table, warn_of_missing_units};
+use document::{deserialize_toml_table, parse_toml_table, refuse_missing_units};
+use loaded_texts::check_loaded_texts;
 use substitution::substitute_variables;
 use unknown_variables::warn_of_unknown_variables;
 use variable_table::{apply_to_settings, toml_keys_only_of_settings};
@@ -29,13 +31,14 @@ impl Settings {
     /// Parses settings from a TOML string of at most 2 MiB.
     ///
     /// The keys are the fields of [`Config`](crate::Config) and the other fields of `Settings`. Missing keys keep their
-    /// defaults. A duration without a unit is read as milliseconds, and logs a warning. To validate the values, call
-    /// [`check`](Self::check).
+    /// defaults. To validate the values, call [`check`](Self::check).
     ///
     /// # Errors
     ///
-    /// Returns [`ConfigError::Toml`] for invalid TOML, an unknown key or a value of the wrong type, and
-    /// [`ConfigError::TomlTooLong`] if the string exceeds the size limit.
+    /// - [`ConfigError::Toml`] for invalid TOML, an unknown key or a value of the wrong type.
+    /// - [`ConfigError::MissingUnits`] if a duration other than 0 has no unit.
+    /// - [`ConfigError::Text`] if a name or a path has a control character, a leading `$`, or white space around it.
+    /// - [`ConfigError::TomlTooLong`] if the string exceeds the size limit.
     ///
     /// # Examples
     ///
@@ -47,8 +50,10 @@ impl Settings {
     ///     cluster = "parking"
     ///     net = "10.20.0.0/16"
     ///     peers = ["10.20.0.5:4871"]
+    ///     security.key_file = "/etc/parking/cluster.key"
     ///
     ///     [founding]
+    ///     min_nodes = 2
     ///     wait = "8s"
     ///
     ///     [[roles]]
@@ -72,7 +77,8 @@ impl Settings {
         }
         let mut settings: Self = deserialize_toml_table(text, of_settings)?;
         settings.config = deserialize_toml_table(text, of_config)?;
-        warn_of_missing_units(text, &settings);
+        refuse_missing_units(text, &settings)?;
+        check_loaded_texts(&Self::default(), &settings)?;
         Ok(settings)
     }
 
@@ -133,12 +139,11 @@ impl Settings {
     /// - `_PEERS`: separated by commas, semicolons or whitespace, like the subnets in `_NET`
     /// - `_LABELS`: as in `zone=a,disk=ssd`, separated only by commas; replaces all earlier labels
     /// - `_BROADCAST`, `_OWN_THREAD`: `true` or `false`; also `yes`, `on`, `1` and `no`, `off`, `0`
-    /// - `_STOP_GRACE`, `_CONVERGE_TIMEOUT`, `_LEAVE_TIMEOUT`, `_STALL_TIMEOUT`: a duration such as `5s` or `1m 30s`,
-    ///   or a number of milliseconds, which logs a warning
+    /// - `_STOP_GRACE`, `_CONVERGE_TIMEOUT`, `_LEAVE_TIMEOUT`, `_STALL_TIMEOUT`: a duration such as `5s` or `1m 30s`
     /// - for the [monitor](crate::Config::monitor): `_MONITOR` (`true` or `false`), `_MONITOR_INTERVAL` (a duration),
     ///   `_MONITOR_HISTORY`, `_MONITOR_CPU_WEIGHT`, `_MONITOR_MEMORY_WEIGHT`
     /// - for [security](crate::Config::security): `_KEYS` or `_KEY` (separated by commas), `_KEY_FILE`, `_KEY_MODE`
-    ///   (`require` or `prefer`); an empty key or file name is an error
+    ///   (`require`, `prefer` or `off`); an empty key or file name is an error
     /// - for the [recorder](crate::Config::recorder): `_RECORD` (a file), `_RECORD_MAX_BYTES`, `_RECORD_HASH_VALUES`,
     ///   `_STORY_DIR`
     /// - `_ROLES`, `_DISCOVERY`, `_TIMING`: inline TOML on one line, such as `UNISONO_ROLES='[{ name = "gate-1", kind =
@@ -154,7 +159,8 @@ impl Settings {
     ///
     /// # Errors
     ///
-    /// Returns a [`ConfigError`], usually [`ConfigError::Variable`], if a variable's value cannot be parsed.
+    /// Returns a [`ConfigError`], usually [`ConfigError::Variable`], if a variable's value cannot be parsed. Durations,
+    /// names and paths are checked as in [`from_toml_str`](Self::from_toml_str).
     ///
     /// # Examples
     ///
@@ -172,9 +178,22 @@ impl Settings {
         N: AsRef<OsStr>,
         V: AsRef<OsStr>,
     {
+        let before = self.clone();
         let mut unknown = Vec::new();
-        read_env_variables(variables, |variable| apply_to_settings(&mut self, variable, &mut unknown))?;
-        warn_of_unknown_variables(&unknown, &self.config);
+        let mut without_unit = Vec::new();
+        read_env_variables(variables, |variable| match apply_to_settings(&mut self, variable, &mut unknown) {
+            Err(ConfigError::MissingUnits { durations }) => {
+                without_unit.extend(durations);
+                Ok(())
+            }
+            applied => applied,
+        })?;
+        let warnings = warn_of_unknown_variables(&unknown, &self.config);
+        self.ignored_variables.extend(warnings);
+        if !without_unit.is_empty() {
+            return Err(ConfigError::MissingUnits { durations: without_unit });
+        }
+        check_loaded_texts(&before, &self)?;
         Ok(self)
     }
 }

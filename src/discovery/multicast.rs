@@ -72,7 +72,8 @@ impl Default for MulticastConfig {
 /// use unisono::discovery::{Multicast, MulticastConfig};
 ///
 /// let calls = Multicast::new(MulticastConfig { interfaces: vec!["eth1".into()], ..MulticastConfig::default() });
-/// let builder = Cluster::builder().net("10.0.0.0/8, 192.168.0.0/16").broadcast(false).discovery(calls);
+/// let builder = Cluster::builder().name("parking").key_file("cluster.key").min_nodes(2);
+/// let builder = builder.net("10.0.0.0/8, 192.168.0.0/16").broadcast(false).discovery(calls);
 /// ```
 #[derive(Debug)]
 pub struct Multicast {

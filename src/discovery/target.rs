@@ -102,7 +102,7 @@ impl Target {
 
     /// The addresses that the target currently stands for. For a name, these are all that the system's resolver
     /// returns.
-    pub(super) async fn resolve(&self, default_port: Option<u16>) -> Result<Vec<SocketAddr>, LookupError> {
+    pub(crate) async fn resolve(&self, default_port: Option<u16>) -> Result<Vec<SocketAddr>, LookupError> {
         let port = self.port.or(default_port).ok_or_else(|| MissingPortError { host: self.host.to_string() })?;
         match &self.host {
             DiscoveryTargetHost::Ip(ip) => Ok(vec![SocketAddr::new(*ip, port)]),

@@ -54,6 +54,7 @@ use channels::end_state::NodeShutdownState;
 pub(crate) use channels::event_channel::EventChannel;
 pub use channels::ordered_watch::{WatchReceiver, WatchSender};
 pub use clock::Clock;
+pub(crate) use net::address_choice::{choose_addresses, is_address_of_this_host};
 pub use net::bind::{BindConfig, BoundSockets, bind_node_sockets};
 pub use net::bind_error::BindError;
 pub use net::counters::DriverCounters;

@@ -77,6 +77,9 @@ pub enum KeyError {
     /// The crate was built without the `encryption` feature.
     #[error("support for cluster keys is not compiled in; build unisono with the feature `encryption`")]
     NotBuiltIn,
+    /// The node has a key, although its mode is [`Mode::Off`](super::Mode::Off).
+    #[error("the security mode `off` allows no cluster key; set the mode to `prefer` or `require`, or remove the key")]
+    ModeOff,
 }
 
 impl Key {

@@ -18,6 +18,9 @@ pub enum Mode {
     /// Traffic with nodes that share a key is encrypted, and all other traffic is unencrypted. **This mode does not
     /// keep any process out.** Use it as the intermediate step when you enable encryption on a running cluster.
     Prefer,
+    /// The node has no key, and all traffic is unencrypted. **Any process that reaches the node has full access to the
+    /// cluster.** This mode states that the network is trusted: without it, a node outside loopback needs a key.
+    Off,
 }
 
 /// How the traffic with a member is protected.
@@ -53,6 +56,7 @@ impl KeySet {
     pub fn with_keys(&self, keys: Vec<Key>) -> Result<Self, KeyError> {
         match keys.len() {
             0 => return Err(KeyError::Empty),
+            _ if self.mode == Mode::Off => return Err(KeyError::ModeOff),
             1..=MAX_CLUSTER_KEYS => {}
             count => return Err(KeyError::TooMany(count)),
         }

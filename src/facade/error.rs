@@ -73,7 +73,7 @@ pub use crate::patterns::{CallError, CastError, PresenceError, ServeError, Serve
 pub use crate::persistence::StorageError;
 pub use crate::roles::{RoleSpecError, WhatIfError};
 pub use crate::signals::{SampleError, SignalsError};
-pub use crate::start::{EntropyError, StartError};
+pub use crate::start::{EntropyError, StartError, StartupProblem, StartupProblems};
 pub use crate::store::StoreWriteError;
 pub use crate::values::RowError;
 pub use crate::{backup::BackupError, cluster::ExportError, cluster::ImportError};

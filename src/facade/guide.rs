@@ -11,7 +11,8 @@
 //!
 //! # Checklist
 //!
-//! 1. **Set a [cluster key](crate::security).** Without a key, any process that reaches a node can join.
+//! 1. **Set a [cluster key](crate::security), and `founding.min_nodes` to a majority of the nodes.** Outside loopback, a
+//!    node [does not start](crate::config#required-settings) without them.
 //! 2. **Set [`Config::net`], and open the firewall** for UDP port 4870, and UDP and TCP port 4871. Where broadcast is
 //!    unavailable, use [`discovery`]. Across continents, use the [`Preset`] `wan`.
 //! 3. **Await [`Cluster::wait_ready`] at startup, and [`Cluster::leave`] on SIGTERM.** Exiting without `leave` counts
@@ -68,9 +69,9 @@
 //!   has detected the partition and stopped its instances, both sides may run a `Majority` role.
 //! - **A partition's minority side never gains quorum by waiting**: unreachable nodes still count as voters until they
 //!   rejoin, other processes take their names, or you call [`Cluster::forget`].
-//! - **With `Majority`, set [`founding.min_nodes`](FoundingConfig::min_nodes) to a majority of the voters.** Without
-//!   `min_nodes`, a host that boots with no network and no data directory bootstraps a one-node cluster, and runs
-//!   `Majority` roles there.
+//! - **With `Majority`, set [`founding.min_nodes`](FoundingConfig::min_nodes) to a majority of the voters.** With a
+//!   lower value, a host that boots with no network and no data directory can bootstrap a cluster of its own, and
+//!   run `Majority` roles there.
 //!
 //! Each side of a partition computes quorum from its own member list. Both sides of a partition can have a majority
 //! (split brain) if you add nodes to the minority, make the minority `forget` running nodes, or restart all minority

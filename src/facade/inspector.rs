@@ -5,7 +5,7 @@
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! use unisono::inspector::Inspector;
 //!
-//! let cluster = unisono::Cluster::builder().port(0).start().await?;
+//! let cluster = unisono::Cluster::builder().name("parking").port(0).start().await?;
 //! let address = Inspector::ADDRESS;
 //! # let address = std::net::SocketAddr::new(address.ip(), 0);
 //! let inspector = Inspector::new(&cluster).serve(address)?; // dropping this stops the server
@@ -15,7 +15,7 @@
 //! ```
 //!
 //! The inspector shows the cluster as its node sees it, and retains the last 1,000 events plus recent role moves and
-//! load changes. By default, the inspector is read-only and hides table contents.
+//! load changes. By default, the inspector is read-only, and hides table contents and the arguments of roles.
 //!
 //! # Who can do what
 //!
@@ -24,11 +24,15 @@
 //! | query `/alive` and `/ready`; load the web UI without data | none | |
 //! | read `/metrics` | the [metrics token](Inspector::metrics_token) or the main token | |
 //! | read members, roles, events, findings and the event log, which may contain personal data (see [`show_rows`](Inspector::show_rows)) | the [main token](Inspector::token) | |
-//! | read rows, entity states and jobs, list entities, `export` | the main token | [`show_rows`](Inspector::show_rows) |
+//! | read rows, role arguments, entity states and jobs, list entities, `export` | the main token | [`show_rows`](Inspector::show_rows) |
 //! | `set`, `remove`, `import`, `restore`, `cordon`, `uncordon`, `drain`, `forget`, `retry`, `discard`, `pause`, `resume`, `end-entity`, `remove-role`, `reset-role`, `remove-entity-type` | the main token | [`allow_changes`](Inspector::allow_changes) |
 //!
-//! Without a token, every program on the host can use all enabled endpoints. A token is required to listen on a
-//! non-loopback address, or to mount the [router](Inspector::router) in your own web server.
+//! Without a token, every program on the host can read members, roles, events and metrics. A token is required for
+//! `show_rows` and `allow_changes`, to listen on a non-loopback address, and to mount the [router](Inspector::router)
+//! in your own web server. A [Unix socket](Inspector::serve_unix) needs none, because only its owner can connect.
+//!
+//! The `unisono` CLI reads the token from `UNISONO_TOKEN`, or from the file in `--token-file` or `UNISONO_TOKEN_FILE`.
+//! A link of the form `http://127.0.0.1:4869/#token=TOKEN` signs in to the web UI.
 //!
 //! **Behind a reverse proxy, set a token even on loopback:** nginx rewrites the `Host` header, so the inspector treats
 //! every proxied request as local. See the [nginx configuration](crate::operations::service).

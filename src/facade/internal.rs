@@ -52,5 +52,5 @@ pub mod sabotage {
 
 /// For the command `unisono`.
 pub mod text {
-    pub use crate::util::text::{Escaped, is_control_or_direction};
+    pub use crate::util::text::{Escaped, is_control_or_direction, read_secret_file};
 }

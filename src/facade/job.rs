@@ -52,7 +52,7 @@
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! let stop = unisono::shutdown_signal()?;
 //! let is_worker = std::env::args().any(|argument| argument == "--worker");
-//! let builder = Cluster::builder().name("shop"); // for several hosts, add `.net("10.20.0.0/16")`
+//! let builder = Cluster::builder().name("shop"); // for several hosts, see the page `config`
 //! let queue = QueueSpec::new("webhooks"); // the same settings on all nodes, except for the concurrency
 //! let cluster = if is_worker {
 //!     builder.job_queue(queue.concurrency(50), deliver).start().await?

@@ -9,7 +9,7 @@
 //! ```
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! let cluster = unisono::Cluster::builder().port(0).start().await?;
+//! let cluster = unisono::Cluster::builder().name("parking").port(0).start().await?;
 //! let mut metrics = cluster.metrics().await?;
 //! assert_eq!(metrics.get("unisono_members", &["alive"]), Some(1.0));
 //! metrics.add("parking_entries_total", "Cars that came in.", 417.0);

@@ -12,7 +12,7 @@
 //! use unisono::{Cluster, Counter, recorder};
 //!
 //! let path = std::env::temp_dir().join(format!("larry-{}.run", std::process::id()));
-//! let cluster = Cluster::builder().port(0).record(&path).start().await?;
+//! let cluster = Cluster::builder().name("parking").port(0).record(&path).start().await?;
 //! cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
 //! cluster.table::<String, Counter>("visits")?.add("home", 1)?;
 //! println!("{}", cluster.story());

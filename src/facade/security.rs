@@ -1,7 +1,11 @@
 //! Cluster keys: only processes that hold a cluster key can join the cluster, or read or modify its traffic.
 //!
 //! **Every key holder is fully trusted.** A key holder can read and write all tables, run any role, and impersonate any
-//! member. **Without a cluster key**, every process that can reach a node has full access to the cluster.
+//! member.
+//!
+//! **A node that binds or advertises an address other than loopback does not start without a key.** If you trust every
+//! process that can reach the nodes, state that with [`Mode::Off`] instead. On loopback, a key is optional; without
+//! one, every user of the host can join.
 //!
 //! Generate a key, and keep it out of version control:
 //!
@@ -12,6 +16,11 @@
 //! Give the key to all nodes: as a file with [`Builder::key_file`], with [`Builder::key`], or as `UNISONO_KEYS` through
 //! [`Settings::with_env`]. All traffic between nodes is then encrypted and authenticated, and replayed packets are
 //! rejected. `src/encryption/DESIGN.md` in the repository specifies the protocol.
+//!
+//! A node with a wrong key joins no cluster, and both sides report the mismatch ([`Event::NotAuthentic`],
+//! [`Event::KeyRefused`]). While an address from `peers` or a lookup refuses its key, the node bootstraps no cluster
+//! either, unless it finds another node with that key. [`Cluster::wait_ready`] fails with the reason. On loopback, the
+//! node waits only for 30 s. If nodes find each other only by broadcast, `min_nodes` keeps it from running alone.
 //!
 //! # Key rotation
 //!
@@ -34,7 +43,7 @@
 //! use unisono::security::{Key, Protection};
 //!
 //! let (old, new) = (Key::generate()?, Key::generate()?);
-//! let node = |name| Cluster::builder().node(name).port(0).key(old.clone());
+//! let node = |name| Cluster::builder().name("parking").node(name).port(0).key(old.clone());
 //! let larry = node("larry").start().await?;
 //! let gary = node("gary").peer(larry.address()).start().await?;
 //! larry.wait_until(|status| status.members.len() == 2, Duration::from_secs(10)).await?;
@@ -61,10 +70,6 @@
 //!
 //! # Caveats
 //!
-//! - **A node with a wrong or missing key bootstraps a separate cluster**, and runs its roles there (split brain). Both
-//!   sides report a cluster key mismatch ([`Event::NotAuthentic`], [`Event::KeyRefused`]). If a node finds a member
-//!   through `peers` or discovery but lacks its key, the node waits 30 s before bootstrapping, and
-//!   [`Cluster::wait_ready`] fails with the reason.
 //! - **A leaked key decrypts recorded UDP traffic**, which carries rows. TCP traffic has forward secrecy.
 //! - **Addresses, packet sizes, timing and key ids are visible** on the network.
 //! - **Do not clone or restore a memory snapshot of a running node.** A cloned node temporarily reuses encryption

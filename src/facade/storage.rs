@@ -8,7 +8,7 @@
 //! # async fn f(timeout: std::time::Duration) -> Result<(), Box<dyn std::error::Error>> {
 //! use unisono::{Cluster, Lww, TableConfig};
 //!
-//! let cluster = Cluster::builder().data_dir("/var/lib/shop").start().await?;
+//! let cluster = Cluster::builder().name("shop").data_dir("/var/lib/shop").start().await?;
 //! cluster.wait_ready(timeout).await?;
 //! let settings = cluster.table::<String, Lww<u32>>(TableConfig::new("settings").durable())?;
 //! settings.insert("limit", &100)?; // in memory now, on disk after the next commit
@@ -50,7 +50,7 @@
 //!     founding.min_nodes = 3;
 //!     founding.wait_for_disks = Duration::from_secs(5 * 60);
 //!     let builder = Cluster::builder()
-//!         .name("shop") // for several hosts, add their subnet: .net("10.20.0.0/16")
+//!         .name("shop") // for several hosts, add their subnet and a key
 //!         .node(&node)
 //!         .data_dir(format!("data/{node}")) // created if it is missing
 //!         .founding(founding);

@@ -14,7 +14,7 @@
 //!     }
 //!     Ok(())
 //! };
-//! let builder = Cluster::builder().role_kind("reporter", reporter).role(RoleSpec::new("reporter"));
+//! let builder = Cluster::builder().name("parking").role_kind("reporter", reporter).role(RoleSpec::new("reporter"));
 //! # let cluster = builder.name("doc-timer").port(0).start().await?;
 //! # cluster.wait_ready(Duration::from_secs(10)).await?;
 //! # cluster.converged().await?;

@@ -12,15 +12,15 @@
 //!
 //! Install the `unisono` CLI with `cargo install --path . --features cli` in the repository. The CLI queries one node,
 //! which must serve the HTTP inspector (feature `inspector`). Commands that make changes require the inspector's
-//! `allow_changes` option. Nodes can disagree about the cluster state, so query a second node with `--at HOST:PORT`
-//! before you act. Without an inspector, read the log and print the result of
+//! `allow_changes` option and its token. Nodes can disagree about the cluster state, so query a second node with
+//! `--at HOST:PORT` before you act. Without an inspector, read the log and print the result of
 //! [`Cluster::doctor`](crate::Cluster::doctor).
 //!
 //! # Common symptoms
 //!
 //! | Symptom | Remedy |
 //! |---|---|
-//! | Each node forms its own cluster. | Give all nodes the same cluster name and `net`. If UDP broadcast is unavailable, set up [discovery](crate::discovery). |
+//! | Each node forms its own cluster. | Give all nodes the same cluster name, key and `net`, and set `founding.min_nodes` to a majority. If UDP broadcast is unavailable, set up [discovery](crate::discovery). |
 //! | Pods do not discover each other. | Read `kubectl logs`. For a 403, grant the RBAC rule that the message names. For a 401, mount a service account token that Kubernetes renews. Otherwise check the selector, namespace and network policy. |
 //! | Nodes list different members, or a role runs twice (split brain). | Fix the network partition and wait. Restart neither side: each holds the only copy of its writes. |
 //! | A host is permanently lost. | Run `unisono forget NODE`. Never forget a node that is still running behind a partition. |
@@ -54,9 +54,8 @@
 //! | A seed node responds, but joining it fails (`CannotJoin`). | Open the TCP port, or correct the `advertise` address. | `advertise`, `tcp_blocked` |
 //! | Discovery did not respond at startup, so this node may have missed a running cluster (`Unconfirmed`). | Fix the discovery lookup. Stop no other node until this node's `/ready` returns 200. | `unconfirmed` |
 //! | Discovery found no node (`FoundedAfterEmptyLookup`). | Unless this is the first node, correct the DNS name or selector. Test it with `unisono discover --config FILE`. | `empty_lookup` |
-//! | The node listens on loopback, but its peers do not (`LoopbackOnly`). | Set `net` to the peers' subnet. | `subnet` |
+//! | The node listens on loopback, but discovery finds nodes elsewhere (`LoopbackOnly`). | Set `net` to the peers' subnet. | `subnet` |
 //! | Discovery finds only addresses of the other IP version (`OtherIpVersion`). | Set `net` to a subnet of that version alone. | `unreachable` |
-//! | `cluster` or `net` has become a label (`SettingAsLabel`). | Move its line above `[labels]`. | `config` |
 //! | Two processes share a node name (`NameTaken`). | Give each a unique `node` setting. | `duplicate_name` |
 //! | A process uses a different cluster key (`NotAuthentic`, `KeyRefused`). | If it belongs to this cluster, give it this cluster's key. | `other_key` |
 //! | The cluster key file is invalid (`KeyFileIgnored`). | Fix it before the next restart. | `key_file` |

@@ -87,7 +87,6 @@ impl EventLogBuffer {
                 self.end_problem(|former| discriminant(former) == discriminant(event));
                 self.state.lock().ignore_poison().problems.push(event.clone());
             }
-            Event::SettingAsLabel { .. } => self.state.lock().ignore_poison().problems.push(event.clone()),
             Event::Joined { .. } => self.end_problem(|it| matches!(it, Event::FoundedAfterEmptyLookup { .. })),
             _ => {}
         }

@@ -23,6 +23,8 @@ mod runtime;
 
 mod recorder;
 
+mod discarded;
+
 use std::fmt;
 use std::time::Duration;
 
@@ -36,12 +38,13 @@ use crate::discovery::Strategy;
 /// Configures and starts a node.
 ///
 /// Create a builder with [`Cluster::builder`], and finish with [`start`](Self::start), which validates the settings.
-/// Every setting has a default, which [`Settings`] documents. With the defaults, nodes on one host discover each other.
+/// Nodes on one host need only a cluster [`name`](Self::name) to discover each other. A node on a network also needs a
+/// [key](Self::key_file) and [`min_nodes`](Self::min_nodes). [`Settings`] documents the defaults of all other settings.
 /// To read a TOML file or environment variables, load [`Settings`] and call [`settings`](Self::settings) first.
 ///
 /// # Methods by task
 ///
-/// - **Start the node:** [`start`](Self::start)
+/// - **Start the node:** [`start`](Self::start), [`check`](Self::check)
 /// - **Names and labels:** [`name`](Self::name), [`node`](Self::node), [`label`](Self::label)
 /// - **Loaded settings:** [`settings`](Self::settings), [`config`](Self::config)
 /// - **Addresses and ports:** [`net`](Self::net), [`port`](Self::port), [`own_port`](Self::own_port),
@@ -92,7 +95,10 @@ use crate::discovery::Strategy;
 #[must_use = "a builder does nothing before `start`"]
 pub struct Builder {
     settings: Settings,
-    /// The argument of [`Builder::min_nodes`], which later settings override only with a value other than the default.
+    /// The settings before the application's first call. A test cluster presets some.
+    initial: Box<Settings>,
+    discarded: discarded::DiscardedValues,
+    /// The argument of [`Builder::min_nodes`], which later settings override only with a value above 1.
     min_nodes: Option<usize>,
     spin: Duration,
     factories: RoleFactories,

@@ -48,7 +48,7 @@ impl Config {
         let context =
             StrategyContext::new((own, 0).into(), sender, is_alone).with_port_and_status(self.own_port, notes.clone());
         let context = context
-            .with_cluster_name(&self.cluster)
+            .with_cluster_name(self.name_or_unnamed())
             .with_keys(StartupRandomSeeds::new()?.replica, settings.keys.clone());
         let (finders, next) = DiscoveryTasks::new(notes);
         finders.replace_strategies(self.strategies()?);

@@ -3,6 +3,7 @@
 use std::io::ErrorKind;
 
 use super::entropy::EntropyError;
+use super::problems::StartupProblems;
 use crate::configuration::ConfigError;
 use crate::driver::BindError;
 
@@ -25,6 +26,9 @@ pub enum StartError {
     /// A setting is invalid.
     #[error(transparent)]
     Config(#[from] ConfigError),
+    /// The settings are valid, but incomplete or unsafe. The error lists everything that is missing.
+    #[error(transparent)]
+    Refused(#[from] StartupProblems),
     /// The node cannot listen as configured, for example because no interface is in the subnet or no port is free. The
     /// message begins with the [`Config`](crate::Config) field to change.
     #[error("{field}: {0}", field = config_field_for_bind_error(.0))]
@@ -56,6 +60,7 @@ impl StartError {
     pub fn field(&self) -> &str {
         match self {
             Self::Config(error) => error.field(),
+            Self::Refused(error) => error.problems()[0].field(),
             Self::Bind(error) => config_field_for_bind_error(error),
             Self::Thread(_) => "own_thread",
             Self::Recorder { .. } => "recorder.file",

@@ -9,10 +9,10 @@ use crate::start::Builder;
 /// How an example ends.
 pub type Outcome = Result<(), Box<dyn Error>>;
 
-/// Runs an example that starts its own node. The builder discovers no other node.
+/// Runs an example that starts its own node. The builder names the cluster `parking`, and discovers no other node.
 pub fn with_builder(example: impl AsyncFnOnce(Builder) -> Outcome) -> Outcome {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(example(Cluster::builder().port(0)))
+    runtime.block_on(example(Cluster::builder().name("parking").port(0)))
 }
 
 /// Runs an example on a ready node with the name `larry`.

@@ -26,7 +26,7 @@ use crate::cluster::table::TableContext;
 use crate::configuration::{Config, MonitorConfig, Settings, ValidatedConfig};
 use crate::driver::{BindConfig, Clock, Driver, RoleRunner, WatchSender};
 use crate::encryption::KeySet;
-use crate::engine::{EngineConfig, EngineSettings, Event, LookupProgress};
+use crate::engine::{EngineConfig, EngineSettings, LookupProgress};
 use crate::id::NodeId;
 use crate::membership::Identity;
 use crate::recording::{RecorderConfig, RecordingWriter, file};
@@ -62,7 +62,6 @@ pub(crate) struct ClusterHandleParts {
     has_data_dir: bool,
     pub(crate) keys: watch::Sender<KeySet>,
     key_file: Option<PathBuf>,
-    warnings: Vec<Event>,
     recorder: RecorderConfig,
     pub(crate) recording_writer: Option<Arc<RecordingWriter>>,
     cluster_sender: WatchSender<Option<Cluster>>,
@@ -102,7 +101,7 @@ impl NodeStartupPlan {
         let (keys, key_file) = (watch::Sender::new(validated.keys.clone()), config.security.key_file.clone());
         Self {
             engine: EngineSettings {
-                cluster: config.cluster.clone(),
+                cluster: config.name_or_unnamed().to_owned(),
                 timing: validated.timing.clone(),
                 kinds: factories.kinds(),
                 labels: config.labels.clone(),
@@ -129,7 +128,6 @@ impl NodeStartupPlan {
                 has_data_dir,
                 keys,
                 key_file,
-                warnings: config.misplaced_settings(),
                 recorder: config.recorder.clone(),
                 recording_writer: None,
                 cluster_sender: made,
@@ -193,7 +191,6 @@ impl ClusterHandleParts {
             recording_writer: self.recording_writer,
         };
         let cluster = Cluster::new_owning_handle(Arc::new(Node::new(parts, driver)));
-        self.warnings.into_iter().for_each(|warning| cluster.node.emit_event(warning));
         crate::patterns::topic::install_topic_hub(&cluster);
         for hook in &self.on_start {
             hook(&cluster, self.has_data_dir);

@@ -241,7 +241,7 @@ async fn a_port_that_is_taken_is_named() {
 
 #[tokio::test]
 async fn a_setting_that_the_network_refuses_is_named() {
-    let wrong = || builder("test-fields", "larry");
+    let wrong = || builder("test-fields", "larry").key_mode(crate::encryption::Mode::Off).min_nodes(1);
     let occupied = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let cases = [
         ("net", wrong().net("203.0.113.0/29")),

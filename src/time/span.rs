@@ -13,7 +13,7 @@ use serde::de::{Error, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer, Serializer};
 
 /// Describes a valid value, for error messages.
-pub const EXPECTED_DURATION_FORMAT: &str = "a duration such as \"5s\", or a number of milliseconds";
+pub const EXPECTED_DURATION_FORMAT: &str = "a duration such as \"5s\" or \"250ms\"";
 
 /// The number of whole milliseconds, at most [`u64::MAX`].
 pub fn saturating_millis(span: Duration) -> u64 {

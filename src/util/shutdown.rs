@@ -32,7 +32,7 @@ use std::task::Poll;
 /// ```no_run
 /// # async fn f() -> Result<(), Box<dyn std::error::Error>> {
 /// let stop = unisono::shutdown_signal()?;
-/// let cluster = unisono::Cluster::builder().start().await?;
+/// let cluster = unisono::Cluster::builder().name("parking").start().await?;
 /// let ended = tokio::select! {
 ///     () = stop => Ok(()),
 ///     ended = cluster.wait_ended() => ended, // `Ok` after a drain; an error if the node stopped on its own

@@ -29,6 +29,8 @@ pub(crate) enum TextFileError {
     Encoding { line: usize },
 }
 
+const MAX_SECRET_FILE_BYTES: usize = 4 << 10;
+
 /// What to do with bytes that are no text in the encoding of the file.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum InvalidText {
@@ -51,6 +53,16 @@ pub(crate) fn read_text_file(
         return Err(TextFileError::TooLong { max_bytes });
     }
     decode_text(&bytes, invalid)
+}
+
+/// Reads a file with one short secret, without the white space around it. This blocks.
+///
+/// # Errors
+///
+/// Returns why the file cannot be read.
+pub fn read_secret_file(path: &Path) -> Result<String, String> {
+    let text = read_text_file(path, MAX_SECRET_FILE_BYTES, InvalidText::Replace).map_err(|why| why.to_string())?;
+    Ok(text.trim().to_owned())
 }
 
 fn decode_text(bytes: &[u8], invalid: InvalidText) -> Result<Zeroizing<String>, TextFileError> {

@@ -3,7 +3,6 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use serde_json::Value;
 use tracing::Dispatch;
@@ -99,27 +98,51 @@ fn a_key_in_another_spelling_gets_the_right_proposal() {
 }
 
 #[test]
-fn a_duration_without_a_unit_is_in_milliseconds_and_gets_a_warning() {
-    let scratch = ScratchDir::new("units");
-    let (settings, log) = with_warnings(&scratch, || Settings::from_toml_str("stop_grace = 10").unwrap());
-    assert_eq!(settings.config.stop_grace, Duration::from_millis(10));
-    assert!(log.contains("stop_grace: 10 has no unit") && log.contains("\"10s\""), "{log}");
+fn a_duration_other_than_zero_needs_a_unit() {
+    let error = Settings::from_toml_str("stop_grace = 30\ntiming.evict_after = 3600").unwrap_err().to_string();
+    assert!(error.contains(r#"stop_grace: 30 has no unit; write "30ms" for milliseconds, or "30s""#), "{error}");
+    assert!(error.contains("timing.evict_after: 3600 has no unit"), "{error}");
     for (text, key) in [
         ("leave_timeout = '10'", "leave_timeout"),
         ("founding.wait = 10", "founding.wait"),
-        ("timing.settle = 10", "timing.settle"),
+        ("storage.commit_interval = 10", "storage.commit_interval"),
+        ("monitor.interval = 10", "monitor.interval"),
         ("discovery = [{ kind = 'srv', name = 'a', timeout = 10 }]", "discovery.timeout"),
-        ("roles = [{ name = 'a', restarts.window = 10 }, { name = 'b', restarts.window = 10 }]", "restarts.window"),
+        ("roles = [{ name = 'a' }, { name = 'b', restarts.window = 10 }]", "roles.restarts.window"),
     ] {
-        let (_, log) = with_warnings(&scratch, || Settings::from_toml_str(text).unwrap());
-        assert!(log.contains(&format!("{key}: 10 has no unit")) && log.lines().count() == 1, "{text}: {log}");
+        assert_eq!(Settings::from_toml_str(text).unwrap_err().field(), key);
     }
-    for (key, value) in [("STOP_GRACE", "10"), ("FOUNDING_WAIT", "10"), ("TIMING", "{ settle = 10 }")] {
-        let (_, log) = with_warnings(&scratch, || load_variable(key, value).unwrap());
-        assert!(log.contains(key) && log.contains("10 has no unit"), "{log}");
-    }
+    let variables = [("STOP_GRACE", "10"), ("FOUNDING_WAIT", "'10'"), ("TIMING", "{ settle = 10 }")];
+    let error = Settings::default().with_env(variables.map(|(key, value)| (format!("UNISONO_{key}"), value)));
+    assert_eq!(error.unwrap_err().to_string().matches("10 has no unit").count(), 3);
     let clear = "port = 10\nstop_grace = 0\nleave_timeout = '10ms'\nroles = [{ name = '10', arguments = 10 }]";
-    assert_eq!(with_warnings(&scratch, || Settings::from_toml_str(clear).unwrap()).1, "");
+    Settings::from_toml_str(clear).unwrap();
+    load_variable("STOP_GRACE", "0").unwrap();
+}
+
+#[test]
+fn the_loaders_reject_a_mangled_name_or_path_and_leave_values_in_code_alone() {
+    for (text, field, cause) in [
+        (r#"storage.data_dir = "D:\temp\node1""#, "storage.data_dir", "single quotes"),
+        ("storage.data_dir = '$HOME/data'", "storage.data_dir", "begins with `$`"),
+        ("recorder.file = '$TMP/run'", "recorder.file", "begins with `$`"),
+        ("cluster = 'shop '", "cluster", "white space"),
+        ("cluster = '$CLUSTER'", "cluster", "begins with `$`"),
+        ("node = '$(POD_NAME)'", "node", "begins with `$`"),
+        ("labels.zone = '$ZONE'", "labels", "begins with `$`"),
+    ] {
+        let error = Settings::from_toml_str(text).unwrap_err();
+        assert!(error.field() == field && error.to_string().contains(cause), "{error}");
+        assert!(!error.to_string().contains(char::is_control), "{error:?}");
+    }
+    for (key, value) in [("CLUSTER", "$CLUSTER"), ("STORAGE_DATA_DIR", "'$HOME/data'"), ("NODE", "a\u{1b}b")] {
+        assert!(matches!(load_variable(key, value), Err(ConfigError::Text { .. })), "{key}");
+    }
+    for text in ["cluster = 'my shop$'", r"storage.data_dir = 'D:\temp\$node'"] {
+        Settings::from_toml_str(text).unwrap();
+    }
+    let in_code = Settings::from(Config { cluster: "$shop ".into(), ..Config::default() });
+    assert_eq!(in_code.with_env([("UNISONO_NODE", "larry")]).unwrap().config.cluster, "$shop ");
 }
 
 #[test]
@@ -234,7 +257,7 @@ async fn a_hosts_file_is_read_however_it_was_saved() {
         }
     });
     let config = Config { port: 0, discovery: strategies.collect(), ..Config::default() };
-    let node = Cluster::builder().config(config).start().await.unwrap();
+    let node = Cluster::builder().config(config).name("test").start().await.unwrap();
     let expected = [1, 2].map(|port| SocketAddr::from(([127, 0, 0, 1], port)));
     for (form, _) in forms {
         let is_read = || {
@@ -256,7 +279,7 @@ async fn a_key_file_is_read_however_it_was_saved() {
     forms.push(("Latin-1", [b"# M\xe4rz\n", format!("{new}, {old}").as_bytes()].concat()));
     let start = |bytes: Vec<u8>| {
         std::fs::write(scratch.join("keys"), bytes).unwrap();
-        Cluster::builder().port(0).key_file(scratch.join("keys")).start()
+        Cluster::builder().name("test").port(0).key_file(scratch.join("keys")).start()
     };
     for (form, bytes) in forms {
         assert_eq!(start(bytes).await.unwrap().keyring().ids(), keys.each_ref().map(Key::id), "{form}");
@@ -334,10 +357,9 @@ fn a_wrong_setting_of_storage_is_named() {
 /// Release 0.1.5 wrote the file.
 #[test]
 fn settings_that_a_release_has_serialized_are_read() {
-    assert_eq!(
-        serde_json::from_str::<Settings>(include_str!("golden/settings-0.1.5.json")).unwrap(),
-        Settings::default()
-    );
+    let mut defaults = Settings::from(Config { cluster: "unisono".into(), ..Config::default() });
+    defaults.founding.min_nodes = 1;
+    assert_eq!(serde_json::from_str::<Settings>(include_str!("golden/settings-0.1.5.json")).unwrap(), defaults);
 }
 
 #[test]
@@ -352,27 +374,9 @@ fn a_misplaced_key_or_table_gets_a_hint() {
     assert!(error.contains("write `[[discovery]]`"), "{error}");
 }
 
-#[test]
-fn a_setting_below_the_labels_is_reported_while_it_is_unset() {
-    for (above, expected) in [("", &["cluster", "net"][..]), ("cluster = 'a'\nnet = '10.0.0.0/8'", &[])] {
-        unisono::testkit::TestCluster::run(1, |cluster| async move {
-            let settings = Settings::from_toml_str(&format!("{above}\n[labels]\ncluster = 'b'\nnet = 'c'")).unwrap();
-            let node = cluster.start("a", move |builder| builder.settings(settings.clone())).await.unwrap();
-            let mut findings = node.doctor().await.unwrap();
-            findings.retain(|finding| finding.check == unisono::doctor::Check::Config);
-            assert_eq!(findings.len(), expected.len(), "{findings:?}");
-            for (finding, setting) in findings.iter().zip(expected) {
-                let problem = format!("the setting `{setting}` is unset");
-                assert!(finding.problem.contains(&problem) && node.story().to_string().contains(&problem));
-                assert_eq!(finding.severity, unisono::doctor::Severity::Note);
-            }
-        });
-    }
-}
-
 #[tokio::test]
 async fn a_host_name_in_bind_is_blamed_on_bind() {
-    let error = unisono::Cluster::builder().port(0).bind("localhost").start().await.unwrap_err();
+    let error = unisono::Cluster::builder().name("test").port(0).bind("localhost").start().await.unwrap_err();
     assert_eq!(error.field(), "bind");
     assert!(error.to_string().contains("not a host name") && !error.to_string().contains("`net`"), "{error}");
 }

@@ -129,7 +129,7 @@ async fn settings_that_prevent_the_start_are_found() {
 
 /// The findings of a node whose only strategy has failed this often, and then hangs.
 async fn after_failures(failures: u32, error: String) -> Vec<Finding> {
-    let node = Cluster::builder().port(0).start().await.unwrap();
+    let node = Cluster::builder().name("test").port(0).start().await.unwrap();
     let (mut events, lookups) = (node.events(), std::sync::atomic::AtomicU32::new(0));
     let lookup = ask("inventory", move || {
         let (fails, error) = (lookups.fetch_add(1, std::sync::atomic::Ordering::Relaxed) < failures, error.clone());

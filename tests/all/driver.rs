@@ -20,7 +20,7 @@ async fn start(builder: Builder) -> Cluster {
 async fn a_fixed_port_can_be_bound_again_right_after_the_handle_is_dropped() {
     let port = reserved_port(190);
     for _ in 0..5 {
-        let larry = start(Cluster::builder().own_port(port)).await;
+        let larry = start(Cluster::builder().name("test").own_port(port)).await;
         assert_eq!(larry.address().port(), port);
         drop(larry);
     }
@@ -30,7 +30,7 @@ async fn a_fixed_port_can_be_bound_again_right_after_the_handle_is_dropped() {
 /// host steps back by a day, and then stands still.
 #[tokio::test(start_paused = true)]
 async fn a_row_ends_by_elapsed_time_after_the_clock_of_the_host_steps_by_a_day() {
-    let larry = start(Cluster::builder()).await;
+    let larry = start(Cluster::builder().name("test")).await;
     let cars = larry.table::<u32, Lww<u32>>("cars").unwrap();
     tokio::time::advance(DAY).await;
     let began = tokio::time::Instant::now();

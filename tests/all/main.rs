@@ -65,6 +65,7 @@ mod servers;
 #[cfg(feature = "storage")]
 mod sick_members;
 mod starts;
+mod startup_checks;
 mod steady_writes;
 mod strict_state;
 mod tables;

@@ -131,7 +131,7 @@ fn a_story_says_why_a_role_started() {
 async fn any_panic_dumps_the_story_once_the_application_asks_for_it() {
     let scratch = ScratchDir::new("panic");
     let recorder = RecorderConfig { story_dir: Some(scratch.to_path_buf()), ..Default::default() };
-    let node = Cluster::builder().port(0).recorder(recorder).start().await.unwrap();
+    let node = Cluster::builder().name("test").port(0).recorder(recorder).start().await.unwrap();
     std::thread::spawn(|| panic!("too early")).join().unwrap_err();
     assert_eq!(scratch.dumped_event_logs(), "");
     node.dump_story_on_panic();
@@ -144,7 +144,7 @@ async fn any_panic_dumps_the_story_once_the_application_asks_for_it() {
 async fn a_file_that_cannot_be_created_is_an_error_of_the_start() {
     let scratch = ScratchDir::new("refused");
     for path in [scratch.to_path_buf(), scratch.join("missing/run")] {
-        let error = Cluster::builder().port(0).record(path).start().await.unwrap_err();
+        let error = Cluster::builder().name("test").port(0).record(path).start().await.unwrap_err();
         assert_eq!(error.field(), "recorder.file");
     }
 }

@@ -51,6 +51,7 @@ impl Fleet {
         let mut command = Command::new(&self.program);
         command.envs(self.environment.iter().copied());
         command.envs([("UNISONO_BIND", "127.0.0.1"), ("UNISONO_PORT", "0"), ("UNISONO_PRESET", "lan")]);
+        command.env("UNISONO_CLUSTER", "bank");
         command.env("UNISONO_NODE", format!("n{node}")).env("UNISONO_OWN_PORT", self.ports[node].to_string());
         command.env("UNISONO_PEERS", peers.join(",")).env("BANK_RECEIPTS", self.directory.join("receipts"));
         if self.web_node == Some(node) {

@@ -30,7 +30,7 @@ test('the gates of a node move when it is killed on the page of the parking lot'
 
     await press(page, `Start ${host}`);
     await see(page, `.node[data-node=${host}] .state`, 'running');
-    // The inspector has another port and no token, and still answers a link from here.
+    // The inspector has another port, and the link from here signs in.
     const opened = page.waitForEvent('popup');
     await page.getByRole('link', { name: `Inspector of ${host}` }).click();
     const inspector = await opened;

@@ -125,7 +125,8 @@ test('a kill is seen within a second, with the moves that it caused', async (t) 
 
 test('a netsplit is shown as two sides until it heals', { skip: noHosts }, async (t) => {
   const { hosts, cut, heal } = await startHosts(t);
-  const options = (index) => ({ host: hosts[index % 2], settings: { NET: '10.9.0.0/24', PORT: 4870 } });
+  const settings = { NET: '10.9.0.0/24', PORT: 4870, KEY_MODE: 'off', FOUNDING_MIN_NODES: 1 };
+  const options = (index) => ({ host: hosts[index % 2], settings });
   const nodes = await startCluster(t, [...NAMES, 'mary'], options);
   await withPage(browser, nodes[0].link, async (page) => {
     await see(page, '.value', '4 of 4');

@@ -19,7 +19,7 @@ const browser = await launch();
 after(() => browser.close());
 
 /**
- * Starts `shop --web`, which ends with the test. Returns the link of each node, and its directory for temporary files.
+ * Starts `shop --web`, which ends with the test. Returns the link of each node, their token, and its temporary files.
  * @param {import('node:test').TestContext} t
  */
 async function startShop(t) {
@@ -32,11 +32,11 @@ async function startShop(t) {
   /** @type {Record<string, string>} */
   const links = {};
   for await (const line of createInterface(child.stdout)) {
-    const [, name, link] = /(\w+) +(http:\S+)/.exec(line) ?? [];
+    const [, name, link, token] = /(\w+) +(http:\S+)#token=(\S+)/.exec(line) ?? [];
     if (link) links[name] = link;
     if (name !== 'harry') continue;
     child.stdout.resume();
-    return { child, links, scratch };
+    return { child, links, scratch, token };
   }
   throw new Error('shop ended before it printed its links');
 }
@@ -84,7 +84,7 @@ const upgrade = (link, more) =>
   });
 
 test('the shop', async (t) => {
-  const { child, links, scratch } = await startShop(t);
+  const { child, links, scratch, token } = await startShop(t);
   const [markup, eve] = ['<img src=x onerror=alert(1)> & <b>bold</b>', '<i>eve</i>'];
   /**
    * Runs `body` with ann on larry and eve on gary, when both see each other.
@@ -92,7 +92,7 @@ test('the shop', async (t) => {
    * @param {RegExp} [expected] errors in the console of eve
    */
   const withUsers = (body, expected) =>
-    withPage(browser, `${links.larry}?user=ann`, (/** @type {Page} */ first) =>
+    withPage(browser, `${links.larry}?user=ann#token=${token}`, (/** @type {Page} */ first) =>
       withPage(browser, `${links.gary}?user=${encodeURIComponent(eve)}`, async (/** @type {Page} */ second) => {
         for (const page of [first, second]) await seeOnline(page, [eve, 'ann']);
         await body(first, second);
@@ -151,14 +151,17 @@ test('the shop', async (t) => {
     await ann.getByRole('link', { name: 'Inspector of harry' }).click();
     const inspector = await opened;
     await see(inspector, '.node h3', 'harry');
-    assert.equal((await fetch(new URL('api/rows?table=settings', inspector.url()))).status, 200);
+    const signedIn = { Authorization: `Bearer ${token}` };
+    const rows = new URL('api/rows?table=settings', inspector.url());
+    assert.equal((await fetch(rows)).status, 401);
+    assert.equal((await fetch(rows, { headers: signedIn })).status, 200);
     await inspector.goto(new URL('#view=application', inspector.url()).href);
     await see(inspector, '[aria-label="presences"] tr', /^directory3/);
     await see(inspector, '[aria-label="entity types"] tr', /^saved-cart16 of 16/);
     await see(inspector, '[aria-label="timers"] tr', /^reportreport\d\d:/);
 
     const body = JSON.stringify({ banner: 'Set by an operator', limit: 10, window_seconds: 10 });
-    const change = { method: 'POST', headers: { 'Content-Type': 'application/json' }, body };
+    const change = { method: 'POST', headers: { 'Content-Type': 'application/json', ...signedIn }, body };
     assert.equal((await fetch(new URL('api/set?table=settings&key=shop', inspector.url()), change)).status, 200);
     await inspector.goto(new URL('#view=tables&table=settings', inspector.url()).href);
     await see(inspector, 'tbody tr', /"shop".*"banner":"Set by an operator".*harry/);

@@ -37,9 +37,8 @@ impl TwoHosts {
     }
 
     fn start_on(&mut self, host: u8, node: &str, net: &str, env: Env<'_>) -> Result<Instant, Failure> {
-        let mut command = self.lab.command_on(host, parking_lot());
+        let mut command = parking_lot_on(&self.lab, host, &[&key_variable(self.key.as_deref()), env].concat());
         command.args(["node", node, "--json", "--net", net, "--gates", "1"]).env("RUST_LOG", "warn");
-        command.envs(self.key.iter().map(|key| ("UNISONO_KEYS", key))).envs(env.iter().copied());
         command.stderr(std::fs::File::create(self.logs.join(node)).unwrap());
         self.stage.start(node, command.into())
     }

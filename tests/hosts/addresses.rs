@@ -15,9 +15,9 @@ async fn start_three(lab: &Lab, net: &str, settings: &[(&str, &str)]) -> Result<
     parking_lot();
     let began = Instant::now();
     for node in THREE_NODES {
-        let mut command = lab.command_on(host_of(node), parking_lot());
+        let mut command = parking_lot_on(lab, host_of(node), settings);
         command.args(["node", node, "--json", "--net", net, "--gates", &GATES.to_string()]);
-        command.args(["--spaces", &SPACES.to_string()]).envs(settings.iter().copied());
+        command.args(["--spaces", &SPACES.to_string()]);
         stage.start(node, command.into())?;
     }
     let settled =

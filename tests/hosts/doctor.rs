@@ -38,9 +38,8 @@ fn run_plain_and_keyed(test: impl AsyncFn(&mut DoctorFixture) -> Result<(), Fail
 
 impl DoctorFixture {
     fn command(&self, host: u8, verb: &str, node: &str, env: Env<'_>) -> tokio::process::Command {
-        let mut command = self.lab.command_on(host, parking_lot());
+        let mut command = parking_lot_on(&self.lab, host, &[&key_variable(self.key.as_deref()), env].concat());
         command.args([verb, node, "--json", "--net", NET, "--gates", "1"]);
-        command.envs(self.key.iter().map(|key| ("UNISONO_KEYS", key))).envs(env.iter().copied());
         command.into()
     }
 

@@ -19,9 +19,8 @@ fn start_on(
     node: &str,
     key: Option<&str>,
 ) -> Result<Instant, Failure> {
-    let mut command = lab.command_on(host, parking_lot());
+    let mut command = parking_lot_on(lab, host, &key_variable(key));
     command.args(["node", node, "--json", "--net", NET, "--gates", &GATES.to_string(), "--spaces", "10000"]);
-    command.envs(key.map(|key| ("UNISONO_KEYS", key)));
     stage.start(node, command.into())
 }
 

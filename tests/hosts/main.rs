@@ -33,6 +33,7 @@ mod recorder;
 mod roles;
 #[cfg(all(feature = "inspector", feature = "storage"))]
 mod service;
+mod startup_checks;
 
 use std::process::Stdio;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -53,6 +54,9 @@ const SPACES: usize = 30;
 /// The timeout for messages between nodes: far above the usual time, so that a slow machine does not fail.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
+const TRUSTED_NETWORK: (&str, &str) = ("UNISONO_KEY_MODE", "off");
+const BOOTSTRAP_ALONE: (&str, &str) = ("UNISONO_FOUNDING_MIN_NODES", "1");
+
 /// Only one lab runs at a time: a busy machine looks like a bad network.
 fn lock_lab() -> MutexGuard<'static, ()> {
     static LOCK: Mutex<()> = Mutex::new(());
@@ -72,6 +76,19 @@ fn lab(hosts: u8) -> Option<Lab> {
             None
         }
     }
+}
+
+/// `parking_lot` on a host, with these variables. Unless they say otherwise, its node has no key and may run alone.
+fn parking_lot_on(lab: &Lab, host: u8, env: &[(&str, &str)]) -> std::process::Command {
+    let mut command = lab.command_on(host, parking_lot());
+    let has_key = env.iter().any(|(name, _)| name.starts_with("UNISONO_KEY"));
+    command.envs([BOOTSTRAP_ALONE]).envs((!has_key).then_some(TRUSTED_NETWORK)).envs(env.iter().copied());
+    command
+}
+
+/// The variable that gives a node this key.
+fn key_variable(key: Option<&str>) -> Vec<(&'static str, &str)> {
+    key.map(|key| ("UNISONO_KEYS", key)).into_iter().collect()
 }
 
 /// The command `unisono` on a host.
@@ -100,14 +117,14 @@ fn rounds() -> usize {
     std::env::var("UNISONO_ROUNDS").map_or(3, |rounds| rounds.parse().expect("UNISONO_ROUNDS is a number"))
 }
 
-/// Starts a node on its host. The node only knows the subnet. `UNISONO_PRESET` selects its timers.
+/// Starts a node on its host. The node finds the others by broadcast. `UNISONO_PRESET` selects its timers.
 fn start(lab: &Lab, stage: &mut ProcessHarness, node: &str) -> Result<Instant, Failure> {
     start_with(lab, stage, node, GATES)
 }
 
 /// Like [`start`], with this many gates.
 fn start_with(lab: &Lab, stage: &mut ProcessHarness, node: &str, gates: u32) -> Result<Instant, Failure> {
-    let mut command = lab.command_on(host_of(node), parking_lot());
+    let mut command = parking_lot_on(lab, host_of(node), &[]);
     command.args(["node", node, "--json", "--net", NET]);
     if let Ok(preset) = std::env::var("UNISONO_PRESET") {
         command.args(["--preset", &preset]);

@@ -58,7 +58,7 @@ fn the_doctor_warns_while_a_start_would_exceed_the_limit() {
 fn a_node_reports_its_load_if_proc_shows_only_processes() {
     if std::env::var_os(CHILD_ENV).is_some() {
         let runtime = tokio::runtime::Runtime::new().unwrap();
-        let node = runtime.block_on(Cluster::builder().port(0).start()).unwrap();
+        let node = runtime.block_on(Cluster::builder().name("test").port(0).start()).unwrap();
         let began = std::time::Instant::now();
         // This loop is the load.
         while !node.usage().is_some_and(|usage| usage.cpu_percent > 0.0 && usage.memory_percent > 0.0) {

@@ -5,10 +5,15 @@ use unisono::doctor::Check;
 use super::address_choice::run_plain_and_keyed;
 use super::*;
 
+/// Unlike `peers`, a strategy is not checked at the start.
+fn static_list(peer: &str) -> String {
+    format!("[{{ kind = 'static', peers = ['{peer}'] }}]")
+}
+
 #[test]
-fn a_node_on_loopback_names_net_if_its_peer_is_elsewhere() {
+fn a_node_on_loopback_names_net_if_it_discovers_a_peer_elsewhere() {
     run_plain_and_keyed(async |hosts| {
-        hosts.start("anna", "127.0.0.0/8", &[("UNISONO_PEERS", "10.77.0.2:4871")])?;
+        hosts.start("anna", "127.0.0.0/8", &[("UNISONO_DISCOVERY", &static_list("10.77.0.2:4871"))])?;
         hosts.assert_warns("anna", "listens on loopback, so it cannot reach 10.77.0.2:4871; set `net`").await?;
         let findings = hosts.stage.query("anna", "doctor").await?.to_string();
         assert!(findings.contains(&format!("({})", Check::Subnet)) && !findings.contains("open UDP"), "{findings}");
@@ -17,12 +22,16 @@ fn a_node_on_loopback_names_net_if_its_peer_is_elsewhere() {
 }
 
 #[test]
-fn a_node_names_net_if_all_its_peers_have_the_other_ip_version() {
+fn a_node_names_net_if_all_discovered_peers_have_the_other_ip_version() {
     run_plain_and_keyed(async |hosts| {
         let net = "0.0.0.0/0, ::/0";
         hosts.start("bela", net, &[("UNISONO_PEERS", "10.77.0.1:4871,[fd00:77::1]:4871")])?;
         hosts.stage.wait_settled("bela runs", TIMEOUT, &["bela"], 1).await?;
-        hosts.start("anna", net, &[("UNISONO_PEERS", "[fd00:77::2]:4871"), ("UNISONO_BROADCAST", "false")])?;
+        hosts.start(
+            "anna",
+            net,
+            &[("UNISONO_DISCOVERY", &static_list("[fd00:77::2]:4871")), ("UNISONO_BROADCAST", "false")],
+        )?;
         let warning = "finds only IPv6 addresses, such as [fd00:77::2]:4871; set `net`";
         hosts.logs.poll_until("anna warns", || hosts.logs.contains_text("anna", warning)).await;
         let findings = hosts.stage.query("anna", "doctor").await?.to_string();
@@ -114,6 +123,7 @@ fn the_errors_behind_nat_name_the_recipe_and_that_warns_of_nothing() {
             hosts.lab.ip(host, &format!("route add 10.20.0.0/24 via 10.77.0.{}", 3 - host))?;
             let mut variables: Vec<_> =
                 recipe("UNISONO_BIND").lines().filter_map(|line| line.split_once('=')).collect();
+            variables.retain(|(name, _)| *name != "UNISONO_KEY_FILE");
             variables.push(("UNISONO_ADVERTISE", &published));
             hosts.start(node, "10.20.0.0/24", &variables)?;
         }

@@ -8,7 +8,7 @@ use super::*;
 
 /// A process with this name, on any host.
 fn process(lab: &Lab, host: u8, name: &str) -> Command {
-    let mut command = lab.command_on(host, parking_lot());
+    let mut command = parking_lot_on(lab, host, &[]);
     command.args(["node", name, "--json", "--net", NET]);
     command.args(["--gates", &GATES.to_string(), "--spaces", &SPACES.to_string()]);
     command.into()

@@ -14,8 +14,8 @@ const KEY_BYTES: &str = "Zq8#kV2!";
 async fn through_a_cut(lab: &Lab, scratch: &ScratchDir) -> Result<(), Failure> {
     let mut stage = ProcessHarness::new();
     for node in NODES {
-        let mut command = lab.command_on(host_of(node), parking_lot());
-        command.args(["node", node, "--json", "--net", NET, "--gates", &GATES.to_string()]).env("UNISONO_KEYS", KEY);
+        let mut command = parking_lot_on(lab, host_of(node), &key_variable(Some(KEY)));
+        command.args(["node", node, "--json", "--net", NET, "--gates", &GATES.to_string()]);
         command.env("UNISONO_RECORD", scratch.join("{node}")).env("UNISONO_STORY_DIR", &**scratch);
         stage.start(node, command.into())?;
     }

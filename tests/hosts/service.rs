@@ -161,10 +161,13 @@ fn a_node_leaves_in_order_while_the_disk_of_its_log_is_full() {
     let Some(lab) = lab(2) else { return };
     run_async_test(async {
         let full = || fs::File::create("/dev/full").unwrap();
-        let mut anna = node(&lab, 1, &format!("node anna --no-stdin --net {NET}"));
-        let mut anna = anna.env("RUST_LOG", "debug").stdout(full()).stderr(full()).spawn().unwrap();
-        let _bela =
-            node(&lab, 2, &format!("node bela --no-stdin --net {NET} --inspector 127.0.0.1:4869")).spawn().unwrap();
+        let start = |host, arguments: &str| {
+            let mut command = node(&lab, host, &format!("node {arguments} --no-stdin --net {NET}"));
+            command.envs([TRUSTED_NETWORK, BOOTSTRAP_ALONE, ("UNISONO_TOKEN", TOKEN)]);
+            command
+        };
+        let mut anna = start(1, "anna").env("RUST_LOG", "debug").stdout(full()).stderr(full()).spawn().unwrap();
+        let _bela = start(2, "bela --inspector 127.0.0.1:4869").spawn().unwrap();
         wait_for_output(&lab, 2, "record", "anna joined", 1).await;
         stop(&mut anna, "-INT").await;
         wait_for_output(&lab, 2, "record", "anna left", 1).await;

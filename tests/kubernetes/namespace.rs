@@ -53,7 +53,7 @@ impl Namespace {
 
     /// Installs the chart with other options of its strategy, and this number of pods.
     pub(crate) fn install(&self, options: &str, replicas: u32) {
-        let values = json!({ "replicas": replicas, "discovery": { "options": options } });
+        let values = json!({ "replicas": replicas, "minNodes": 1, "discovery": { "options": options } });
         self.shell("helm install parking ./chart --values -", &values.to_string()).expect_success();
     }
 

@@ -41,8 +41,12 @@ fn finish_rollout(kubelet: &mut Kubelet<'_>) {
 }
 
 fn roll_out(namespace: &Namespace, kubelet: &mut Kubelet<'_>, kind: &str) {
+    roll_out_with(namespace, kubelet, kind, "");
+}
+
+fn roll_out_with(namespace: &Namespace, kubelet: &mut Kubelet<'_>, kind: &str, options: &str) {
     let began = Instant::now();
-    namespace.run(&documented_command("helm upgrade"));
+    namespace.run(&documented_command("helm upgrade").replace("./chart", &format!("./chart {options}")));
     finish_rollout(kubelet);
     namespace.run(&format!("kubectl rollout status {kind} parking --timeout 2m"));
     print_uncaptured(&format!("rolling update of the {kind}: {:.1?}", began.elapsed()));
@@ -90,9 +94,9 @@ fn a_rolling_update_of_the_deployment_keeps_all_cars() {
     let Some(plane) = ControlPlane::shared() else { return };
     let namespace = Namespace::create(plane, "deployment");
     namespace.run(&documented_command("kubectl create secret"));
-    namespace.run(&documented_command("helm install parking ./chart --set"));
+    namespace.run(&documented_command("helm install parking ./chart --set minNodes=2,"));
     roll_out(&namespace, &mut start_with_cars(&namespace), "deployment");
-    let forgetful = namespace.shell("helm upgrade parking ./chart --set image.tag=v3", "");
+    let forgetful = namespace.shell("helm upgrade parking ./chart --set minNodes=2,image.tag=v3", "");
     assert!(!forgetful.status.success() && forgetful.stderr.contains("is a Deployment"), "{forgetful:?}");
 }
 
@@ -118,7 +122,8 @@ fn an_upgrade_of_the_released_chart_keeps_all_cars_and_adds_a_metrics_token() {
     namespace.run(&format!("git -c safe.directory='*' archive 3e98d3c8 chart | tar -x -m -C {released}"));
     namespace.run(&format!("helm install parking {released}/chart"));
     let mut kubelet = start_with_cars(&namespace);
-    roll_out(&namespace, &mut kubelet, "statefulset");
+    assert!(namespace.shell(&documented_command("helm upgrade"), "").stderr.contains("set minNodes"));
+    roll_out_with(&namespace, &mut kubelet, "statefulset", "--set minNodes=2");
     let token = namespace.run("kubectl get secret parking -o jsonpath='{.data.metrics-token}' | base64 -d");
     assert!(kubelet.pods().all(|pod| pod.admits(&token, "/metrics") && !pod.admits(&token, "/api/members")));
 }

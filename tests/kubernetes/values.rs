@@ -9,7 +9,9 @@ use crate::process::{TIMEOUT, poll_until};
 
 /// Returns the notes.
 fn deploy(namespace: &Namespace, values: &str) -> String {
-    namespace.shell("helm upgrade --install parking ./chart --set replicas=0 --values -", values).expect_success()
+    namespace
+        .shell("helm upgrade --install parking ./chart --set replicas=0,minNodes=1 --values -", values)
+        .expect_success()
 }
 
 fn objects(namespace: &Namespace, kinds: &str) -> Value {
@@ -90,7 +92,7 @@ fn prometheus_gets_the_metrics_token_if_the_secret_has_one() {
     namespace.run("kubectl create secret generic older --from-literal key=a --from-literal token=b");
     namespace.run(&documented_command("kubectl create secret"));
     let render = "helm template parking ./chart --dry-run=server --show-only templates/service-monitor.yaml \
-                  --set metrics.serviceMonitor=true,metrics.labels.release=stack --values -";
+                  --set minNodes=1,metrics.serviceMonitor=true,metrics.labels.release=stack --values -";
     for (secret, item) in [("", "metrics-token"), ("older", "token"), ("parking-keys", "metrics-token")] {
         let values = json!({ "existingSecret": secret }).to_string();
         assert_eq!(deploy(&namespace, &values).contains("can also change rows"), item == "token");
@@ -105,7 +107,8 @@ fn prometheus_gets_the_metrics_token_if_the_secret_has_one() {
 fn the_longest_name_that_is_taken_makes_pods() {
     let Some(plane) = ControlPlane::shared() else { return };
     let namespace = Namespace::create(plane, "long-name");
-    let install = |length| namespace.shell(&format!("helm install {} ./chart", "a".repeat(length)), "");
+    let install =
+        |length| namespace.shell(&format!("helm install {} ./chart --set minNodes=1", "a".repeat(length)), "");
     assert!(install(53).stderr.contains("at most 52 characters"));
     install(52).expect_success();
     poll_until("the pods are made", TIMEOUT, || namespace.list("pods").len() == 3);

@@ -11,4 +11,5 @@ mod metrics;
 mod pages;
 mod reference;
 mod settings;
+mod snippets;
 mod source;

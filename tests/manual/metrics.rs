@@ -48,8 +48,9 @@ async fn report_hourly(context: RoleContext) -> RoleResult {
 /// Waits until each metric has a sample, which shows its labels.
 async fn metrics_with_samples() -> Metrics {
     let directory = std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("manual-{}", std::process::id()));
-    let seed = Cluster::builder().node("gary").port(0).start().await.unwrap();
+    let seed = Cluster::builder().name("test").node("gary").port(0).start().await.unwrap();
     let builder = Cluster::builder()
+        .name("test")
         .node("larry")
         .port(0)
         .peer(seed.address())

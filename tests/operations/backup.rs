@@ -7,7 +7,7 @@ use serde_json::json;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 
 use super::command::{assert_output, command, json, scratch};
-use super::routes::{LOCAL_HOST_HEADER, http_request};
+use super::routes::{TOKEN_HEADER, http_request};
 use super::*;
 
 const BINARY: &str = "Content-Type: application/octet-stream";
@@ -33,8 +33,10 @@ fn photos(node: &Cluster) -> Table<u32, Lww<String>> {
 #[tokio::test]
 async fn a_backup_goes_from_one_cluster_to_all_members_of_another() {
     let (old, (larry, gary), file) = (node_with_photos("old").await, pair().await, scratch("moved"));
-    let (from, to) =
-        (serve(Inspector::new(&old).token(TOKEN).show_rows()), serve(Inspector::new(&larry).allow_changes()));
+    let (from, to) = (
+        serve(Inspector::new(&old).token(TOKEN).show_rows()),
+        serve(Inspector::new(&larry).token(TOKEN).allow_changes()),
+    );
     assert_output(from.at(), &format!("export {file} --table cars"), 0, "(tables: 1, rows: 1, ").await;
     assert_output(to.at(), &format!("import {file}"), 0, "rows imported: 1, not newer: 0").await;
     let summary = json(from.at(), &format!("export {file} --table cars --table photos")).await;
@@ -55,7 +57,7 @@ async fn a_backup_goes_from_one_cluster_to_all_members_of_another() {
 #[tokio::test]
 async fn a_refusal_says_why_and_keeps_the_last_backup() {
     let (node, file) = (node_with_photos("refusals").await, scratch("refused"));
-    let (open, closed) = (serve(Inspector::new(&node).show_rows()), serve(Inspector::new(&node)));
+    let (open, closed) = (serve(Inspector::new(&node).token(TOKEN).show_rows()), serve(Inspector::new(&node)));
     let locked = serve(Inspector::new(&node).token("another-token-of-this-node").allow_changes());
     assert_output(open.at(), &format!("export {file}"), 0, "rows: 201").await;
     let good = std::fs::read(&file).unwrap();
@@ -92,13 +94,13 @@ async fn an_export_that_breaks_off_keeps_the_last_backup() {
 async fn the_route_imports_no_row_of_a_truncated_body_and_takes_no_form() {
     let (backup, _) = node_with_photos("truncated").await.export(Vec::new(), &[]).await.unwrap();
     let node = alone("empty").await;
-    let server = serve(Inspector::new(&node).allow_changes().show_rows());
-    assert_eq!(http_request(&server, "POST /api/import", &[LOCAL_HOST_HEADER, "Content-Type: text/plain"]).0, 403);
-    assert_eq!(http_request(&server, "POST /api/drain", &[LOCAL_HOST_HEADER, BINARY]).0, 403);
-    assert_eq!(http_request(&server, "GET /api/export?tables=cars", &[LOCAL_HOST_HEADER]).0, 400);
+    let server = serve(Inspector::new(&node).token(TOKEN).allow_changes().show_rows());
+    assert_eq!(http_request(&server, "POST /api/import", &[TOKEN_HEADER, "Content-Type: text/plain"]).0, 403);
+    assert_eq!(http_request(&server, "POST /api/drain", &[TOKEN_HEADER, BINARY]).0, 403);
+    assert_eq!(http_request(&server, "GET /api/export?tables=cars", &[TOKEN_HEADER]).0, 400);
     let (mut tcp, body) =
         (std::net::TcpStream::connect(server.at().trim_start_matches("http://")).unwrap(), &backup[..backup.len() - 1]);
-    let head = format!("{LOCAL_HOST_HEADER}\r\n{BINARY}\r\nConnection: close\r\nContent-Length: {}", body.len());
+    let head = format!("{TOKEN_HEADER}\r\n{BINARY}\r\nConnection: close\r\nContent-Length: {}", body.len());
     tcp.write_all(&[format!("POST /api/import HTTP/1.1\r\n{head}\r\n\r\n").as_bytes(), body].concat()).unwrap();
     let mut answer = String::new();
     tcp.read_to_string(&mut answer).unwrap();
@@ -114,10 +116,10 @@ async fn a_million_rows_reach_the_other_member() {
     for start in (0..ROWS).step_by(1_000) {
         numbers(&old).insert_many((start..start + 1_000).map(|number| (number, !number))).unwrap();
     }
-    let from = serve(Inspector::new(&old).show_rows());
+    let from = serve(Inspector::new(&old).token(TOKEN).show_rows());
     assert_eq!(json(from.at(), &format!("export {file}")).await["rows"], ROWS);
     let (larry, gary) = pair().await;
-    let to = serve(Inspector::new(&larry).allow_changes());
+    let to = serve(Inspector::new(&larry).token(TOKEN).allow_changes());
     assert_eq!(json(to.at(), &format!("import {file}")).await["imported"], ROWS);
     std::fs::remove_file(file).unwrap();
     larry.wait_replicated(unisono::member::ReplicateTo::All, 10 * TIMEOUT).await.unwrap();
@@ -137,7 +139,7 @@ async fn a_removed_durable_row_that_is_imported_outlasts_a_restart() {
     node.table::<String, Lww<u32>>(unisono::TableConfig::new("cars").durable()).unwrap().insert("ABC 123", &1).unwrap();
     node.export_file(&file, &[]).await.unwrap();
     cars(&node).remove("ABC 123").unwrap();
-    let server = serve(Inspector::new(&node).allow_changes());
+    let server = serve(Inspector::new(&node).token(TOKEN).allow_changes());
     // The row is skipped until its tombstone is collected.
     let imported = async { while json(server.at(), &format!("import {file}")).await["imported"] != 1 {} };
     tokio::time::timeout(TIMEOUT, imported).await.unwrap();
@@ -158,7 +160,7 @@ async fn run_with_input(at: &str, words: &str, input: &[u8]) -> Output {
 #[tokio::test]
 async fn a_restore_first_says_what_it_changes() {
     let (larry, gary) = pair().await;
-    let server = serve(Inspector::new(&larry).allow_changes());
+    let server = serve(Inspector::new(&larry).token(TOKEN).allow_changes());
     let file = scratch("restored");
     photos(&larry).insert(&0, &String::new()).unwrap();
     larry.export_file(&file, &[]).await.unwrap();
@@ -169,10 +171,10 @@ async fn a_restore_first_says_what_it_changes() {
     assert_output(server.at(), &format!("restore {file} --dry-run"), 0, preview).await;
     assert_eq!(json(server.at(), &format!("restore {file} --dry-run")).await["tables"]["cars"]["removed"], 1);
     assert_output(server.at(), &format!("restore {file} --table bikes"), 1, "the backup has no table \"bikes\"").await;
-    let headers = [LOCAL_HOST_HEADER, BINARY, "Connection: close"];
+    let headers = [TOKEN_HEADER, BINARY, "Connection: close"];
     let (_, answer) = http_request(&server, "POST /api/restore?dryrun=true", &headers);
     assert!(std::io::read_to_string(answer).unwrap().contains("use `table=NAME` or `dry_run=true`"));
-    assert_eq!(http_request(&server, "POST /api/restore", &[LOCAL_HOST_HEADER, "Content-Type: text/plain"]).0, 403);
+    assert_eq!(http_request(&server, "POST /api/restore", &[TOKEN_HEADER, "Content-Type: text/plain"]).0, 403);
     assert_output(server.at(), &format!("restore {file} --table cars"), 0, "cars 1 0 1 0 0 restored; added: 1,").await;
     larry.wait_replicated(unisono::member::ReplicateTo::All, TIMEOUT).await.unwrap();
     assert_eq!(cars(&gary).iter().collect::<Vec<_>>(), [("ABC 123".to_owned(), 1)]);
@@ -184,12 +186,12 @@ async fn a_restore_first_says_what_it_changes() {
 #[tokio::test]
 async fn a_backup_goes_through_pipes() {
     let old = node_with_photos("piped").await;
-    let from = serve(Inspector::new(&old).show_rows());
+    let from = serve(Inspector::new(&old).token(TOKEN).show_rows());
     let exported = command(from.at(), "export -").output().await.unwrap();
     assert!(exported.status.success() && String::from_utf8_lossy(&exported.stderr).contains("rows: 201"));
     for words in ["import -", "restore -", "restore /dev/stdin"] {
         let node = alone("from-a-pipe").await;
-        let to = serve(Inspector::new(&node).allow_changes());
+        let to = serve(Inspector::new(&node).token(TOKEN).allow_changes());
         let refused = run_with_input(to.at(), words, &exported.stdout[..5_000_000]).await;
         assert!(String::from_utf8_lossy(&refused.stderr).contains("the backup is incomplete"), "{refused:?}");
         assert_eq!((refused.status.code(), photos(&node).len()), (Some(1), 0));
@@ -210,9 +212,9 @@ async fn node_in_a_process() {
     let config = unisono::Config { port: 0, ..Default::default() };
     let variables = std::env::vars_os();
     let settings = unisono::config::Settings::from(config).with_env(variables).unwrap();
-    let node = Cluster::builder().settings(settings).start().await.unwrap();
+    let node = Cluster::builder().settings(settings).name("test").start().await.unwrap();
     node.wait_ready(TIMEOUT).await.unwrap();
-    let server = serve(Inspector::new(&node).allow_changes().show_rows());
+    let server = serve(Inspector::new(&node).token(TOKEN).allow_changes().show_rows());
     println!("\n{}", server.at());
     tokio::task::spawn_blocking(|| std::io::stdin().read_to_end(&mut Vec::new())).await.unwrap().unwrap();
 }

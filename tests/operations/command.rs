@@ -80,8 +80,17 @@ async fn each_verb_answers_in_words_and_as_json() {
 #[tokio::test]
 async fn members_shows_all_keys_of_a_member() {
     let [old, new] = [(); 2].map(|()| unisono::security::Key::generate().unwrap());
-    let gary = Cluster::builder().node("gary").port(0).key(new.clone()).key(old.clone()).start().await.unwrap();
-    let larry = Cluster::builder().node("larry").port(0).key(old.clone()).peer(gary.address()).start().await.unwrap();
+    let gary =
+        Cluster::builder().name("test").node("gary").port(0).key(new.clone()).key(old.clone()).start().await.unwrap();
+    let larry = Cluster::builder()
+        .name("test")
+        .node("larry")
+        .port(0)
+        .key(old.clone())
+        .peer(gary.address())
+        .start()
+        .await
+        .unwrap();
     larry.wait_until(|status| status.members.iter().filter(|it| it.in_view).count() == 2, TIMEOUT).await.unwrap();
     let server = serve(Inspector::new(&larry));
     assert_output(server.at(), "members", 0, &format!("{} {}, {}", old.id(), new.id(), old.id())).await;
@@ -91,7 +100,7 @@ async fn members_shows_all_keys_of_a_member() {
 async fn a_node_is_cordoned_and_uncordoned() {
     let (larry, _gary) = pair().await;
     assert_output(serve(Inspector::new(&larry)).at(), "cordon", 1, "allow_changes").await;
-    let server = serve(Inspector::new(&larry).allow_changes());
+    let server = serve(Inspector::new(&larry).token(TOKEN).allow_changes());
     for (command, answer, gauge) in [("cordon", "larry is cordoned", 1), ("uncordon", "no longer cordoned", 0)] {
         assert_output(server.at(), command, 0, answer).await;
         assert_eq!(json(server.at(), "members").await[1]["cordoned"], gauge == 1);
@@ -103,7 +112,7 @@ async fn a_node_is_cordoned_and_uncordoned() {
 #[tokio::test]
 async fn a_death_is_shown_with_its_cause_and_can_be_forgotten() {
     let (larry, gary) = pair().await;
-    let server = serve(Inspector::new(&larry).allow_changes());
+    let server = serve(Inspector::new(&larry).token(TOKEN).allow_changes());
     assert_output(server.at(), "forget gary", 1, "is not Down").await;
     drop(gary);
     wait_for_line(server.at(), "events --follow", "gary went down").await;
@@ -135,7 +144,7 @@ async fn drain_hands_over_before_it_returns() {
 #[tokio::test]
 async fn a_recorded_run_replays() {
     let path = scratch("run");
-    let larry = with_gate(Cluster::builder()).port(0).record(&path).start().await.unwrap();
+    let larry = with_gate(Cluster::builder().name("test")).port(0).record(&path).start().await.unwrap();
     larry.wait_converged(TIMEOUT).await.unwrap();
     cars(&larry).insert("ABC 123", &1).unwrap();
     // What an operator asks meanwhile is part of the run.
@@ -160,7 +169,7 @@ async fn a_recorded_run_replays() {
 
 #[tokio::test]
 async fn failures_say_what_to_do() {
-    let larry = Cluster::builder().port(0).start().await.unwrap();
+    let larry = Cluster::builder().name("test").port(0).start().await.unwrap();
     let server = serve(Inspector::new(&larry).token(TOKEN));
     assert_output("127.0.0.1:9", "members", 1, "no inspector answers at 127.0.0.1:9").await;
     assert_output("http://127.0.0.1:9/#token=secret", "members", 1, "at http://127.0.0.1:9/ ").await;
@@ -183,19 +192,35 @@ async fn failures_say_what_to_do() {
 
 #[tokio::test]
 async fn a_doubtful_setting_is_shown_as_a_warning() {
-    let file = scratch("doubtful.toml");
-    std::fs::write(&file, "stop_grace = 10").unwrap();
-    let words = format!("discover self --for 10ms --config {file}");
-    assert_output("", &words, 1, "unisono: warning: stop_grace: 10 has no unit").await;
-    assert_output("", &format!("{words} --json"), 1, "{\"warning\":\"stop_grace").await;
-    std::fs::remove_file(file).unwrap();
+    for (options, warning) in [("", "unisono: warning: UNISONO_PEER"), (" --json", "{\"warning\":\"UNISONO_PEER")] {
+        let mut discover = command("", &format!("discover self --for 10ms{options}"));
+        let output = discover.env("UNISONO_PEER", "app").output().await.unwrap();
+        let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert!(said.contains(warning), "{said}");
+    }
 }
 
 #[tokio::test]
 async fn white_space_around_the_address_and_the_token_does_not_count() {
-    let larry = Cluster::builder().port(0).start().await.unwrap();
+    let larry = Cluster::builder().name("test").port(0).start().await.unwrap();
     let server = serve(Inspector::new(&larry).token(TOKEN));
     let mut members = command(&format!(" {}\r", server.at()), "members");
     let output = members.env("UNISONO_TOKEN", format!("{TOKEN}\r\n")).output().await.unwrap();
     assert!(output.status.success(), "{output:?}");
+}
+
+#[tokio::test]
+async fn the_token_comes_from_a_file_a_variable_or_a_link() {
+    let (node, token) = (Cluster::builder().name("test").port(0).start().await.unwrap(), "a+token/in-base64=");
+    let (server, file) = (serve(Inspector::new(&node).token(token)), scratch("token"));
+    std::fs::write(&file, format!("\u{feff}{token}\r\n")).unwrap();
+    assert_output(server.at(), "members", 1, "the token is missing or wrong").await;
+    assert_output(server.at(), &format!("members --token-file {file}"), 0, "this node").await;
+    let link = format!("{}/#token={token}", server.at());
+    for (name, value) in [("UNISONO_TOKEN_FILE", &*file), ("UNISONO_TOKEN", token), ("UNISONO_AT", &link)] {
+        let output = command(server.at(), "members").env_remove("UNISONO_TOKEN").env(name, value).output().await;
+        assert!(output.unwrap().status.success(), "{name}");
+    }
+    std::fs::remove_file(&file).unwrap();
+    assert_output(server.at(), &format!("members --token-file {file}"), 1, "specify a readable file").await;
 }

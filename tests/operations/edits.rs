@@ -16,7 +16,7 @@ struct User {
 
 #[tokio::test]
 async fn set_damages_no_row_and_a_change_can_be_undone() {
-    let node = Cluster::builder().port(0).start().await.unwrap();
+    let node = Cluster::builder().name("test").port(0).start().await.unwrap();
     node.wait_ready(TIMEOUT).await.unwrap();
     let server = serve(Inspector::new(&node).token(TOKEN).show_rows().allow_changes());
     let users = node.table::<String, Lww<User>>("users").unwrap().readable();
@@ -44,7 +44,7 @@ async fn set_damages_no_row_and_a_change_can_be_undone() {
 
 #[tokio::test]
 async fn floats_keep_their_bits_from_get_to_set() {
-    let node = Cluster::builder().port(0).start().await.unwrap();
+    let node = Cluster::builder().name("test").port(0).start().await.unwrap();
     node.wait_ready(TIMEOUT).await.unwrap();
     let server = serve(Inspector::new(&node).token(TOKEN).show_rows().allow_changes());
     let table = node.table::<u8, Lww<Vec<(f64, f32)>>>("floats").unwrap().readable();
@@ -80,7 +80,7 @@ async fn what_get_prints_changes_no_row_and_no_job() {
         async { Err("it fails, so that it stays".into()) }
     };
     let spec = QueueSpec::new("shapes").shards(1).max_attempts(1);
-    let node = Cluster::builder().port(0).job_queue(spec, run).start().await.unwrap();
+    let node = Cluster::builder().name("test").port(0).job_queue(spec, run).start().await.unwrap();
     node.wait_ready(TIMEOUT).await.unwrap();
     let server = serve(Inspector::new(&node).token(TOKEN).show_rows().allow_changes());
     let rows = node.table::<u8, Lww<Shape, Named>>("shapes").unwrap().readable();
@@ -125,7 +125,8 @@ async fn an_edit_of_a_job_keeps_the_parts_that_json_cannot_hold() {
         sender.send(parcel).unwrap();
         async { Ok(()) }
     };
-    let node = Cluster::builder().port(0).job_queue(QueueSpec::new("post").shards(1), run).start().await.unwrap();
+    let node =
+        Cluster::builder().name("test").port(0).job_queue(QueueSpec::new("post").shards(1), run).start().await.unwrap();
     node.wait_ready(TIMEOUT).await.unwrap();
     let server = serve(Inspector::new(&node).token(TOKEN).show_rows().allow_changes());
     let parcel = Parcel { id: 99, to: "Ann".into(), weight: 0.1, items: [(7, 1)].into() };
@@ -145,7 +146,7 @@ async fn an_edit_of_a_job_keeps_the_parts_that_json_cannot_hold() {
 
 #[tokio::test]
 async fn an_edit_of_a_value_that_json_cannot_hold_is_refused() {
-    let node = Cluster::builder().port(0).start().await.unwrap();
+    let node = Cluster::builder().name("test").port(0).start().await.unwrap();
     node.wait_ready(TIMEOUT).await.unwrap();
     let server = serve(Inspector::new(&node).token(TOKEN).show_rows().allow_changes());
     let limits = node.table::<u8, Lww<(u8, Option<Option<u8>>)>>("limits").unwrap().readable();

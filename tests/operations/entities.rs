@@ -7,7 +7,7 @@ use super::*;
 
 #[tokio::test]
 async fn an_entity_type_is_one_line() {
-    let node = |name| Cluster::builder().node(name).port(0).preset(Preset::Lan);
+    let node = |name| Cluster::builder().name("test").node(name).port(0).preset(Preset::Lan);
     let larry = with_gate(node("larry")).start().await.unwrap();
     larry.wait_converged(TIMEOUT).await.unwrap();
     let server = serve(Inspector::new(&larry));
@@ -36,7 +36,7 @@ async fn an_entity_type_is_one_line() {
     assert_output(server.at(), "remove-entity-type cart", 1, "read-only").await;
     assert_output(server.at(), "reset-role biller", 1, "read-only").await;
     assert_output(server.at(), "remove-role gate", 1, "read-only").await;
-    let server = serve(Inspector::new(&larry).allow_changes());
+    let server = serve(Inspector::new(&larry).token(TOKEN).allow_changes());
     assert_output(server.at(), "remove-role entity:cart/0", 1, "is a shard").await;
     assert_output(server.at(), "remove-entity-type cart", 0, "was removed").await;
     assert_output(server.at(), "remove-entity-type cart", 1, "has no entity type").await;
@@ -69,9 +69,13 @@ impl SavedEntity for Account {
 
 #[tokio::test]
 async fn get_set_and_remove_reach_the_state_of_a_running_entity() {
-    let larry = Cluster::builder().node("larry").port(0).saved_entity::<Account>(EntitySpec::new("account").shards(2));
+    let larry = Cluster::builder()
+        .name("test")
+        .node("larry")
+        .port(0)
+        .saved_entity::<Account>(EntitySpec::new("account").shards(2));
     let larry = larry.start().await.unwrap();
-    let server = serve(Inspector::new(&larry).show_rows().allow_changes());
+    let server = serve(Inspector::new(&larry).token(TOKEN).show_rows().allow_changes());
     let account = larry.saved_entity::<Account>("account", "ann").unwrap();
     assert_eq!(account.call_within(100, TIMEOUT).await, Ok(100));
     assert_eq!(json(server.at(), "get entity:account ann").await["value"]["balance"], 100);

@@ -64,7 +64,7 @@ async fn clerk(context: EntityContext<String>) -> RoleResult {
 
 /// larry with the inspector, and gary, which hosts all entities.
 async fn office() -> (Cluster, Cluster, InspectorServer) {
-    let node = |name| Cluster::builder().node(name).port(0).preset(Preset::Lan);
+    let node = |name| Cluster::builder().name("test").node(name).port(0).preset(Preset::Lan);
     let hosting = node("gary").saved_entity::<Cart>(EntitySpec::new("cart").shards(4));
     let gary = hosting.entity_kind(EntitySpec::new("clerk").shards(2), clerk).start().await.unwrap();
     gary.wait_converged(TIMEOUT).await.unwrap();

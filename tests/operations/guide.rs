@@ -17,7 +17,8 @@ fn names_in_table(heading: &str) -> BTreeSet<&'static str> {
 #[tokio::test]
 async fn the_metrics_of_the_guide_exist_and_every_metric_has_a_help_text() {
     let directory = super::scratch::ScratchDir::new("guide");
-    let metrics = Cluster::builder().port(0).data_dir(&*directory).start().await.unwrap().metrics().await.unwrap();
+    let metrics =
+        Cluster::builder().name("test").port(0).data_dir(&*directory).start().await.unwrap().metrics().await.unwrap();
     for name in names_in_table("## Metrics") {
         assert!(metrics.iter().any(|metric| metric.name == name), "{name}");
     }

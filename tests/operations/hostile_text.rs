@@ -5,9 +5,9 @@ use std::sync::{Arc, Mutex};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tracing::subscriber::NoSubscriber;
 use unisono::entity::{EntityContext, EntitySpec};
+use unisono::internal::text::Escaped;
 use unisono::role::{Message, Restarts, RoleProtocol};
 use unisono::timer::Every;
-use unisono::{Config, internal::text::Escaped};
 
 use super::command::{command, json, scratch};
 use super::routes::{LOCAL_HOST_HEADER, http_request};
@@ -75,7 +75,7 @@ fn hostile_node(node: &str) -> Builder {
         Err(named("error").into())
     };
     // On the thread of the test, whose subscriber collects the log.
-    let builder = Cluster::builder().config(Config { own_thread: false, ..Config::default() });
+    let builder = Cluster::builder().name("test").own_thread(false);
     let builder = builder.name(named("cluster")).node(node).port(0).preset(Preset::Lan);
     let roles = [role("runs"), role("fails"), role("panics"), role("nowhere").only_on(named("label"), named("other"))];
     roles
@@ -150,7 +150,7 @@ async fn hostile_names_and_errors_stay_text_in_the_log_and_in_each_verb() {
     let [recording, backup] = ["hostile-run", "hostile-backup"].map(scratch);
     let gary = hostile_node(GARY).start().await.unwrap();
     let larry = hostile_node("larry").peer(gary.address()).record(&recording).start().await.unwrap();
-    let server = serve(Inspector::new(&larry).show_rows().allow_changes());
+    let server = serve(Inspector::new(&larry).token(TOKEN).show_rows().allow_changes());
     larry.wait_ready(TIMEOUT).await.unwrap();
     let rows = larry.table::<String, Lww<String>>(&*named("table")).unwrap();
     rows.insert(&named("key"), &named("value")).unwrap();
@@ -195,7 +195,7 @@ async fn hostile_names_and_errors_stay_text_in_the_log_and_in_each_verb() {
 
 #[tokio::test]
 async fn a_link_is_http_https_or_relative() {
-    let node = Cluster::builder().port(0).start().await.unwrap();
+    let node = Cluster::builder().name("test").port(0).start().await.unwrap();
     let is_shown = |url: &str| {
         let server = serve(Inspector::new(&node).link("shop", url));
         let (_, answer) = http_request(&server, "GET /api/state", &[LOCAL_HOST_HEADER, "Connection: close"]);

@@ -22,7 +22,7 @@ async fn failed_jobs_are_listed_retried_and_discarded() {
         async move { if is_down { Err(format!("{} is \u{1b}[2Jdown", mail.to).into()) } else { Ok(()) } }
     };
     let spec = QueueSpec::new("mail").shards(2).max_attempts(1);
-    let larry = Cluster::builder().node("larry").port(0).job_queue(spec, send).start().await.unwrap();
+    let larry = Cluster::builder().name("test").node("larry").port(0).job_queue(spec, send).start().await.unwrap();
     let mails = larry.jobs::<Mail>("mail").unwrap();
     larry.wait_ready(TIMEOUT).await.unwrap();
     for (to, delay) in [("ann", 0), ("bob", 0), ("cy", 3_600)] {
@@ -44,7 +44,7 @@ async fn failed_jobs_are_listed_retried_and_discarded() {
     assert_output(closed.at(), "jobs", 0, "mail 1 0 2 0s").await;
     assert_output(closed.at(), "jobs mail", 1, "show_rows").await;
     assert_output(closed.at(), "retry mail ann", 1, "read-only").await;
-    let server = serve(Inspector::new(&larry).show_rows().allow_changes());
+    let server = serve(Inspector::new(&larry).token(TOKEN).show_rows().allow_changes());
     assert_output(server.at(), "jobs mail", 0, r#"[2Jdown {"to":"ann"}"#).await;
     assert_eq!(json(server.at(), "jobs mail --limit 1").await.as_array().unwrap().len(), 1);
     assert_eq!(json(server.at(), "get entity:jobs:mail cy").await["value"]["job"]["to"], "cy");
@@ -64,9 +64,9 @@ async fn failed_jobs_are_listed_retried_and_discarded() {
 async fn an_unusual_id_can_be_given_as_the_list_prints_it() {
     let fail = |(): (), _: JobContext| async { Err("no".into()) };
     let spec = QueueSpec::new("odd").shards(1).max_attempts(1);
-    let larry = Cluster::builder().port(0).job_queue(spec, fail).start().await.unwrap();
+    let larry = Cluster::builder().name("test").port(0).job_queue(spec, fail).start().await.unwrap();
     larry.wait_ready(TIMEOUT).await.unwrap();
-    let server = serve(Inspector::new(&larry).show_rows().allow_changes());
+    let server = serve(Inspector::new(&larry).token(TOKEN).show_rows().allow_changes());
     let jobs = larry.jobs::<()>("odd").unwrap();
     jobs.enqueue_with(&(), JobOptions::new().key("ann").delay(Duration::from_secs(3_600))).await.unwrap();
     for (id, printed) in [(" ann ", r#"" ann ""#), ("a\u{202e}nn", r#""a\u202enn""#), ("\"ann\"", r#""\"ann\"""#)] {
@@ -89,9 +89,15 @@ async fn an_unusual_id_can_be_given_as_the_list_prints_it() {
 #[tokio::test]
 async fn a_queue_is_paused_and_all_its_failed_jobs_are_retried_or_discarded() {
     let fail = |(): (), job: JobContext| async move { Err(job.give_up("no such address")) };
-    let larry = Cluster::builder().port(0).job_queue(QueueSpec::new("mail").shards(2), fail).start().await.unwrap();
+    let larry = Cluster::builder()
+        .name("test")
+        .port(0)
+        .job_queue(QueueSpec::new("mail").shards(2), fail)
+        .start()
+        .await
+        .unwrap();
     larry.wait_ready(TIMEOUT).await.unwrap();
-    let server = serve(Inspector::new(&larry).show_rows().allow_changes());
+    let server = serve(Inspector::new(&larry).token(TOKEN).show_rows().allow_changes());
     let jobs = larry.jobs::<()>("mail").unwrap();
     let have_failed = async |count| {
         let counted = async {

@@ -49,7 +49,8 @@ fn cars(node: &Cluster) -> Table<String, Lww<u32>> {
 
 /// larry, and gary with the gate, on loopback.
 async fn pair() -> (Cluster, Cluster) {
-    let node = |name| with_gate(Cluster::builder()).node(name).port(0).preset(Preset::Lan).label("zone", "north");
+    let node =
+        |name| with_gate(Cluster::builder().name("test")).node(name).port(0).preset(Preset::Lan).label("zone", "north");
     let gary = node("gary").start().await.unwrap();
     gary.wait_converged(TIMEOUT).await.unwrap();
     let larry = node("larry").peer(gary.address()).start().await.unwrap();

@@ -8,6 +8,7 @@ use unisono::inspector::InspectorError;
 use super::*;
 
 pub(super) const LOCAL_HOST_HEADER: &str = "Host: localhost";
+pub(super) const TOKEN_HEADER: &str = "Authorization: Bearer 0123456789abcdef";
 
 /// The status of an answer, and its connection.
 pub(super) fn http_request(server: &InspectorServer, request: &str, headers: &[&str]) -> (u16, TcpStream) {
@@ -25,7 +26,7 @@ fn http_request_at(address: &str, request: &str, headers: &[&str]) -> (u16, TcpS
 
 #[tokio::test]
 async fn loki_7907_a_node_without_its_peers_is_ready_until_it_leaves() {
-    let builder = Cluster::builder().port(0).preset(Preset::Wan).peer("127.0.0.1:9");
+    let builder = Cluster::builder().name("test").port(0).preset(Preset::Wan).peer("127.0.0.1:9");
     let larry = builder.start().await.unwrap();
     assert!(!larry.is_ready());
     let server = serve(Inspector::new(&larry).token(TOKEN));
@@ -45,9 +46,9 @@ async fn the_default_shows_no_rows_changes_nothing_and_answers_no_other_site() {
     }
     let hosts = [LOCAL_HOST_HEADER, "Host: [::1]:80", "Host: localhost.example.com", "Host: 127.0.0.1.example.com"];
     assert_eq!(hosts.map(|host| http_request(&server, "GET /api/state", &[host]).0), [200, 200, 403, 403]);
-    let server = serve(Inspector::new(&larry).allow_changes());
+    let server = serve(Inspector::new(&larry).token(TOKEN).allow_changes());
     assert_eq!(
-        http_request(&server, "POST /api/drain", &[LOCAL_HOST_HEADER, "Content-Type: text/plain"]).0,
+        http_request(&server, "POST /api/drain", &[TOKEN_HEADER, "Content-Type: text/plain"]).0,
         403,
         "a form of another site"
     );
@@ -55,14 +56,14 @@ async fn the_default_shows_no_rows_changes_nothing_and_answers_no_other_site() {
         [("application/json; charset=utf-8", 400), ("Application/JSON", 400), ("text/plain; application/json", 403)]
     {
         let header = format!("Content-Type: {given}");
-        assert_eq!(http_request(&server, "POST /api/forget", &[LOCAL_HOST_HEADER, &header]).0, status, "{given}");
+        assert_eq!(http_request(&server, "POST /api/forget", &[TOKEN_HEADER, &header]).0, status, "{given}");
     }
     assert!(larry.is_ready());
 }
 
 #[tokio::test]
 async fn without_a_token_other_sites_can_link_to_the_page_and_ask_nothing() {
-    let larry = Cluster::builder().port(0).start().await.unwrap();
+    let larry = Cluster::builder().name("test").port(0).start().await.unwrap();
     let server = serve(Inspector::new(&larry));
     let from = |request| {
         let sites = ["same-origin", "none", "same-site", "cross-site"];
@@ -86,7 +87,7 @@ async fn what_if_takes_a_limited_number_of_changes() {
 fn the_node_answers_while_a_plan_is_tried_out() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().max_blocking_threads(1).build().unwrap();
     runtime.block_on(async {
-        let larry = Cluster::builder().port(0).start().await.unwrap();
+        let larry = Cluster::builder().name("test").port(0).start().await.unwrap();
         // The plan takes as long as the only blocking thread is busy.
         let (release, released) = std::sync::mpsc::channel::<()>();
         tokio::task::spawn_blocking(move || released.recv());
@@ -105,7 +106,7 @@ fn the_node_answers_while_a_plan_is_tried_out() {
 
 #[tokio::test]
 async fn other_addresses_need_a_token() {
-    let larry = Cluster::builder().port(0).start().await.unwrap();
+    let larry = Cluster::builder().name("test").port(0).start().await.unwrap();
     let on_all = Inspector::new(&larry).serve(([0, 0, 0, 0], 0).into());
     assert!(matches!(on_all, Err(InspectorError::NeedsToken(_))));
     assert!(matches!(Inspector::new(&larry).router(), Err(InspectorError::RouterNeedsToken)));
@@ -126,7 +127,7 @@ async fn other_addresses_need_a_token() {
 
 #[tokio::test]
 async fn a_refusal_names_the_scheme_which_may_be_in_any_case() {
-    let larry = Cluster::builder().port(0).start().await.unwrap();
+    let larry = Cluster::builder().name("test").port(0).start().await.unwrap();
     let server = serve(Inspector::new(&larry).token(TOKEN));
     for (scheme, expected) in [("bearer", 200), ("BEARER ", 200), ("Basic", 401)] {
         let headers = [LOCAL_HOST_HEADER, "Connection: close", &format!("Authorization: {scheme} {TOKEN}")];
@@ -138,7 +139,7 @@ async fn a_refusal_names_the_scheme_which_may_be_in_any_case() {
 
 #[tokio::test]
 async fn live_views_are_limited_and_release_their_slots() {
-    let larry = Cluster::builder().port(0).start().await.unwrap();
+    let larry = Cluster::builder().name("test").port(0).start().await.unwrap();
     let server = serve(Inspector::new(&larry));
     let live = || http_request(&server, "GET /api/live", &[LOCAL_HOST_HEADER]);
     let open: Vec<_> = (0..40).map(|_| live()).filter(|(status, _)| *status == 200).collect();
@@ -152,7 +153,7 @@ async fn live_views_are_limited_and_release_their_slots() {
 
 #[tokio::test]
 async fn idle_connections_do_not_fail_the_probes() {
-    let larry = Cluster::builder().port(0).start().await.unwrap();
+    let larry = Cluster::builder().name("test").port(0).start().await.unwrap();
     let server = serve(Inspector::new(&larry));
     let mut idle: Vec<_> = (0..150).map(|_| http_request(&server, "GET /alive", &[LOCAL_HOST_HEADER])).collect();
     assert!(idle.iter().all(|(status, _)| *status == 200));
@@ -165,7 +166,7 @@ async fn idle_connections_do_not_fail_the_probes() {
 
 #[tokio::test]
 async fn connections_without_the_token_do_not_end_one_with_it() {
-    let larry = Cluster::builder().port(0).start().await.unwrap();
+    let larry = Cluster::builder().name("test").port(0).start().await.unwrap();
     let server = serve(Inspector::new(&larry).token(TOKEN));
     let (_, mut live) =
         http_request(&server, "GET /api/events/live", &[LOCAL_HOST_HEADER, &format!("Authorization: Bearer {TOKEN}")]);
@@ -186,7 +187,7 @@ async fn connections_without_the_token_do_not_end_one_with_it() {
 #[tokio::test]
 async fn the_state_says_that_a_recording_has_ended() {
     let path = std::env::temp_dir().join(format!("unisono-{}-ended", std::process::id()));
-    let larry = Cluster::builder().port(0).record(&path).start().await.unwrap();
+    let larry = Cluster::builder().name("test").port(0).record(&path).start().await.unwrap();
     let server = serve(Inspector::new(&larry));
     let recording = || {
         let (mut answer, (_, mut tcp)) =
@@ -213,7 +214,14 @@ async fn a_node_that_drains_is_alive_and_not_ready() {
             Ok(())
         }
     };
-    let larry = Cluster::builder().port(0).role_kind("gate", slow).role(RoleSpec::new("gate")).start().await.unwrap();
+    let larry = Cluster::builder()
+        .name("test")
+        .port(0)
+        .role_kind("gate", slow)
+        .role(RoleSpec::new("gate"))
+        .start()
+        .await
+        .unwrap();
     larry.wait_converged(TIMEOUT).await.unwrap();
     let server = serve(Inspector::new(&larry));
     let meanwhile = async move {
@@ -229,8 +237,8 @@ async fn a_node_that_drains_is_alive_and_not_ready() {
 #[tokio::test]
 async fn the_application_leaves_without_an_error_after_a_drain() {
     let (larry, _gary) = pair().await;
-    let server = serve(Inspector::new(&larry).allow_changes());
-    assert_eq!(http_request(&server, "POST /api/drain", &[LOCAL_HOST_HEADER, "Content-Type: application/json"]).0, 200);
+    let server = serve(Inspector::new(&larry).token(TOKEN).allow_changes());
+    assert_eq!(http_request(&server, "POST /api/drain", &[TOKEN_HEADER, "Content-Type: application/json"]).0, 200);
     assert_eq!(larry.leave().await, Ok(Default::default()));
     assert_eq!(larry.leave_within(TIMEOUT).await, Ok(Default::default()));
 }
@@ -241,11 +249,11 @@ async fn a_drain_and_the_leave_after_it_report_a_failed_disk() {
     let larry =
         Cluster::builder().name("test-drained-disk").port(0).data_dir(scratch.join("data")).start().await.unwrap();
     larry.wait_ready(TIMEOUT).await.unwrap();
-    let server = serve(Inspector::new(&larry).allow_changes());
+    let server = serve(Inspector::new(&larry).token(TOKEN).allow_changes());
     std::fs::remove_dir_all(scratch.join("data")).unwrap();
     let cars = larry.table::<u32, unisono::Lww<u32>>(unisono::TableConfig::new("cars").durable()).unwrap();
     cars.insert_many((0..2_000).map(|car| (car, car))).unwrap();
-    let headers = [LOCAL_HOST_HEADER, "Content-Type: application/json", "Connection: close"];
+    let headers = [TOKEN_HEADER, "Content-Type: application/json", "Connection: close"];
     let body = std::io::read_to_string(http_request(&server, "POST /api/drain", &headers).1).unwrap();
     assert!(body.contains("its disk failed") && body.contains("2000 rows"), "{body}");
     let error = larry.leave().await.unwrap_err();
@@ -255,7 +263,7 @@ async fn a_drain_and_the_leave_after_it_report_a_failed_disk() {
 
 #[tokio::test]
 async fn the_router_works_below_a_path_of_the_application() {
-    let larry = Cluster::builder().port(0).start().await.unwrap();
+    let larry = Cluster::builder().name("test").port(0).start().await.unwrap();
     let router = axum::Router::new().nest("/cluster/", Inspector::new(&larry).router_without_token().unwrap());
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let at = listener.local_addr().unwrap().to_string();

@@ -12,7 +12,7 @@ use unisono::testkit::TestCluster;
 use unisono::{Counter, Set, TableConfig, crdts};
 
 use super::command::{assert_output, command, json};
-use super::routes::{LOCAL_HOST_HEADER, http_request};
+use super::routes::{LOCAL_HOST_HEADER, TOKEN_HEADER, http_request};
 use super::*;
 
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -24,9 +24,9 @@ struct Car {
 }
 
 async fn alone() -> (Cluster, InspectorServer) {
-    let larry = Cluster::builder().node("larry").port(0).start().await.unwrap();
+    let larry = Cluster::builder().name("test").node("larry").port(0).start().await.unwrap();
     larry.wait_ready(TIMEOUT).await.unwrap();
-    let server = serve(Inspector::new(&larry).show_rows().allow_changes());
+    let server = serve(Inspector::new(&larry).token(TOKEN).show_rows().allow_changes());
     (larry, server)
 }
 
@@ -89,7 +89,7 @@ async fn every_form_is_set_read_and_removed_through_its_types() {
 #[tokio::test]
 async fn a_row_has_its_author_time_expiry_and_durability() {
     let (larry, gary) = pair().await;
-    let server = serve(Inspector::new(&larry).show_rows().allow_changes());
+    let server = serve(Inspector::new(&larry).token(TOKEN).show_rows().allow_changes());
     let open = |node: &Cluster| node.table::<u32, Lww<u32>>(TableConfig::new("tickets").durable()).unwrap().readable();
     let visits = |node: &Cluster| node.table::<String, Counter>("visits").unwrap();
     open(&gary).insert_for(&417, &1, HOUR).unwrap();
@@ -142,17 +142,17 @@ async fn changes_need_permission_and_refuse_other_sites() {
     let (larry, open) = alone().await;
     let cars = cars(&larry).readable();
     cars.insert("secret", &1).unwrap();
-    let read_only = serve(Inspector::new(&larry).show_rows());
+    let read_only = serve(Inspector::new(&larry).token(TOKEN).show_rows());
     for request in ["POST /api/set?table=cars&key=secret", "POST /api/remove?table=cars&key=secret"] {
         let json = "Content-Type: application/json";
-        assert_eq!(http_request(&read_only, request, &[LOCAL_HOST_HEADER, json]).0, 403);
-        assert_eq!(http_request(&open, request, &[LOCAL_HOST_HEADER, "Content-Type: text/plain"]).0, 403);
-        assert_eq!(http_request(&open, request, &[LOCAL_HOST_HEADER, json, "Sec-Fetch-Site: cross-site"]).0, 403);
-        assert_eq!(http_request(&open, request, &["Host: other.example", json]).0, 403);
-        assert_eq!(http_request(&open, &request.replace("POST", "GET"), &[LOCAL_HOST_HEADER]).0, 405);
+        assert_eq!(http_request(&read_only, request, &[TOKEN_HEADER, json]).0, 403);
+        assert_eq!(http_request(&open, request, &[TOKEN_HEADER, "Content-Type: text/plain"]).0, 403);
+        assert_eq!(http_request(&open, request, &[LOCAL_HOST_HEADER, json, "Sec-Fetch-Site: cross-site"]).0, 401);
+        assert_eq!(http_request(&open, request, &["Host: other.example", json]).0, 401);
+        assert_eq!(http_request(&open, &request.replace("POST", "GET"), &[TOKEN_HEADER]).0, 405);
     }
     assert_eq!(cars.get("secret"), Some(1));
-    let blind = serve(Inspector::new(&larry).allow_changes());
+    let blind = serve(Inspector::new(&larry).token(TOKEN).allow_changes());
     for words in ["get cars secret", "tables cars --search s", "watch cars secret"] {
         assert_output(blind.at(), words, 1, "show_rows").await;
     }
@@ -182,7 +182,7 @@ impl DistrServer for Gate {
 #[tokio::test]
 async fn without_the_call_only_some_tables_are_json_and_the_others_get_a_hint() {
     let (larry, gary) = pair().await;
-    let server = serve(Inspector::new(&larry).show_rows().allow_changes());
+    let server = serve(Inspector::new(&larry).token(TOKEN).show_rows().allow_changes());
     let at = server.at();
     let car = Car { owner: "ann".to_owned(), spaces: vec![1] };
     gary.table::<String, Lww<Car, Named>>("named").unwrap().insert("k", &car).unwrap();
@@ -231,7 +231,7 @@ fn panic_for_people<S: serde::Serializer>(value: &u8, to: S) -> Result<S::Ok, S:
 #[tokio::test]
 async fn odd_values_and_foreign_rows_never_fail_a_list() {
     let (larry, gary) = pair().await;
-    let server = serve(Inspector::new(&larry).show_rows().allow_changes());
+    let server = serve(Inspector::new(&larry).token(TOKEN).show_rows().allow_changes());
     let odd = larry.table::<u8, Lww<Odd>>("odd").unwrap().readable();
     let values = [
         Odd::Pairs([((1, 2), u64::MAX)].into()),
@@ -297,7 +297,7 @@ async fn large_values_end_a_page_early_and_the_command_joins_the_pages() {
     let large = larry.table::<u8, Lww<String>>("large").unwrap().readable();
     large.insert_many((0..20).map(|key| (key, "x".repeat(60_000)))).unwrap();
     let request = "GET /api/entries?table=large";
-    let (_, mut page) = http_request(&server, request, &[LOCAL_HOST_HEADER, "Connection: close"]);
+    let (_, mut page) = http_request(&server, request, &[TOKEN_HEADER, "Connection: close"]);
     assert_eq!(std::io::read_to_string(&mut page).unwrap().matches("\"author\"").count(), 18);
     let list = json(server.at(), "tables large").await;
     assert_eq!(Value::from_iter((0..21).map_while(|at| list["entries"][at]["key"].as_u64())), Value::from_iter(0..20));

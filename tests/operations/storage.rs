@@ -27,7 +27,7 @@ async fn finding(node: &Cluster, check: Check) -> Option<Finding> {
 #[tokio::test]
 async fn metrics_and_snapshot_follow_the_disk() {
     let directory = ScratchDir::new("operations-disk");
-    let larry = ready(Cluster::builder().data_dir(&*directory)).await;
+    let larry = ready(Cluster::builder().name("test").data_dir(&*directory)).await;
     larry.wait_durable(TIMEOUT).await.unwrap();
     let commits = metric(&larry, "commits_total").await.unwrap();
     durable_cars(&larry).insert("ABC 123", &1).unwrap();
@@ -61,7 +61,7 @@ async fn a_damaged_file_is_reported_also_if_its_path_is_not_utf_8() {
     let directory = scratch.join(std::ffi::OsStr::from_bytes(b"caf\xe9"));
     std::fs::create_dir(&directory).unwrap();
     std::fs::write(directory.join("rows.redb"), [7; 8_192]).unwrap();
-    let larry = Cluster::builder().port(0).data_dir(directory).start().await.unwrap();
+    let larry = Cluster::builder().name("test").port(0).data_dir(directory).start().await.unwrap();
     let _inspector = serve(Inspector::new(&larry));
     larry.wait_ready(TIMEOUT).await.unwrap();
     assert_eq!(metric(&larry, "set_aside").await, Some(1.0));
@@ -71,7 +71,7 @@ async fn a_damaged_file_is_reported_also_if_its_path_is_not_utf_8() {
 
 #[tokio::test]
 async fn the_doctor_names_the_durable_tables_of_a_node_without_a_directory() {
-    let larry = ready(Cluster::builder()).await;
+    let larry = ready(Cluster::builder().name("test")).await;
     cars(&larry).insert("ABC 123", &1).unwrap();
     assert_eq!((finding(&larry, Check::NoDataDir).await, metric(&larry, "file_bytes").await), (None, None));
     durable_cars(&larry);

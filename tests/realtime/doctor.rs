@@ -31,7 +31,7 @@ async fn the_doctor_before_the_start_changes_nothing_in_the_cluster() {
 
 #[tokio::test]
 async fn both_nodes_of_one_name_find_the_other() {
-    let config = Config { node: Some("larry".to_owned()), port: 0, ..Config::default() };
+    let config = Config { cluster: "test".into(), node: Some("larry".to_owned()), port: 0, ..Config::default() };
     let first = Cluster::builder().config(config.clone()).start().await.unwrap();
     first.converged().await.unwrap();
     let mut events = first.events();
@@ -61,7 +61,7 @@ async fn with_metadata(methods: &[&str]) -> Vec<unisono::doctor::Finding> {
             open.push(stream);
         }
     };
-    let node = Cluster::builder().port(0).start().await.unwrap();
+    let node = Cluster::builder().name("test").port(0).start().await.unwrap();
     tokio::select! {
         biased;
         _ = node.leave_when_taken(&provider) => panic!("there is no notice"),

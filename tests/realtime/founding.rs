@@ -179,7 +179,7 @@ async fn an_empty_answer_takes_the_whole_wait_and_is_reported() {
 async fn broadcast_alone_self_and_port_zero_do_not_wait() {
     let alone = Config { discovery: vec![DiscoveryConfig::new(DiscoveryKind::Itself {})], ..Config::default() };
     // With an empty answer, a node that waited would do so for longer than the test.
-    let patient = || Cluster::builder().founding(founding(|founding| founding.wait = TIMEOUT * 2));
+    let patient = || Cluster::builder().name("test").founding(founding(|founding| founding.wait = TIMEOUT * 2));
     let itself = patient().config(alone).broadcast(false).port(reserved_port(0)).own_port(reserved_port(210));
     for builder in [patient().port(reserved_port(211)).own_port(reserved_port(212)), itself, patient().port(0)] {
         let cluster = builder.name("at-once").start().await.unwrap();

@@ -29,7 +29,8 @@ async fn an_entity_that_has_answered_is_listed_while_its_shard_is_starting() {
     let mut nodes = JoinSet::new();
     for key in 0..40_u32 {
         nodes.spawn(async move {
-            let builder = Cluster::builder().port(0).entity_kind(EntitySpec::new("ping").shards(1), answer);
+            let builder =
+                Cluster::builder().name("test").port(0).entity_kind(EntitySpec::new("ping").shards(1), answer);
             let node = builder.start().await.unwrap();
             node.wait_ready(Duration::from_secs(30)).await.unwrap();
             node.entity::<Ping>("ping", &key).unwrap().call(()).await.unwrap();

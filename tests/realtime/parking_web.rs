@@ -18,7 +18,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const LOCAL_HEADERS: &str = "Host: localhost\r\nContent-Type: application/json";
 
 fn address(url: &str) -> &str {
-    url.trim().trim_start_matches("http://").trim_end_matches('/')
+    url.trim().trim_start_matches("http://").split('/').next().unwrap()
 }
 
 /// The status and the body.
@@ -90,9 +90,14 @@ async fn gates_leave_a_killed_node_which_comes_back_with_the_cars() {
     let is_back = |node: &Value| node["state"] == "running" && cars.iter().all(|car| list(node, "cars").contains(car));
     let after = poll_nodes_until(&url, "it is back", |nodes| is_back(&nodes[host])).await;
     assert!(!signal("-0", &before[host]["pid"]).await);
+    let (page, token) = url.trim().split_once("#token=").unwrap();
+    assert!(!http(&url, "GET /api/lot", LOCAL_HEADERS).await.1.contains(token));
     for node in &after {
-        let (_, state) = http(node["inspector"].as_str().unwrap(), "GET /api/state", LOCAL_HEADERS).await;
-        assert!(state.contains(url.trim()), "no link back: {state}");
+        let inspector = node["inspector"].as_str().unwrap();
+        assert_eq!(http(inspector, "GET /api/state", LOCAL_HEADERS).await.0, 401);
+        let signed_in = format!("{LOCAL_HEADERS}\r\nAuthorization: Bearer {token}");
+        let (_, state) = http(inspector, "GET /api/state", &signed_in).await;
+        assert!(state.contains(page), "no link back: {state}");
         assert!(signal("-0", &node["pid"]).await);
     }
 

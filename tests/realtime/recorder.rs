@@ -40,7 +40,7 @@ async fn stop_and_replay(node: &Cluster) -> String {
 #[tokio::test]
 async fn real_nodes_with_writers_on_several_threads_replay() {
     let scratch = ScratchDir::new("writers");
-    let builder = |name| with_gate(Cluster::builder()).node(name).port(0).record(scratch.join("{node}"));
+    let builder = |name| with_gate(Cluster::builder().name("test")).node(name).port(0).record(scratch.join("{node}"));
     let larry = builder("larry").start().await.unwrap();
     larry.wait_ready(LONG).await.unwrap();
     let gary = builder("gary").peer(larry.address()).start().await.unwrap();

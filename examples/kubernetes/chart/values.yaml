@@ -2,9 +2,10 @@
 # `Deployment`: each pod is a new node without a volume. When the last one ends, the cars are gone.
 kind: StatefulSet
 replicas: 3
-# Sets `min_nodes` to a majority of the replicas, so that a pod with a new volume founds no cluster by itself.
-# After a stop of all, no pod is ready before that many run. A change of the majority restarts the pods.
-foundWithMajority: false
+# Required: how many pods must find each other before they bootstrap a cluster. Use a majority of the replicas, so that
+# a pod that is cut off or has a new volume waits for the others. After a full stop, no pod is ready before that many
+# run. It does not follow `replicas`, because a change restarts all pods.
+minNodes: null
 # Sets `declarative_roles`: a role ends when no pod declares it any more. The example sets it in its code.
 declarativeRoles: false
 

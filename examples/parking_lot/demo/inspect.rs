@@ -4,20 +4,31 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use unisono::inspector::{Inspector, InspectorError, InspectorServer};
 use unisono::metrics::Metrics;
+use unisono::security::Key;
 
 use crate::demo::options::Options;
 use crate::lot::{GateCounters, Lot};
 
-/// Starts the inspector, if the options ask for one.
-pub(crate) fn serve(lot: &Lot, options: &Options) -> Result<Option<InspectorServer>, String> {
+pub(crate) fn new_token() -> Result<String, String> {
+    Key::generate().map(|random| random.expose_base64()).map_err(|why| why.to_string())
+}
+
+/// Starts the inspector, if the options ask for one. Also returns its link, which has the token unless that comes from
+/// the environment: the output of a service goes to a log.
+pub(crate) fn serve(lot: &Lot, options: &Options) -> Result<Option<(InspectorServer, String)>, String> {
     let Some(address) = options.inspector else { return Ok(None) };
     let measured = lot.clone();
     let mut inspector = Inspector::new(lot.cluster())
         .allow_changes()
         .show_rows()
         .metrics(move |metrics| add_metrics(&measured, metrics));
+    let mut sign_in = String::new();
     if let Some(token) = std::env::var_os("UNISONO_TOKEN") {
         inspector = inspector.token(token.to_string_lossy().trim());
+    } else if address.ip().is_loopback() {
+        let token = new_token()?;
+        sign_in = format!("/#token={token}");
+        inspector = inspector.token(token);
     }
     if let Some(token) = std::env::var_os("UNISONO_METRICS_TOKEN") {
         inspector = inspector.metrics_token(token.to_string_lossy().trim());
@@ -25,13 +36,15 @@ pub(crate) fn serve(lot: &Lot, options: &Options) -> Result<Option<InspectorServ
     if let Some(url) = &options.link {
         inspector = inspector.link("Car park", url);
     }
-    inspector.serve(address).map(Some).map_err(|why| match why {
+    let server = inspector.serve(address).map_err(|why| match why {
         InspectorError::NeedsToken(_) => format!("UNISONO_TOKEN: {why}"),
         InspectorError::Token | InspectorError::MetricsToken => {
             format!("UNISONO_METRICS_TOKEN or UNISONO_TOKEN: {why}")
         }
         _ => why.to_string(),
-    })
+    })?;
+    let link = format!("{}{sign_in}", server.at());
+    Ok(Some((server, link)))
 }
 
 /// Sum the counters over all nodes. The gauges are the same on each node.

@@ -66,7 +66,7 @@ pub(crate) async fn run(name: &str, options: &Options) -> Result<(), Box<dyn Err
     let mut changes = lot.cars().watch();
     #[cfg(feature = "inspector")]
     let _inspector =
-        crate::demo::inspect::serve(&lot, options)?.inspect(|it| say(Line::Inspector { at: it.at().into() }));
+        crate::demo::inspect::serve(&lot, options)?.inspect(|(_, link)| say(Line::Inspector { at: link.clone() }));
     let mut typed = BufReader::new(tokio::io::stdin()).split(b'\n');
     let mut overfull = None;
     let mut agreed = Vec::new();

@@ -23,7 +23,8 @@ Options
   --partition HOW  in a network partition: `overlap`, each side lets cars in (the default), or
                    `majority`, only the larger side does; the same on all nodes
   --rendezvous     places each gate by the hash of its name and the names of the nodes; the same on all nodes
-  --net CIDR       the subnet on which nodes look for each other (127.0.0.0/8: this computer)
+  --net CIDR       the subnet on which nodes look for each other (127.0.0.0/8: this computer); on a
+                   network, also set UNISONO_KEY_FILE and UNISONO_FOUNDING_MIN_NODES
   --port N         the discovery port (node: 4870; script: a free port)
   --preset NAME    the timing preset: local, lan or wan (default: by the subnet)
   --cluster NAME   the name of the cluster (node: parking; script: a new one for each run)
@@ -36,9 +37,9 @@ Options
   --spread         node: rebalances gates to other nodes if it runs most of them; the same on all nodes
   --traffic        node: simulates cars that come and go
   --inspector ADDRESS
-                   node: serves the inspector, the probes and the metrics, as in 127.0.0.1:4869; an address
-                   that other hosts can reach needs a token in UNISONO_TOKEN; a second one in
-                   UNISONO_METRICS_TOKEN grants access to the metrics only
+                   node: serves the inspector, the probes and the metrics, as in 127.0.0.1:4869, and prints
+                   a link that signs in; an address that other hosts can reach needs a token in UNISONO_TOKEN;
+                   a second one in UNISONO_METRICS_TOKEN grants access to the metrics only
   --link URL       node: its inspector links to this page of the car park
   --rate N         load: cars per second, of all nodes together (500)
   --seconds N      load: the duration of the test (10)

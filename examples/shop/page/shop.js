@@ -61,7 +61,7 @@ const query = new URLSearchParams(location.search);
 const given = (field) => [...(query.get(field) ?? '')].slice(0, 24).join('');
 const user = given('user') || `guest-${Math.floor(Math.random() * 1000)}`;
 const room = given('room') || 'lobby';
-history.replaceState(null, '', `?${new URLSearchParams({ user, room })}`);
+history.replaceState(null, '', `?${new URLSearchParams({ user, room })}${location.hash}`);
 [input('user').value, input('room').value] = [user, room];
 
 /**
@@ -140,8 +140,8 @@ function showState({ node, settings, nodes, reports }) {
   input('window').defaultValue = String(settings.window_seconds);
   showRows('nodes', nodes.map(({ node: name, port, pid }) => {
     const site = `http://${location.hostname}:${port}/`;
-    const inspector = { href: `${site}inspector`, target: '_blank', ariaLabel: `Inspector of ${name}` };
-    return [make('a', { href: site + location.search }, name), `${pid}`, make('a', inspector, 'Inspector')];
+    const inspector = { href: `${site}inspector${location.hash}`, target: '_blank', ariaLabel: `Inspector of ${name}` };
+    return [make('a', { href: site + location.search + location.hash }, name), `${pid}`, make('a', inspector, 'Inspector')];
   }));
   showRows('reports', Object.entries(reports).slice(-MAX_REPORTS).reverse().map(([slot, { carts, missed }]) =>
     [new Date(Number(slot)).toLocaleTimeString('en-GB'), `${carts}`, `${missed}`]));

@@ -1,5 +1,6 @@
 //! The command line. Its comments are the help and the manual page.
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand};
@@ -9,7 +10,7 @@ pub(crate) const DEFAULT_INSPECTOR_ADDRESS: &str = "127.0.0.1:4869";
 const CLI_HELP_FOOTER: &str = "\
 Most commands connect to one node, whose program must run an inspector:
   let inspector = unisono::inspector::Inspector::new(&cluster).serve(Inspector::ADDRESS)?;
-To allow changes, call `allow_changes()` before `serve`. To allow showing rows, call `show_rows()`.
+To allow changes, call `allow_changes()` before `serve`. To show rows, call `show_rows()`. Both need `token(..)`.
 
 To troubleshoot, start with `unisono doctor` and `unisono events`. Times are in UTC.
 Exit status: 0 on success, 1 on failure or if the doctor reports a warning or error, 2 for invalid arguments.";
@@ -22,9 +23,12 @@ pub(crate) struct CliArguments {
     #[arg(long, global = true, env = "UNISONO_AT", default_value = DEFAULT_INSPECTOR_ADDRESS)]
     #[arg(help_heading = "Common options")]
     pub(crate) at: String,
-    /// The inspector's token; prefer the environment variable, since other users can read arguments
+    /// The inspector's token; prefer the variable or a file, since other users can read arguments
     #[arg(long, global = true, env = "UNISONO_TOKEN", hide_env_values = true, help_heading = "Common options")]
     pub(crate) token: Option<String>,
+    /// A file that holds the inspector's token; it takes precedence over --token
+    #[arg(long, global = true, env = "UNISONO_TOKEN_FILE", value_name = "FILE", help_heading = "Common options")]
+    pub(crate) token_file: Option<OsString>,
     /// Print JSON, one value per line
     #[arg(long, global = true, help_heading = "Common options")]
     pub(crate) json: bool,
@@ -185,7 +189,8 @@ pub(crate) enum InspectorCliCommand {
     /// Check the network, clocks, node names and cluster keys, and suggest remedies
     ///
     /// Without options, the doctor checks the running node. With --config, --cluster, --net or --peers, the doctor
-    /// needs no inspector, and checks those settings on this host before a node starts.
+    /// needs no inspector, and checks those settings on this host before a node starts. A missing cluster name, key or
+    /// `min_nodes` is only a note, because the program's code may still set it.
     Doctor(NodeSettingsArgs),
     /// Measure the round-trip time between two members
     Rtt {

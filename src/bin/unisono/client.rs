@@ -39,6 +39,8 @@ impl InspectorClient {
         let token = token.map(|token| token.trim().to_owned());
         // The link to a page may hold the token, which messages must not repeat.
         let (at, fragment) = at.split_once('#').unwrap_or((at, ""));
+        // As on the page, `+` stands for itself: tokens in base64 have it.
+        let fragment = fragment.replace('+', "%2B");
         let linked = form_urlencoded::parse(fragment.as_bytes()).find(|(name, _)| name == "token");
         let token = token.filter(|token| !token.is_empty()).or(linked.map(|(_, token)| token.into_owned()));
         Self { address: at.to_owned(), token }

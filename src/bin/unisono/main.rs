@@ -17,10 +17,12 @@ mod top;
 mod views;
 mod warnings;
 
+use std::ffi::OsString;
 use std::io;
 use std::process::ExitCode;
 
 use clap::Parser;
+use unisono::internal::text::read_secret_file;
 
 use arguments::{CliArguments, CliCommand};
 use client::InspectorClient;
@@ -36,11 +38,14 @@ fn main() -> std::io::Result<ExitCode> {
 }
 
 async fn run() -> ExitCode {
-    let CliArguments { at, token, json, verb } = CliArguments::parse();
-    let (client, printer) = (InspectorClient::new(&at, token), CliOutputPrinter { json });
+    let CliArguments { at, token, token_file, json, verb } = CliArguments::parse();
+    let printer = CliOutputPrinter { json };
     tracing::subscriber::set_global_default(WarningPrinter(printer)).expect("this is the only subscriber");
     let done = match verb {
-        CliCommand::Remote(verb) => remote::run_inspector_command(verb, &client, printer).await,
+        CliCommand::Remote(verb) => match read_token(token, token_file) {
+            Ok(token) => remote::run_inspector_command(verb, &InspectorClient::new(&at, token), printer).await,
+            Err(why) => Err(why),
+        },
         CliCommand::Local(verb) => local::run_local_command(verb, printer).await,
     };
     match done {
@@ -52,6 +57,13 @@ async fn run() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// An empty path counts as unset.
+fn read_token(token: Option<String>, file: Option<OsString>) -> Result<Option<String>, CliError> {
+    let Some(file) = file.filter(|file| !file.is_empty()) else { return Ok(token) };
+    let remedy = "specify a readable file that holds the inspector's token";
+    Ok(Some(read_secret_file(file.as_ref()).map_err(|why| format!("{}: {why}; {remedy}", file.display()))?))
 }
 
 fn is_broken_pipe(why: &CliError) -> bool {

@@ -334,7 +334,7 @@ mod tests {
             cluster.converged(),
             cluster.leave(),
             cluster.leave_within(TIMEOUT),
-            Cluster::builder().start(),
+            Cluster::builder().name("parking").start(),
         )
     }
 

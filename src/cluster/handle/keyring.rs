@@ -197,7 +197,8 @@ impl Keyring {
     ///
     /// # Errors
     ///
-    /// - [`KeyringError::Key`] if the mode is [`Mode::Require`] and this node has no key.
+    /// - [`KeyringError::Key`] if the mode is [`Mode::Require`] and this node has no key, or [`Mode::Off`] and it has
+    ///   one.
     /// - [`KeyringError::CutsOff`] if the change would lock out a live member, unless the handle is
     ///   [forced](Self::forced).
     /// - [`KeyringError::Gone`] if this node has stopped.
@@ -206,8 +207,12 @@ impl Keyring {
     ///
     /// If the future is dropped, the change is applied either completely or not at all.
     pub async fn set_mode(&self, mode: Mode) -> Result<(), KeyringError> {
-        let lacks_key = |set: &KeySet| mode == Mode::Require && set.is_empty();
-        self.update_keys(|set| if lacks_key(set) { Err(KeyError::Empty.into()) } else { Ok(set.with_mode(mode)) }).await
+        let change = |set: &KeySet| match mode {
+            Mode::Require if set.is_empty() => Err(KeyError::Empty.into()),
+            Mode::Off if !set.is_empty() => Err(KeyError::ModeOff.into()),
+            _ => Ok(set.with_mode(mode)),
+        };
+        self.update_keys(change).await
     }
 
     async fn update_keys(

@@ -86,7 +86,7 @@ impl Cluster {
     /// # unisono::internal::example::with_node(async |larry| {
     /// use unisono::{Cluster, Lww};
     ///
-    /// let gary = Cluster::builder().node("gary").port(0).peer(larry.address()).start().await?;
+    /// let gary = Cluster::builder().name("parking").node("gary").port(0).peer(larry.address()).start().await?;
     /// gary.wait_ready(std::time::Duration::from_secs(10)).await?;
     /// # gary.converged().await?;
     /// gary.table::<String, Lww<u32>>("cars")?.insert("ABC 123", &1)?;

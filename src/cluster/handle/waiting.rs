@@ -95,7 +95,7 @@ impl Cluster {
     /// use std::time::Duration;
     /// use unisono::{Cluster, Status};
     ///
-    /// let _gary = Cluster::builder().node("gary").port(0).peer(cluster.address()).start().await?;
+    /// let _gary = Cluster::builder().name("parking").node("gary").port(0).peer(cluster.address()).start().await?;
     ///
     /// let two = |status: &Status| status.members.iter().filter(|member| member.in_view).count() == 2;
     /// let status = cluster.wait_until(two, Duration::from_secs(10)).await?;
@@ -157,7 +157,7 @@ impl Cluster {
     /// # unisono::internal::example::with_node(async |larry| {
     /// use unisono::{Cluster, Lww};
     ///
-    /// let gary = Cluster::builder().node("gary").port(0).peer(larry.address()).start().await?;
+    /// let gary = Cluster::builder().name("parking").node("gary").port(0).peer(larry.address()).start().await?;
     /// gary.wait_ready(std::time::Duration::from_secs(10)).await?;
     ///
     /// gary.table::<String, Lww<u32>>("cars")?.insert("ABC 123", &1)?;

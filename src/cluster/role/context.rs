@@ -142,7 +142,7 @@ impl RoleContext {
         // Empty arguments are a value without fields. A text that is not JSON is read as a string.
         let read = serde_json::from_str(if text.is_empty() { "{}" } else { text });
         let read = read.or_else(|why| serde_json::from_value(text.as_str().into()).map_err(|_| why));
-        read.map_err(|why| ArgumentsError { role: self.spec.name.clone(), why: why.to_string() })
+        read.map_err(|why| ArgumentsError { role: self.spec.name.clone(), why: without_quoted_text(&why.to_string()) })
     }
 
     /// Returns the role's definition.
@@ -351,6 +351,14 @@ impl RoleContext {
     /// Returns `true` if the task has been asked to stop.
     pub fn is_stopped(&self) -> bool {
         self.control.is_stop_requested()
+    }
+}
+
+/// serde quotes a string that has the wrong type. The error of a role is public, and its arguments are not.
+fn without_quoted_text(message: &str) -> String {
+    match message.split_once(" \"").zip(message.rsplit_once('"')) {
+        Some(((before, _), (_, after))) => format!("{before}{after}"),
+        None => message.to_owned(),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Parses a TOML text, from a file or a variable, and words its errors and warnings.
+//! Parses a TOML text, from a file or a variable, and words its errors.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +12,6 @@ use toml::de::{DeTable, DeValue};
 use crate::configuration::error::{ConfigError, MAX_TOML_BYTES};
 use crate::configuration::hint::{lookalike_hint, toml_error_hint};
 use crate::configuration::security::redact_secret_keys;
-use crate::util::log::log;
 use crate::util::text::{BOM, elide_middle, excerpt};
 
 /// The prefix of all environment variables.
@@ -105,16 +104,15 @@ fn toml_key_of_line(line: &str) -> &str {
     key.trim_matches(|c: char| c.is_whitespace() || "[]\"'".contains(c))
 }
 
-/// Warns of the durations that `text` gives without a unit, once for each setting. `parsed` was read from the text.
+/// Refuses the durations that `text` gives without a unit. `parsed` was read from the text.
 ///
-/// A number was a duration if `parsed` writes it with a unit. So this needs no list of settings.
-pub(super) fn warn_of_missing_units(text: &str, parsed: &impl Serialize) {
-    let (Ok(written), Ok(parsed)) = (DeTable::parse(text), serde_json::to_value(parsed)) else { return };
+/// A number was a duration if `parsed` writes it with a unit. So this needs no list of settings, and `Deserialize` still
+/// reads the numbers in recordings.
+pub(super) fn refuse_missing_units(text: &str, parsed: &impl Serialize) -> Result<(), ConfigError> {
+    let (Ok(written), Ok(parsed)) = (DeTable::parse(text), serde_json::to_value(parsed)) else { return Ok(()) };
     let mut found = BTreeMap::new();
     find_missing_units(&DeValue::Table(written.into_inner()), &parsed, &mut Vec::new(), &mut found);
-    for (setting, millis) in found {
-        warn_of_missing_unit(&setting, millis);
-    }
+    if found.is_empty() { Ok(()) } else { Err(ConfigError::MissingUnits { durations: found.into_iter().collect() }) }
 }
 
 fn find_missing_units<'a>(
@@ -143,19 +141,9 @@ fn find_missing_units<'a>(
         DeValue::String(text) => text.trim().parse().ok(),
         _ => None,
     };
-    if let Some(millis) = number
+    if let Some(millis @ 1..) = number
         && *parsed == humantime::format_duration(Duration::from_millis(millis)).to_string()
     {
         found.entry(path.join(".")).or_insert(millis);
-    }
-}
-
-/// A number without a unit is in milliseconds, but its writer often means seconds.
-pub(super) fn warn_of_missing_unit(setting: &str, millis: u64) {
-    if millis > 0 {
-        log!(
-            warn,
-            "{setting}: {millis} has no unit and is read as milliseconds; write \"{millis}ms\", or \"{millis}s\" for seconds"
-        );
     }
 }

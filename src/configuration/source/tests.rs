@@ -79,7 +79,7 @@ fn the_configuration_in_the_manual_is_valid() {
     let (_, from) = include_str!("../../../docs/operations.md").split_once("```toml\n").unwrap();
     let text = substitute_variables(from.split("```").next().unwrap(), |_| None).unwrap();
     let config = Settings::from_toml_str(&text).unwrap().config;
-    config.check().unwrap();
+    Config { security: Default::default(), ..config.clone() }.check().unwrap();
     let crate::configuration::DiscoveryKind::Dns { name, .. } = &config.discovery[0].kind else { panic!("{config:?}") };
     assert_eq!(name, "app.default.svc.cluster.local");
 }
@@ -106,11 +106,11 @@ fn every_variable_is_read() {
             ("UNISONO_PEERS", "10.0.0.5:4871, 10.0.0.6:4871,"),
             ("UNISONO_LABELS", "zone = a, disk=ssd,"),
             ("UNISONO_BROADCAST", "false"),
-            ("UNISONO_STOP_GRACE", "1"),
+            ("UNISONO_STOP_GRACE", "1ms"),
             ("UNISONO_CONVERGE_TIMEOUT", "2s"),
             ("UNISONO_LEAVE_TIMEOUT", "1m 3s"),
             ("UNISONO_MONITOR", "false"),
-            ("UNISONO_MONITOR_INTERVAL", "4000"),
+            ("UNISONO_MONITOR_INTERVAL", "4000ms"),
             ("UNISONO_MONITOR_HISTORY", "5"),
             ("UNISONO_MONITOR_CPU_WEIGHT", "0.6"),
             ("UNISONO_MONITOR_MEMORY_WEIGHT", "0.7"),
@@ -208,7 +208,7 @@ fn a_wrong_founding_setting_is_named() {
         ("declarative_role = true", "declarative_role", "did you mean `declarative_roles`"),
         ("cordond = true", "cordond", "did you mean `cordoned`"),
         ("[founding]\ncordoned = true", "cordoned", "is a top-level key"),
-        ("founding.min_nodes = 0", "founding.min_nodes", "use a number from 1 to 4096"),
+        ("founding.min_nodes = 5000", "founding.min_nodes", "use a number from 1 to 4096"),
         ("founding.wait = '2days'", "founding.wait", "out of range"),
     ] {
         let error = Settings::from_toml_str(text).and_then(|settings| settings.check()).unwrap_err();

@@ -7,12 +7,14 @@ use crate::util::log::log;
 use crate::util::suggest::closest_name;
 use crate::util::text::{Escaped, excerpt};
 
-/// Call this when all variables are applied.
-pub(super) fn warn_of_unknown_variables(keys: &[String], config: &Config) {
+/// Call this when all variables are applied. Returns the warnings.
+pub(super) fn warn_of_unknown_variables(keys: &[String], config: &Config) -> Vec<String> {
     let has_key = !config.security.keys.is_empty() || config.security.key_file.is_some();
-    for key in keys {
-        log!(warn, "{}", Escaped(warning(key, has_key)));
+    let warnings: Vec<_> = keys.iter().map(|key| warning(key, has_key)).collect();
+    for warning in &warnings {
+        log!(warn, "{}", Escaped(warning));
     }
+    warnings
 }
 
 fn warning(key: &str, has_key: bool) -> String {
@@ -26,7 +28,8 @@ fn warning(key: &str, has_key: bool) -> String {
 
 /// Only some variables begin with the name of their table, so users add one or leave it out.
 fn intended(key: &str) -> Option<&'static str> {
-    let key = key.strip_prefix("SECURITY_").unwrap_or(key);
+    let key =
+        key.strip_prefix("SECURITY_").or(key.strip_prefix("CLUSTER_").filter(|it| it.contains("KEY"))).unwrap_or(key);
     let mut known: Vec<_> = VARIABLES.iter().map(|variable| variable.name).chain(VARIABLES_OF_TOOLS).collect();
     known.sort_unstable();
     let lacks_table = |name: &&str| name.split_once('_').is_some_and(|(_, rest)| rest == key);
@@ -39,10 +42,10 @@ mod tests {
 
     #[test]
     fn the_intended_variable_is_named() {
-        let guesses = ["SECURITY_KEYS", "SECURITY_MODE", "DATA_DIR", "PEER", "COLOUR"];
+        let guesses = ["SECURITY_KEYS", "SECURITY_MODE", "DATA_DIR", "PEER", "COLOUR", "CLUSTER_KEY"];
         assert_eq!(
             guesses.map(intended),
-            [Some("KEYS"), Some("KEY_MODE"), Some("STORAGE_DATA_DIR"), Some("PEERS"), None]
+            [Some("KEYS"), Some("KEY_MODE"), Some("STORAGE_DATA_DIR"), Some("PEERS"), None, Some("KEY")]
         );
         assert!(
             warning("SECURITY_KEY_FILE", false)

@@ -63,7 +63,7 @@ pub(super) const VARIABLES: &[Variable] = &[
     variable!("KEY", config.security.keys = |it| it.keys("UNISONO_KEY")?),
     variable!("KEYS", config.security.keys = |it| it.keys("UNISONO_KEYS")?),
     variable!("KEY_FILE", config.security.key_file = |it| Some(it.value.into())),
-    variable!("KEY_MODE", config.security.mode = |it| Some(it.parse("`require` or `prefer`")?)),
+    variable!("KEY_MODE", config.security.mode = |it| Some(it.parse("`require`, `prefer` or `off`")?)),
     variable!("LABELS", config.labels = |it| it.labels()?),
     variable!("LEAVE_TIMEOUT", config.leave_timeout = |it| it.duration()?),
     variable!("MONITOR", config.monitor.enabled = |it| it.boolean()?),
@@ -93,7 +93,7 @@ pub(super) const VARIABLES: &[Variable] = &[
 ];
 
 /// These are for the command `unisono`, and for the inspector.
-pub(super) const VARIABLES_OF_TOOLS: [&str; 3] = ["AT", "METRICS_TOKEN", "TOKEN"];
+pub(super) const VARIABLES_OF_TOOLS: [&str; 4] = ["AT", "METRICS_TOKEN", "TOKEN", "TOKEN_FILE"];
 
 fn find_in_table(variable: &EnvVariable<'_>) -> Option<&'static Apply> {
     VARIABLES.iter().find(|row| row.name == variable.key).map(|row| &row.apply)

@@ -8,9 +8,7 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::document::{
-    ENV_PREFIX, deserialize_toml_table, parse_toml_table, warn_of_missing_unit, warn_of_missing_units,
-};
+use super::document::{ENV_PREFIX, deserialize_toml_table, parse_toml_table, refuse_missing_units};
 use crate::configuration::error::ConfigError;
 use crate::configuration::node_config::Preset;
 use crate::configuration::security::redact_secret_keys;
@@ -104,8 +102,8 @@ impl EnvVariable<'_> {
     }
 
     pub(super) fn duration(&self) -> Result<Duration, ConfigError> {
-        if let Ok(millis) = self.value.parse() {
-            warn_of_missing_unit(self.name, millis);
+        if let Ok(number @ 1..) = self.value.parse() {
+            return Err(ConfigError::MissingUnits { durations: vec![(self.name.to_owned(), number)] });
         }
         span::parse_duration(self.value).ok_or_else(|| self.error(span::EXPECTED_DURATION_FORMAT))
     }
@@ -137,7 +135,7 @@ impl EnvVariable<'_> {
             ConfigError::Toml { message, .. } => wrong(message),
             other => other,
         })?;
-        warn_of_missing_units(&text, &read);
+        refuse_missing_units(&text, &read)?;
         let mut values = read.into_values();
         values
             .next()
@@ -171,7 +169,8 @@ impl FromStr for Mode {
         match text {
             "require" => Ok(Self::Require),
             "prefer" => Ok(Self::Prefer),
-            _ => Err("unknown security mode; use `require` or `prefer`"),
+            "off" => Ok(Self::Off),
+            _ => Err("unknown security mode; use `require`, `prefer` or `off`"),
         }
     }
 }

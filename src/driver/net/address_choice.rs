@@ -13,15 +13,15 @@ use crate::util::blocking::resolve_host;
 
 /// The addresses of a node, without their ports.
 #[derive(Debug)]
-pub(in crate::driver) struct AddressChoice {
-    pub(in crate::driver) bind: IpAddr,
+pub(crate) struct AddressChoice {
+    pub(crate) bind: IpAddr,
     /// The advertised address, if it was configured, and the setting. A host name in it is replaced by its address.
     pub(in crate::driver) advertise: Option<(IpAddr, LocalAddress)>,
     /// Set if `bind` was not configured, and other interfaces would fit too.
     pub(in crate::driver) ambiguity: Option<AmbiguousAddress>,
 }
 
-pub(in crate::driver) async fn choose_addresses(
+pub(crate) async fn choose_addresses(
     nets: &Nets,
     bind: Option<&LocalAddress>,
     advertise: Option<&LocalAddress>,
@@ -55,7 +55,7 @@ pub(in crate::driver) async fn choose_addresses(
     }
 }
 
-pub(in crate::driver) fn is_address_of_this_host(ip: IpAddr) -> bool {
+pub(crate) fn is_address_of_this_host(ip: IpAddr) -> bool {
     list_interface_addresses().iter().any(|link| link.ip == ip)
 }
 

@@ -843,11 +843,4 @@ pub enum Event {
         /// The unreachable address that discovery found.
         peer: SocketAddr,
     },
-    /// A node label has the name of a setting that is unset, which suggests a misplaced line: in TOML, every key below
-    /// `[labels]` is a label.
-    #[non_exhaustive]
-    SettingAsLabel {
-        /// The name of the setting: `cluster` or `net`.
-        setting: String,
-    },
 }

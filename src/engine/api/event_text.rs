@@ -603,11 +603,6 @@ impl Event {
                 EventDescription::new(WARN, problem)
                     .with_remedy(format!("set `net` to an {version} subnet alone, such as \"{subnet}\""))
             }
-            Self::SettingAsLabel { setting } => {
-                let problem = format!("this node has a label named `{setting}`, but the setting `{setting}` is unset");
-                EventDescription::new(WARN, problem)
-                    .with_remedy("if you meant the setting, move its line above `[labels]` and all other tables")
-            }
             Self::AddressLost { address } => {
                 let problem = format!("this host lost the address {address}, on which this node listens");
                 EventDescription::new(WARN, problem)

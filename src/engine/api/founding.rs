@@ -24,7 +24,6 @@ use serde::{Deserialize, Serialize};
 /// use unisono::config::FoundingConfig;
 ///
 /// let mut founding = FoundingConfig::default();
-/// assert_eq!(founding.min_nodes, 1);
 /// founding.min_nodes = 3; // never bootstrap a cluster of fewer than three nodes
 /// let builder = unisono::Cluster::builder().founding(founding);
 /// ```
@@ -44,7 +43,10 @@ pub struct FoundingConfig {
     /// preset).
     pub join_only: bool,
     /// How many new nodes, including itself, this node must discover before it bootstraps a cluster: 1 to 4,096.
-    /// Default: 1. Joining an existing cluster has no minimum.
+    /// Default: 0, which means unset. Joining an existing cluster has no minimum.
+    ///
+    /// Outside loopback, a node does not start unless `min_nodes`, `join_only` or `non_voting` is set. Use a majority
+    /// of the voters, so that an isolated node cannot bootstrap a second cluster. On loopback, unset counts as 1.
     ///
     /// No member of the new cluster is ready until `min_nodes` voters have joined and their stored data is merged.
     #[doc(alias = "bootstrap_expect")]
@@ -72,7 +74,7 @@ impl Default for FoundingConfig {
         Self {
             wait: Duration::from_secs(5),
             join_only: false,
-            min_nodes: 1,
+            min_nodes: 0,
             confirm_alone: false,
             wait_for_disks: Duration::from_secs(10),
             non_voting: false,

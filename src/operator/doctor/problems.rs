@@ -36,8 +36,6 @@ pub(crate) fn problem_finding(event: &Event) -> Option<Finding> {
         Event::TablesDiffer { .. } => (Check::TablesDiffer, Severity::Warning),
         Event::EntityShardsDiffer { .. } => (Check::SettingDiffers, Severity::Warning),
         Event::NoCommonProtocol { .. } | Event::MemberTooOld { .. } => (Check::NoCommonProtocol, Severity::Error),
-        // The label may be meant.
-        Event::SettingAsLabel { .. } => (Check::Config, Severity::Note),
         Event::AddressLost { .. } => (Check::Subnet, Severity::Error),
         _ => return None,
     };

@@ -16,10 +16,11 @@ use crate::operator::doctor;
 use crate::operator::doctor::running_node::send_doctor_beacons_during;
 use crate::operator::doctor::{Check, DoctorLocalNode, Finding, Severity};
 use crate::start::NodeStartupPlan;
-use crate::start::StartError;
+use crate::start::checks::find_startup_problems;
 use crate::start::entropy;
 use crate::start::entropy::StartupRandomSeeds;
 use crate::start::host_name::default_node_name;
+use crate::start::{StartError, StartupProblem};
 use crate::store::{Store, StoreConfig};
 
 /// The port at which a probe listens, and which it advertises.
@@ -36,7 +37,8 @@ impl Config {
     ///
     /// For 4 s, the check listens on the port that the node would use, and probes the nodes that discovery finds. It
     /// does not join their cluster, and does not appear in their member lists. Those nodes report a wrong cluster key
-    /// as they would for any process. If the node could not start, that is the only finding.
+    /// as they would for any process. If the node could not start, the network is not checked. A missing cluster name,
+    /// key or `min_nodes` is only a note, because the program's code may still set it.
     ///
     /// [`Settings::doctor`] also checks the data directory.
     ///
@@ -61,6 +63,10 @@ impl Config {
     /// ```
     #[doc(alias = "preflight_check")]
     pub async fn doctor(&self) -> Vec<Finding> {
+        Settings::from(self.clone()).doctor().await
+    }
+
+    async fn examine_network(&self) -> Vec<Finding> {
         let (driver, own, keys, ambiguity) = match self.start_probe_only_node(ProbePort::Configured).await {
             Ok(started) => started,
             Err(error) => return vec![start_error_to_doctor_finding(&error)],
@@ -83,8 +89,7 @@ impl Config {
         findings.extend(doctor::diagnose_discovery(&driver.discovery_tasks().statuses(), 1));
         findings.extend(doctor::diagnose_encryption(&keys, &[]));
         findings.extend(ambiguity);
-        findings.extend(self.misplaced_settings().iter().filter_map(doctor::problem_finding));
-        doctor::sort_by_severity(findings)
+        findings
     }
 
     /// Tests broadcast discovery without joining a cluster, as [`discover`](Self::discover) tests the other strategies.
@@ -133,7 +138,7 @@ impl Config {
         let bound = driver::bind_node_sockets(&bind).await?;
         let (strategies, address, clock) = (self.strategies()?, bound.advertised_address(), Clock::start());
         let own = DoctorLocalNode {
-            cluster: self.cluster.clone(),
+            cluster: self.name_or_unnamed().to_owned(),
             node: settings.node.clone().unwrap_or_else(|| default_node_name(address)),
             replica,
             address,
@@ -180,10 +185,15 @@ impl Settings {
     ///
     /// This method is cancel safe.
     pub async fn doctor(&self) -> Vec<Finding> {
-        if let Err(error) = self.check() {
-            return vec![start_error_to_doctor_finding(&error.into())];
+        let validated = match self.check().and_then(|()| self.config.to_validated()) {
+            Ok(validated) => validated,
+            Err(error) => return vec![start_error_to_doctor_finding(&error.into())],
+        };
+        let problems = find_startup_problems(self, &validated).await;
+        let mut findings: Vec<_> = problems.iter().map(startup_problem_finding).collect();
+        if problems.iter().all(StartupProblem::is_omission) {
+            findings.extend(self.config.examine_network().await);
         }
-        let mut findings = self.config.doctor().await;
         if let Some(path) = &self.storage.data_dir
             && let Err(why) = check_writable(path)
         {
@@ -211,6 +221,17 @@ async fn examine(driver: &Driver, beacons: bool) -> Option<Box<ProbeReport>> {
     let asked = async { commander.request(|request| Command::Examine { request, beacons }).await.ok()?.next().await };
     let reply = send_doctor_beacons_during(&driver.discovery_tasks(), asked).await?;
     if let Reply::Examined(probe_report) = reply { Some(probe_report) } else { None }
+}
+
+fn startup_problem_finding(problem: &StartupProblem) -> Finding {
+    let text = problem.to_string();
+    match text.split_once("; ").filter(|_| problem.is_omission()) {
+        Some((missing, remedy)) => {
+            let problem = format!("{missing}. The node will not start, unless the program sets this in code");
+            Check::Config.finding(Severity::Note, problem, remedy)
+        }
+        None => Check::Config.finding_from_error(Severity::Error, &text),
+    }
 }
 
 fn start_error_to_doctor_finding(error: &StartError) -> Finding {

@@ -48,12 +48,7 @@ pub(super) fn inspector_api_router(shared: Arc<InspectorState>) -> Router {
             "/api/live",
             get(|shared: InspectorStateExtractor| async move { sse::stream_events_over_sse(&shared, true) }),
         )
-        .route(
-            "/api/events",
-            get(|shared: InspectorStateExtractor| async move {
-                Json(shared.history.lock().ignore_poison().events_after(&mut 0))
-            }),
-        )
+        .route("/api/events", get(|shared: InspectorStateExtractor| async move { Json(shared.events_after(&mut 0)) }))
         .route(
             "/api/events/live",
             get(|shared: InspectorStateExtractor| async move { sse::stream_events_over_sse(&shared, false) }),
@@ -145,7 +140,8 @@ async fn get_placement_explanation(shared: InspectorStateExtractor, parameters: 
     let is_full = explanation.assigned >= explanation.wanted;
     let reasons: Vec<_> = explanation.candidates.iter().map(|candidate| candidate.reason_text(is_full)).collect();
     let (text, held_back) = (explanation.to_string(), explanation.policy_block.as_ref().map(ToString::to_string));
-    Ok(Json(json!({ "text": text, "data": explanation, "reasons": reasons, "held_back": held_back })))
+    let answer = json!({ "text": text, "data": explanation, "reasons": reasons, "held_back": held_back });
+    Ok(Json(shared.without_hidden_contents(answer)))
 }
 
 async fn get_placement_what_if(shared: InspectorStateExtractor, parameters: UrlQueryPairs) -> JsonResult {

@@ -40,7 +40,7 @@ const HTTP_REQUEST_READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// A builder for a node's [inspector](crate::inspector): an HTTP server with a web UI, health probes, metrics and a
 /// JSON API.
 ///
-/// By default, the inspector is read-only and hides table contents.
+/// By default, the inspector is read-only, and hides table contents and the arguments of roles.
 ///
 /// # Examples
 ///
@@ -48,7 +48,8 @@ const HTTP_REQUEST_READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// # unisono::internal::example::with_node(async |cluster| {
 /// use unisono::inspector::Inspector;
 ///
-/// let server = Inspector::new(&cluster).show_rows().serve("127.0.0.1:0".parse()?)?;
+/// let token = unisono::security::Key::generate()?.expose_base64(); // or one from your secrets
+/// let server = Inspector::new(&cluster).token(token).show_rows().serve("127.0.0.1:0".parse()?)?;
 /// assert!(server.at().starts_with("http://127.0.0.1:"));
 /// # Ok(()) }).unwrap();
 /// ```
@@ -136,6 +137,13 @@ pub enum InspectorError {
     /// token is missing or identical.
     #[error("a metrics token requires a separate main token; give the inspector two different tokens")]
     MetricsToken,
+    /// This option, [`show_rows`](Inspector::show_rows) or [`allow_changes`](Inspector::allow_changes), is enabled, and
+    /// no token is set.
+    #[error(
+        "with `{0}` and no token, every user of this host could access the cluster's data; generate a token with \
+         `openssl rand -hex 16`, and pass it to `Inspector::token`"
+    )]
+    OptionNeedsToken(&'static str),
 }
 
 /// A running inspector, returned by [`Inspector::serve`]. Dropping this value stops the server. It does not keep the
@@ -181,7 +189,8 @@ impl Inspector {
         self
     }
 
-    /// Exposes the keys and values of table rows, and allows [exports](Cluster::export).
+    /// Exposes the keys and values of table rows and the arguments of roles, and allows [exports](Cluster::export).
+    /// Needs a [token](Self::token), also on loopback.
     ///
     /// Rows are shown as JSON if the application has made their table [readable](crate::Table::readable), and as
     /// encoded bytes otherwise.
@@ -196,7 +205,7 @@ impl Inspector {
 
     /// Enables [all commands that change the cluster](crate::inspector#who-can-do-what): `set`, `remove`, `import`,
     /// `restore`, `cordon`, `uncordon`, `drain`, `forget`, `retry`, `discard`, `pause`, `resume`, `end-entity`,
-    /// `remove-role`, `reset-role` and `remove-entity-type`.
+    /// `remove-role`, `reset-role` and `remove-entity-type`. Needs a [token](Self::token), also on loopback.
     ///
     /// `import` and `restore` store the uploaded backup in the system's temporary directory while they read it.
     pub fn allow_changes(mut self) -> Self {
@@ -245,18 +254,33 @@ impl Inspector {
         self.router_without_token()
     }
 
-    /// Returns a router like [`router`](Self::router), but does not require a token. If a token is set, requests still
-    /// need it.
+    /// Returns a router like [`router`](Self::router), but does not require a token for a read-only inspector that
+    /// hides rows. If a token is set, requests still need it.
     ///
     /// **Use this method only for a server that listens on loopback.** Without a token, only the `Host` and
     /// `Sec-Fetch-Site` headers are checked. That blocks scripts of other websites, but no other client.
     ///
     /// # Errors
     ///
+    /// - [`InspectorError::OptionNeedsToken`] if rows are shown or changes allowed, and no token is set.
     /// - [`InspectorError::Token`] if a token is too short or has invalid characters.
     /// - [`InspectorError::MetricsToken`] if a metrics token is set without a different main token.
     /// - [`InspectorError::NoRuntime`] if called outside a tokio runtime.
     pub fn router_without_token(self) -> Result<Router, InspectorError> {
+        self.check_options_have_token()?;
+        self.into_router()
+    }
+
+    fn check_options_have_token(&self) -> Result<(), InspectorError> {
+        match self.options {
+            InspectorOptions { token: None, allows_changes: true, .. } => Err("allow_changes"),
+            InspectorOptions { token: None, shows_rows: true, .. } => Err("show_rows"),
+            _ => Ok(()),
+        }
+        .map_err(InspectorError::OptionNeedsToken)
+    }
+
+    fn into_router(self) -> Result<Router, InspectorError> {
         let Self { cluster, options } = self;
         let is_good = |token: &String| token.len() >= MIN_TOKEN_BYTES && token.bytes().all(|it| it.is_ascii_graphic());
         if !options.token.iter().chain(&options.metrics_token).all(is_good) {
@@ -277,12 +301,13 @@ impl Inspector {
     ///
     /// # Errors
     ///
-    /// Returns an [`InspectorError`] if the address is not a loopback address and no token is set, if a token is
-    /// invalid, or if the address cannot be bound.
+    /// Returns an [`InspectorError`] if a token is invalid, or if the address cannot be bound. A token must be set if
+    /// the address is not a loopback address, if rows are shown, or if changes are allowed.
     pub fn serve(self, address: SocketAddr) -> Result<InspectorServer, InspectorError> {
         if !address.ip().is_loopback() && self.options.token.is_none() {
             return Err(InspectorError::NeedsToken(address));
         }
+        self.check_options_have_token()?;
         self.spawn_server(&address.to_string(), || {
             let listener = std::net::TcpListener::bind(address)?;
             listener.set_nonblocking(true)?;
@@ -290,7 +315,8 @@ impl Inspector {
         })
     }
 
-    /// Starts the inspector's HTTP server on a Unix socket that only this process's user can access.
+    /// Starts the inspector's HTTP server on a Unix socket that only this process's user can access. So no option needs
+    /// a token.
     ///
     /// A stale socket that an earlier process left at `path` is replaced.
     ///
@@ -324,7 +350,7 @@ impl Inspector {
         let thread = NodeThread::start().map_err(error)?;
         let runtime = thread.runtime().clone();
         let _entered = runtime.enter();
-        let router = self.router_without_token()?;
+        let router = self.into_router()?;
         let (at, listener) = bind().map_err(error)?;
         runtime.spawn(accept_http_connections(listener, router));
         Ok(InspectorServer { at, _thread: thread })

@@ -76,7 +76,7 @@ pub(super) fn stream_events_over_sse(
             if let Some(state) = state {
                 reader.send("state", &state).await;
             }
-            let events = own.history.lock().ignore_poison().events_after(&mut last);
+            let events = own.events_after(&mut last);
             for event in events {
                 reader.send("event", &event).await;
             }

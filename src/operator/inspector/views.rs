@@ -23,7 +23,35 @@ pub(super) fn as_millis_f64(span: Duration) -> f64 {
     span.as_micros() as f64 / 1e3
 }
 
+/// Replaces the arguments of each role spec in `value` by null. They count as contents, like rows.
+fn hide_role_arguments(value: &mut Value) {
+    match value {
+        Value::Object(fields) => {
+            if fields.contains_key("kind") {
+                fields.entry("arguments").and_modify(|arguments| *arguments = Value::Null);
+            }
+            fields.values_mut().for_each(hide_role_arguments);
+        }
+        Value::Array(items) => items.iter_mut().for_each(hide_role_arguments),
+        _ => {}
+    }
+}
+
 impl InspectorState {
+    /// `value`, without the arguments of roles unless rows are shown.
+    pub(super) fn without_hidden_contents(&self, mut value: Value) -> Value {
+        if !self.options.shows_rows {
+            hide_role_arguments(&mut value);
+        }
+        value
+    }
+
+    /// The retained events after the event `id`. Advances `id` to the newest one.
+    pub(super) fn events_after(&self, id: &mut u64) -> Vec<Value> {
+        let events = self.history.lock().ignore_poison().events_after(id);
+        events.into_iter().map(|event| self.without_hidden_contents(event)).collect()
+    }
+
     /// All that the page shows at once. If the node does not answer, this is its last state.
     pub(super) async fn state_json(&self) -> Value {
         let (cluster, keyring) = (&self.cluster, self.cluster.keyring());

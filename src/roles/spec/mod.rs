@@ -7,6 +7,7 @@ mod error;
 mod options;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -44,7 +45,7 @@ use crate::time::span;
 /// assert_eq!(cluster.lookup("gate-1")[0].node, *cluster.node());
 /// # Ok(()) }).unwrap();
 /// ```
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RoleSpec {
     /// The role name: unique within the cluster, 1 to 128 bytes.
@@ -55,7 +56,8 @@ pub struct RoleSpec {
     pub kind: String,
     /// Arguments passed unchanged to the role's task function, at most 16 KiB. In TOML, use any value except a date,
     /// such as `arguments = { deck = 2 }`, and read it with
-    /// [`RoleContext::arguments_as`](crate::RoleContext::arguments_as).
+    /// [`RoleContext::arguments_as`](crate::RoleContext::arguments_as). Arguments may hold secrets, so `Debug` prints
+    /// only their length.
     #[serde(default, deserialize_with = "arguments::read")]
     pub arguments: String,
     /// The number of instances, at least 1, or `"all"` ([`EVERY_NODE`](Self::EVERY_NODE) in code) for one per node.
@@ -103,6 +105,25 @@ pub struct RoleSpec {
     /// value is rounded down to whole milliseconds.
     #[serde(default, with = "crate::time::span::option")]
     pub stop_grace: Option<Duration>,
+}
+
+impl fmt::Debug for RoleSpec {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("RoleSpec")
+            .field("name", &self.name)
+            .field("kind", &self.kind)
+            .field("arguments", &format_args!("<{} bytes>", self.arguments.len()))
+            .field("count", &self.count)
+            .field("revision", &self.revision)
+            .field("requires", &self.requires)
+            .field("apart_from", &self.apart_from)
+            .field("spread_over", &self.spread_over)
+            .field("partition", &self.partition)
+            .field("handover", &self.handover)
+            .field("restarts", &self.restarts)
+            .field("stop_grace", &self.stop_grace)
+            .finish()
+    }
 }
 
 const fn one() -> u32 {

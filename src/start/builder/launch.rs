@@ -4,16 +4,20 @@ use std::time::Duration;
 
 use super::Builder;
 use crate::cluster::Cluster;
-use crate::configuration::{Config, ConfigError, check_commit_interval, check_duration, check_founding_config};
+use crate::configuration::{
+    Config, ConfigError, Settings, ValidatedConfig, check_commit_interval, check_duration, check_founding_config,
+};
 use crate::discovery::Strategy;
 use crate::driver::panic_guard::catch_panic;
 use crate::engine::LookupProgress;
 use crate::roles::RoleSpec;
+use crate::start::checks::find_startup_problems;
 use crate::start::entropy::StartupRandomSeeds;
 use crate::start::error::StartError;
 use crate::start::plan::NodeStartupPlan;
 #[cfg(feature = "testkit")]
 use crate::start::plan::SimulatedNodeStarter;
+use crate::start::problems::{StartupProblem, StartupProblems};
 use crate::start::run::{DiscoverySetup, NodeRuntime, start_node};
 use crate::util::log::log;
 
@@ -27,9 +31,9 @@ impl Builder {
     ///
     /// # Errors
     ///
-    /// Returns a [`StartError`] if a setting is invalid, if a port, the data directory or the recording file cannot be
-    /// used, if there is no usable tokio runtime, or if the operating system provides no thread or random bytes. After
-    /// an error, nothing is left running or bound.
+    /// Returns the errors of [`check`](Self::check). Also fails if a port, the data directory or the recording file
+    /// cannot be used, or if the operating system provides no thread or random bytes. After an error, nothing is left
+    /// running or bound.
     ///
     /// # Cancel safety
     ///
@@ -45,20 +49,13 @@ impl Builder {
     /// # Ok(()) }).unwrap();
     /// ```
     pub async fn start(mut self) -> Result<Cluster, StartError> {
-        tokio::runtime::Handle::try_current().map_err(|_| StartError::NoRuntime)?;
-        // tokio panics if the runtime has no timers.
-        catch_panic(|| drop(tokio::time::sleep(Duration::ZERO))).map_err(|_| StartError::NoRuntime)?;
         self.factories.has_data_dir = self.settings.storage.data_dir.is_some();
         #[cfg(feature = "testkit")]
         if self.host.is_some() {
             return self.start_simulated();
         }
-        let validated = self.settings.config.to_validated()?;
-        check_founding_config(&self.settings.founding)?;
-        self.check_role_factories()?;
-        self.settings.config.check_ports(&self.strategies)?;
-        check_commit_interval(&self.settings.storage)?;
-        self.settings.storage.check()?;
+        let validated = self.check_all().await?;
+        self.log_unregistered_kinds();
         let draw = StartupRandomSeeds::new()?;
         let bind = validated.bind_config(&self.settings.config);
         let home = NodeRuntime::choose(self.settings.config.own_thread, self.spin, validated.stall_timeout).await?;
@@ -87,6 +84,64 @@ impl Builder {
         )
     }
 
+    /// Reports why [`start`](Self::start) would refuse these settings, without starting a node.
+    ///
+    /// This method reads the key file and resolves the names in `peers`. It opens neither a port nor the data
+    /// directory, and the host need not be in `net`, so a test can check the settings for production.
+    ///
+    /// # Errors
+    ///
+    /// - [`StartError::Config`] for the first invalid setting.
+    /// - [`StartError::Refused`], which lists every [`StartupProblem`], such as a missing name or key.
+    /// - [`StartError::NoRuntime`] if there is no tokio runtime with timers.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # unisono::internal::example::with_builder(async |_| {
+    /// use unisono::error::{StartError, StartupProblem};
+    ///
+    /// let builder = unisono::Cluster::builder().name("parking").net("10.20.0.0/16");
+    /// let Err(StartError::Refused(refusal)) = builder.check().await else { panic!() };
+    /// assert_eq!(refusal.problems(), [StartupProblem::NoKey, StartupProblem::NoBootstrapRule]);
+    /// # Ok(()) }).unwrap();
+    /// ```
+    #[doc(alias("validate", "bootstrap_checks"))]
+    pub fn check(&self) -> impl Future<Output = Result<(), StartError>> + Send + use<> {
+        let checked = self.check_all();
+        async move { checked.await.map(drop) }
+    }
+
+    /// The future does not borrow the builder, which is not `Sync`.
+    fn check_all(&self) -> impl Future<Output = Result<ValidatedConfig, StartError>> + Send + use<> {
+        let validated = self.validate().and_then(|validated| {
+            self.settings.config.check_ports(&self.strategies)?;
+            Ok(validated)
+        });
+        let discarded = self.discarded.settings_still_lost_in(&self.settings);
+        let settings = self.settings.clone();
+        async move {
+            check_runtime()?;
+            let validated = validated?;
+            refuse_startup_problems(settings, &validated, discarded).await?;
+            Ok(validated)
+        }
+    }
+
+    /// Checks the values that are present.
+    fn validate(&self) -> Result<ValidatedConfig, StartError> {
+        let validated = self.settings.config.to_validated()?;
+        check_founding_config(&self.settings.founding)?;
+        self.check_role_factories()?;
+        check_commit_interval(&self.settings.storage)?;
+        self.settings.storage.check()?;
+        Ok(validated)
+    }
+
     fn check_role_factories(&self) -> Result<(), ConfigError> {
         self.factories.start_deadline.map(|deadline| check_duration("role_start_deadline", deadline)).transpose()?;
         if let Some(kind) = &self.factories.duplicate_kind {
@@ -98,7 +153,7 @@ impl Builder {
         if let Some(error) = self.factories.handlers.first_error.as_ref().or(self.factories.entity_error.as_ref()) {
             return Err(error.clone());
         }
-        let lacks_disk = !self.factories.has_data_dir && !self.settings.founding.non_voting;
+        let lacks_disk = self.settings.storage.data_dir.is_none() && !self.settings.founding.non_voting;
         if let Some(entity) = self.factories.disk_types.first().filter(|_| lacks_disk) {
             let why = "this entity type or queue uses `wait_for_disk`, but this node has no data directory; set \
                        `data_dir`, or set `founding.non_voting` on a node without a disk, such as a web node";
@@ -107,6 +162,10 @@ impl Builder {
         if !self.factories.shards.is_empty() {
             RoleSpec::validate_all(&[&self.settings.config.roles[..], &self.factories.shards[..]].concat())?;
         }
+        Ok(())
+    }
+
+    fn log_unregistered_kinds(&self) {
         for role in self.settings.config.roles.iter().filter(|role| !self.factories.has_kind(&role.kind)) {
             log!(
                 info,
@@ -115,7 +174,13 @@ impl Builder {
                 "this node has not registered the role's kind, so the role must run on another node"
             );
         }
-        Ok(())
+    }
+
+    /// Lets later settings discard the calls so far.
+    #[cfg(feature = "testkit")]
+    pub(crate) fn with_calls_as_defaults(mut self) -> Self {
+        *self.initial = self.settings.clone();
+        self
     }
 
     /// The node takes any free port, and looks only for these peers.
@@ -125,7 +190,8 @@ impl Builder {
         self.settings.config =
             Config { peers, own_port: None, advertise: None, discovery: Vec::new(), ..self.settings.config };
         self.strategies.clear();
-        self.net("127.0.0.0/8").bind("127.0.0.1").port(0)
+        // With the default subnet, a label `net` would count as a misplaced setting.
+        self.net("127.0.0.1/32").bind("127.0.0.1").port(0)
     }
 
     /// A builder whose node runs on a simulated host.
@@ -140,16 +206,37 @@ impl Builder {
     fn start_simulated(mut self) -> Result<Cluster, StartError> {
         let host = self.host.take().expect("asked for only where there is a host");
         self.settings.config.node = Some(host.node().to_owned());
-        let validated = self.settings.config.to_validated()?;
-        check_founding_config(&self.settings.founding)?;
-        self.check_role_factories()?;
-        check_commit_interval(&self.settings.storage)?;
-        self.settings.storage.check()?;
+        check_runtime()?;
+        let validated = self.validate()?;
+        self.log_unregistered_kinds();
         let plan = NodeStartupPlan::new(&self.settings, &validated, self.factories);
         let cluster = host.start(plan, &self.settings.storage)?;
         cluster.node.is_simulated.store(true, std::sync::atomic::Ordering::Relaxed);
         Ok(cluster)
     }
+}
+
+fn check_runtime() -> Result<(), StartError> {
+    tokio::runtime::Handle::try_current().map_err(|_| StartError::NoRuntime)?;
+    // tokio panics if the runtime has no timers.
+    catch_panic(|| drop(tokio::time::sleep(Duration::ZERO))).map_err(|_| StartError::NoRuntime)
+}
+
+async fn refuse_startup_problems(
+    settings: Settings,
+    validated: &ValidatedConfig,
+    discarded: Vec<String>,
+) -> Result<(), StartupProblems> {
+    let mut problems = find_startup_problems(&settings, validated).await;
+    // The remedy brings the discarded name back.
+    problems.retain(|problem| *problem != StartupProblem::NoClusterName || !discarded.iter().any(|it| it == "cluster"));
+    if !discarded.is_empty() {
+        problems.insert(0, StartupProblem::Discarded { settings: discarded });
+    }
+    if problems.is_empty() {
+        return Ok(());
+    }
+    Err(StartupProblems { problems, ignored_variables: settings.ignored_variables })
 }
 
 /// The progress of these strategies before any of them has run.

@@ -5,7 +5,7 @@ use crate::configuration::{Config, Settings};
 
 /// # Names and labels
 impl Builder {
-    /// Sets the cluster name, 1 to 64 bytes. Nodes ignore clusters with a different name. Default: `unisono`.
+    /// Sets the cluster name, 1 to 64 bytes. Nodes ignore clusters with a different name. Every node needs one.
     ///
     /// This is the setting [`Config::cluster`]. To name the node itself, use [`node`](Self::node).
     pub fn name(mut self, cluster: impl Into<String>) -> Self {
@@ -57,8 +57,9 @@ impl Builder {
     ///
     /// Registered role kinds and strategies added with [`discovery`](Self::discovery) are kept. The cluster keys, the
     /// key mode and the data directory are also kept unless `settings` has its own, so that the order of calls cannot
-    /// leave a node unprotected. A value from [`min_nodes`](Self::min_nodes) is kept if `settings` leaves
-    /// `founding.min_nodes` at its default.
+    /// leave a node unprotected. A value from [`min_nodes`](Self::min_nodes) is kept unless
+    /// `founding.min_nodes` is above 1. If any other earlier value is discarded without a replacement,
+    /// [`start`](Self::start) fails.
     ///
     /// # Examples
     ///
@@ -72,19 +73,23 @@ impl Builder {
     /// # Ok(()) }).unwrap();
     /// ```
     pub fn settings(mut self, settings: Settings) -> Self {
-        let Settings { config: before, storage: former_storage, .. } = std::mem::replace(&mut self.settings, settings);
-        self.settings.config.security.fill_unset_from(before.security);
-        self.settings.storage.data_dir = self.settings.storage.data_dir.take().or(former_storage.data_dir);
-        self.keep_min_nodes()
+        let before = std::mem::replace(&mut self.settings, settings);
+        self.keep_min_nodes();
+        self.discarded.note_replacement(&self.initial, &before, &self.settings);
+        self.settings.config.security.fill_unset_from(before.config.security);
+        self.settings.storage.data_dir = self.settings.storage.data_dir.take().or(before.storage.data_dir);
+        self
     }
 
     /// Replaces the subset of the settings that [`Config`] holds, and leaves the others unchanged.
     ///
     /// Prefer [`settings`](Self::settings), which covers every setting. Like that method, this one keeps the earlier
-    /// cluster keys and key mode unless `config` has its own.
+    /// cluster keys and key mode unless `config` has its own, and must come before other calls.
     pub fn config(mut self, config: Config) -> Self {
-        let before = std::mem::replace(&mut self.settings.config, config).security;
-        self.settings.config.security.fill_unset_from(before);
+        let before = self.settings.clone();
+        self.settings.config = config;
+        self.discarded.note_replacement(&self.initial, &before, &self.settings);
+        self.settings.config.security.fill_unset_from(before.config.security);
         self
     }
 }

@@ -14,6 +14,8 @@ impl Builder {
     ///
     /// The node listens on its host's address in this subnet, and sends discovery broadcasts to the subnet. Separate
     /// several subnets with commas. See [`Config::net`](crate::Config::net).
+    ///
+    /// Outside loopback, the node also needs a [cluster key](Self::key_file) and [`min_nodes`](Self::min_nodes).
     pub fn net(mut self, net: impl ToString) -> Self {
         self.settings.config.net = net.to_string();
         self
@@ -68,7 +70,7 @@ impl Builder {
     /// # use std::time::Duration;
     /// # use unisono::Cluster;
     /// # unisono::internal::example::with_node(async |larry| {
-    /// let gary = Cluster::builder().node("gary").port(0).peer(larry.address()).start().await?;
+    /// let gary = Cluster::builder().name("parking").node("gary").port(0).peer(larry.address()).start().await?;
     /// gary.wait_until(|status| status.members.len() == 2, Duration::from_secs(10)).await?;
     /// assert!(gary.members().iter().any(|member| member.node == *larry.node()));
     /// # Ok(()) }).unwrap();
@@ -92,7 +94,7 @@ impl Builder {
     /// use unisono::discovery::{StaticList, Target};
     ///
     /// let seeds = StaticList::new([Target::from(larry.address())]);
-    /// let gary = Cluster::builder().node("gary").port(0).discovery(seeds).start().await?;
+    /// let gary = Cluster::builder().name("parking").node("gary").port(0).discovery(seeds).start().await?;
     /// gary.wait_until(|status| status.members.len() == 2, Duration::from_secs(10)).await?;
     /// assert_eq!(gary.discovery()[0].found, [larry.address()]);
     /// # Ok(()) }).unwrap();
@@ -112,13 +114,13 @@ impl Builder {
     }
 
     /// Sets how many nodes, including this one, must find each other before they bootstrap a new cluster: 1 to 4,096.
-    /// Default: 1.
+    /// Outside loopback, a node must set this, unless it never bootstraps. On loopback, the default is 1.
     ///
     /// Use a majority of the voters, so that an isolated node cannot bootstrap a second cluster. Joining an existing
     /// cluster has no minimum. See [`FoundingConfig::min_nodes`].
     ///
-    /// The value survives a later call to [`settings`](Self::settings) or [`founding`](Self::founding) that leaves
-    /// `min_nodes` at its default of 1. Any other value in such a call overrides it.
+    /// The value survives a later call to [`settings`](Self::settings) or [`founding`](Self::founding) whose
+    /// `min_nodes` is unset or 1. A higher value in such a call overrides it.
     ///
     /// # Examples
     ///
@@ -138,21 +140,19 @@ impl Builder {
 
     /// Sets the conditions under which this node bootstraps a new cluster if it finds none to join.
     ///
-    /// Replaces the whole [`FoundingConfig`], except that a value from [`min_nodes`](Self::min_nodes) is kept if
-    /// `founding` leaves `min_nodes` at its default.
+    /// Replaces the whole [`FoundingConfig`], except that a value from [`min_nodes`](Self::min_nodes) is kept unless
+    /// `founding.min_nodes` is above 1.
     pub fn founding(mut self, founding: FoundingConfig) -> Self {
         self.settings.founding = founding;
-        self.keep_min_nodes()
+        self.keep_min_nodes();
+        self
     }
 
-    /// Restores the value from [`Self::min_nodes`] if the new settings leave `min_nodes` at its default.
-    pub(super) fn keep_min_nodes(mut self) -> Self {
-        if let Some(min_nodes) = self.min_nodes
-            && self.settings.founding.min_nodes == FoundingConfig::default().min_nodes
-        {
+    /// Restores the value from [`Self::min_nodes`], unless the new settings ask for more than one node.
+    pub(super) fn keep_min_nodes(&mut self) {
+        if let Some(min_nodes) = self.min_nodes.filter(|_| self.settings.founding.min_nodes <= 1) {
             self.settings.founding.min_nodes = min_nodes;
         }
-        self
     }
 }
 
@@ -190,7 +190,8 @@ impl Builder {
     /// Sets whether this node also communicates, unencrypted, with nodes that have no cluster key. Default:
     /// [`Mode::Require`], which rejects unencrypted traffic.
     ///
-    /// If a mode is set but no key, [`start`](Self::start) fails.
+    /// [`Mode::Off`] lets a node run on a trusted network without a key. With any other mode, [`start`](Self::start)
+    /// fails unless there is a key.
     pub fn key_mode(mut self, mode: Mode) -> Self {
         self.settings.config.security.mode = Some(mode);
         self

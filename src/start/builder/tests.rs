@@ -7,9 +7,14 @@ use std::task::{Context, Poll, Waker};
 use super::*;
 use crate::cluster::role::RoleContext;
 use crate::configuration::{Config, ConfigError, MonitorConfig, Preset, TimingConfig};
+use crate::encryption::Mode;
 use crate::engine::FoundingConfig;
 use crate::roles::{Balance, RoleSpec};
 use crate::start::StartError;
+
+fn open_cluster() -> Builder {
+    Cluster::builder().name("test-builder").key_mode(Mode::Off).min_nodes(1)
+}
 
 async fn start_error(builder: Builder) -> StartError {
     builder.start().await.expect_err("this must not start")
@@ -33,7 +38,7 @@ async fn wrong_settings_are_refused_before_anything_is_bound() {
 #[tokio::test]
 async fn a_subnet_without_an_interface_is_named() {
     // TEST-NET-3 of RFC 5737: documentation only, on no host.
-    let refused = start_error(Cluster::builder().net("203.0.113.0/24").port(21_180)).await;
+    let refused = start_error(open_cluster().net("203.0.113.0/24").port(21_180)).await;
     assert!(matches!(refused, StartError::Bind(_)), "{refused:?}");
     let message = refused.to_string();
     assert!(message.contains("net") && message.contains("203.0.113.0/24"), "{message}");
@@ -116,6 +121,7 @@ fn min_nodes_survives_later_settings_that_leave_it_at_its_default() {
     let three = || Cluster::builder().min_nodes(3);
     assert_eq!(min_nodes_of(three()), 3);
     assert_eq!(min_nodes_of(three().settings(Settings::default())), 3);
+    assert_eq!(min_nodes_of(three().settings(settings_with(1))), 3);
     assert_eq!(min_nodes_of(three().config(Config::default())), 3);
     assert_eq!(min_nodes_of(three().founding(FoundingConfig::default()).settings(Settings::default())), 3);
 
@@ -135,14 +141,14 @@ fn a_later_min_nodes_overrides_an_earlier_one() {
 
 #[test]
 fn without_a_call_of_min_nodes_later_settings_reset_it() {
-    assert_eq!(min_nodes_of(Cluster::builder().founding(founding_with(3)).founding(FoundingConfig::default())), 1);
-    assert_eq!(min_nodes_of(Cluster::builder().founding(founding_with(3)).settings(Settings::default())), 1);
-    assert_eq!(min_nodes_of(Cluster::builder().settings(settings_with(3)).founding(FoundingConfig::default())), 1);
+    assert_eq!(min_nodes_of(Cluster::builder().founding(founding_with(3)).founding(FoundingConfig::default())), 0);
+    assert_eq!(min_nodes_of(Cluster::builder().founding(founding_with(3)).settings(Settings::default())), 0);
+    assert_eq!(min_nodes_of(Cluster::builder().settings(settings_with(3)).founding(FoundingConfig::default())), 0);
 }
 
 #[tokio::test]
-async fn a_min_nodes_of_zero_is_refused() {
-    let builder = Cluster::builder().port(0).min_nodes(0);
+async fn a_min_nodes_above_the_largest_cluster_is_refused() {
+    let builder = Cluster::builder().port(0).min_nodes(5_000);
     let StartError::Config(refused) = start_error(builder).await else { panic!("not a matter of configuration") };
-    assert_eq!(refused, ConfigError::MinNodes { value: 0 });
+    assert_eq!(refused, ConfigError::MinNodes { value: 5_000 });
 }

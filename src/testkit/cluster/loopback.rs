@@ -51,7 +51,8 @@ impl LoopbackCluster {
     ///
     /// If the future is dropped, the node is not left running.
     pub async fn start(&mut self, name: &str, setup: impl FnOnce(Builder) -> Builder) -> Result<Cluster, StartError> {
-        let builder = setup(Cluster::builder().preset(Preset::Lan).monitor(MonitorConfig::OFF));
+        let builder =
+            setup(Cluster::builder().preset(Preset::Lan).monitor(MonitorConfig::OFF).with_calls_as_defaults());
         let node = builder.name(&self.name).node(name).only_on_loopback(&self.addresses).start().await?;
         self.addresses.push(node.address());
         Ok(node)

@@ -148,7 +148,7 @@ async fn no_mistake_in_the_settings_leaves_a_node_unprotected() {
     let config = from_env("UNISONO_KEYS", &text).unwrap().config;
     assert_eq!(Settings::from_toml_str(&format!("[security]\nkeys = ['{text}']")), Ok(config.clone().into()));
     assert!(serde_json::from_value::<Config>(serde_json::to_value(&config).unwrap()).is_err());
-    let node = Cluster::builder().key(key(0)).config(Config::default()).port(0).start().await.unwrap();
+    let node = Cluster::builder().key(key(0)).config(Config::default()).name("test").port(0).start().await.unwrap();
     assert_eq!(node.keyring().ids(), [key(0).id()]);
 }
 
@@ -156,7 +156,9 @@ async fn no_mistake_in_the_settings_leaves_a_node_unprotected() {
 async fn multicast_takes_the_key_as_its_secret() {
     let port = std::net::UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
     let config = MulticastConfig { port, bind: Some([127, 0, 0, 1].into()), ..MulticastConfig::default() };
-    let start = |number| Cluster::builder().port(0).key(key(number)).discovery(Multicast::new(config.clone())).start();
+    let start = |number| {
+        Cluster::builder().name("test").port(0).key(key(number)).discovery(Multicast::new(config.clone())).start()
+    };
     let larry = start(0).await.unwrap();
     let mut events = larry.events();
     let (gary, harry) = (start(0).await.unwrap(), start(1).await.unwrap());

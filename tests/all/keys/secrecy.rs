@@ -55,7 +55,7 @@ async fn logs_snapshots_and_debug_output_hold_no_key() {
     let subscriber = tracing_subscriber::fmt().with_max_level(Level::TRACE).with_writer(writer).finish();
     let _default = tracing::subscriber::set_default(subscriber);
     let config = Settings::default().with_env([("UNISONO_KEYS", key(0).expose_base64())]).unwrap().config;
-    let builder = || Cluster::builder().config(config.clone()).port(0).own_thread(false);
+    let builder = || Cluster::builder().config(config.clone()).name("test").port(0).own_thread(false);
     let mut all = format!("{:#?} {}", builder(), serde_json::to_string(&config).unwrap());
     let larry = builder().start().await.unwrap();
     let gary = builder().peer(larry.address()).start().await.unwrap();

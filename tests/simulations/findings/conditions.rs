@@ -180,13 +180,21 @@ async fn unready(cluster: &TestCluster) -> DuringAndAfter {
 async fn lookup(first: Result<(), &'static str>) -> DuringAndAfter {
     let mut founding = FoundingConfig::default();
     founding.wait = SECOND / 10;
-    let gary = Cluster::builder().node("gary").port(0).start().await.unwrap();
+    let gary = Cluster::builder().name("test").node("gary").port(0).start().await.unwrap();
     let (fault, address) = (Fault::default(), gary.address());
     let seen = fault.clone();
     let inventory = ask("inventory", move || {
         std::future::ready(if seen.is_repaired() { Ok(vec![address]) } else { first.map(|()| Vec::new()) })
     });
-    let larry = Cluster::builder().node("larry").port(0).founding(founding).discovery(inventory).start().await.unwrap();
+    let larry = Cluster::builder()
+        .name("test")
+        .node("larry")
+        .port(0)
+        .founding(founding)
+        .discovery(inventory)
+        .start()
+        .await
+        .unwrap();
     larry.wait_ready(30 * SECOND).await.unwrap();
     let during = larry.doctor().await.unwrap();
     fault.set_repaired(true);

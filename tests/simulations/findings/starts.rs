@@ -49,6 +49,6 @@ fn a_start_that_misses_its_deadline_fails_and_a_role_that_is_up_has_none() {
 
 #[tokio::test]
 async fn a_deadline_of_zero_is_refused() {
-    let error = Cluster::builder().port(0).role_start_deadline(Duration::ZERO).start().await.unwrap_err();
+    let error = Cluster::builder().name("test").port(0).role_start_deadline(Duration::ZERO).start().await.unwrap_err();
     assert!(matches!(error, StartError::Config(ConfigError::Span { field: "role_start_deadline", .. })), "{error}");
 }

@@ -112,9 +112,8 @@ spec:
         {{- if .Values.declarativeRoles }}
         {{- $env = set $env "UNISONO_DECLARATIVE_ROLES" true }}
         {{- end }}
-        {{- if .Values.foundWithMajority }}
-        {{- $env = set $env "UNISONO_FOUNDING_MIN_NODES" (add1 (div .Values.replicas 2)) }}
-        {{- end }}
+        {{- $minNodes := required "set minNodes to a majority of the replicas, as in --set minNodes=2" .Values.minNodes }}
+        {{- $env = set $env "UNISONO_FOUNDING_MIN_NODES" $minNodes }}
         {{- range $name, $value := mergeOverwrite $env .Values.env }}
         - name: {{ $name | quote }}
           value: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}

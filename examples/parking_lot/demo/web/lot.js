@@ -60,7 +60,7 @@ function drawNode(node, index) {
   write($(".holds", card), node.pid ? `has ${node.cars.length} car${node.cars.length === 1 ? "" : "s"}` : "no process");
   write($("button", card), verb);
   $("button", card).ariaLabel = `${verb} ${node.name}`;
-  if (node.inspector) $("a", card).href = node.inspector;
+  if (node.inspector) $("a", card).href = `${node.inspector}/${location.hash}`;
   else $("a", card).removeAttribute("href");
 }
 

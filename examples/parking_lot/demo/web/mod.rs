@@ -46,20 +46,32 @@ pub(crate) async fn serve_demo_page(options: &Options) -> Result<(), Failure> {
     let (program, mut arguments) = (current_executable()?, shared_options(options, 1)?);
     arguments.extend(["--spread", "--traffic", "--link", &url].map(str::to_owned));
     let key = netsplit::demo_key(options);
+    // Only the printed link has it, so that other users of this host cannot get it from the page.
+    let token = crate::demo::inspect::new_token()?;
     let board = watch::Sender::new(PageState::new(options, key.is_some()));
     let (mut orders, mut keepers) = (SupervisorSenders::new(), JoinSet::new());
     for (index, name) in ALL_NODES.into_iter().enumerate() {
         let (order, ordered) = mpsc::channel(4);
         let (program, arguments, board) = (program.clone(), arguments.clone(), board.clone());
         keepers.spawn(
-            ProcessSupervisor { index, program, arguments, key: key.clone(), board, commands: ordered, address: None }
-                .supervise(),
+            ProcessSupervisor {
+                index,
+                program,
+                arguments,
+                key: key.clone(),
+                token: token.clone(),
+                board,
+                commands: ordered,
+                address: None,
+            }
+            .supervise(),
         );
         orders.insert(name, order);
     }
     let serve = async {
         start_nodes(&orders, board.subscribe()).await?;
-        println!("Three nodes run the car park. Kill one, and watch its gates move:\n\n    {url}\n\nCtrl-C stops all.");
+        println!("Three nodes run the car park. Kill one, and watch its gates move:\n");
+        println!("    {url}#token={token}\n\nCtrl-C stops all.");
         axum::serve(listener, router(orders.clone(), board.subscribe())).await.map_err(failed)
     };
     let result = tokio::select! {

@@ -32,6 +32,8 @@ pub(super) struct ProcessSupervisor {
     pub(super) program: PathBuf,
     pub(super) arguments: Vec<String>,
     pub(super) key: Option<Key>,
+    /// The token of the node's inspector.
+    pub(super) token: String,
     pub(super) board: watch::Sender<PageState>,
     pub(super) commands: mpsc::Receiver<SupervisorCommand>,
     /// Where the last inspector listened. The next one tries the same address, so that an open page finds it.
@@ -62,7 +64,7 @@ impl ProcessSupervisor {
         let mut process = command
             .args(["node", ALL_NODES[self.index], "--inspector", address.as_deref().unwrap_or("127.0.0.1:0")])
             .args(&self.arguments)
-            .env_remove("UNISONO_TOKEN")
+            .env("UNISONO_TOKEN", &self.token)
             .env_remove("UNISONO_METRICS_TOKEN")
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
