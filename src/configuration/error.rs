@@ -303,11 +303,11 @@ pub enum ConfigError {
         why: String,
     },
     /// A file or an environment variable gives durations without a unit.
-    #[error("{}", describe_missing_units(durations))]
+    #[error("{}", problems.join("\n"))]
     #[non_exhaustive]
     MissingUnits {
-        /// Each setting or variable, and its number.
-        durations: Vec<(String, u64)>,
+        /// For each duration: its setting or variable, and both of its readings.
+        problems: Vec<String>,
     },
     /// A name or a path in a file or an environment variable has a control character, a leading `$`, or white space
     /// around it.
@@ -321,13 +321,6 @@ pub enum ConfigError {
         /// A description of the problem and its remedy.
         why: &'static str,
     },
-}
-
-fn describe_missing_units(durations: &[(String, u64)]) -> String {
-    let describe = |(setting, number): &(String, u64)| {
-        format!("{setting}: {number} has no unit; write \"{number}ms\" for milliseconds, or \"{number}s\" for seconds")
-    };
-    durations.iter().map(describe).collect::<Vec<_>>().join("\n")
 }
 
 // With `#[from]`, a report of the chain of errors would repeat the message.
@@ -361,7 +354,7 @@ impl ConfigError {
             Self::LastPort | Self::PortZero => "port",
             Self::Wildcard { .. } => "bind",
             Self::KeyFile { .. } | Self::KeysAndFile => "security.key_file",
-            Self::MissingUnits { durations } => &durations[0].0,
+            Self::MissingUnits { problems } => problems[0].split(':').next().unwrap_or_default(),
             Self::Host { field, .. }
             | Self::Text { field, .. }
             | Self::Key { field, .. }

@@ -50,6 +50,9 @@ impl SecurityConfig {
         let empty = KeySet::empty(cluster).with_mode(self.mode.unwrap_or_default());
         let keys = match &self.key_file {
             None if self.keys.is_empty() && matches!(self.mode, None | Some(Mode::Off)) => return Ok(empty),
+            _ if self.mode == Some(Mode::Off) => {
+                return Err(ConfigError::Key { field: "security.mode", why: KeyError::ModeOff });
+            }
             None => self.keys.clone(),
             Some(path) if self.keys.is_empty() => read_key_file(path)?,
             Some(_) => return Err(ConfigError::KeysAndFile),

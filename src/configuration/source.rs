@@ -182,8 +182,8 @@ impl Settings {
         let mut unknown = Vec::new();
         let mut without_unit = Vec::new();
         read_env_variables(variables, |variable| match apply_to_settings(&mut self, variable, &mut unknown) {
-            Err(ConfigError::MissingUnits { durations }) => {
-                without_unit.extend(durations);
+            Err(ConfigError::MissingUnits { problems }) => {
+                without_unit.extend(problems);
                 Ok(())
             }
             applied => applied,
@@ -191,7 +191,7 @@ impl Settings {
         let warnings = warn_of_unknown_variables(&unknown, &self.config);
         self.ignored_variables.extend(warnings);
         if !without_unit.is_empty() {
-            return Err(ConfigError::MissingUnits { durations: without_unit });
+            return Err(ConfigError::MissingUnits { problems: without_unit });
         }
         check_loaded_texts(&before, &self)?;
         Ok(self)

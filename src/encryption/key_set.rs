@@ -20,6 +20,7 @@ pub enum Mode {
     Prefer,
     /// The node has no key, and all traffic is unencrypted. **Any process that reaches the node has full access to the
     /// cluster.** This mode states that the network is trusted: without it, a node outside loopback needs a key.
+    /// Adding a key at run time changes the mode to `Require`.
     Off,
 }
 
@@ -52,17 +53,17 @@ impl KeySet {
         Self { cluster: cluster.into(), ..Self::default() }
     }
 
-    /// The same set with other keys, at least one.
+    /// The same set with other keys, at least one. They end the mode `Off`.
     pub fn with_keys(&self, keys: Vec<Key>) -> Result<Self, KeyError> {
         match keys.len() {
             0 => return Err(KeyError::Empty),
-            _ if self.mode == Mode::Off => return Err(KeyError::ModeOff),
             1..=MAX_CLUSTER_KEYS => {}
             count => return Err(KeyError::TooMany(count)),
         }
+        let mode = if self.mode == Mode::Off { Mode::Require } else { self.mode };
         match (1..keys.len()).find(|at| keys[..*at].iter().any(|key| key.id() == keys[*at].id())) {
             Some(at) => Err(KeyError::SameId(keys[at].id())),
-            None => Ok(Self { keys: keys.into(), ..self.clone() }),
+            None => Ok(Self { keys: keys.into(), mode, ..self.clone() }),
         }
     }
 

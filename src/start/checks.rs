@@ -50,10 +50,11 @@ fn is_networked(config: &ValidatedConfig) -> bool {
         Ok(ip) => ip.is_loopback(),
         Err(_) => config.nets.is_loopback() || *place == LocalAddress::Interface("localhost".to_owned()),
     };
-    match (&config.bind, &config.advertise) {
-        (None, None) => !config.nets.is_loopback(),
-        (bind, advertise) => !bind.iter().chain(advertise.iter().map(|(place, _)| place)).all(is_loopback),
-    }
+    let advertised = config.advertise.as_ref().map(|(place, _)| place);
+    // Without `bind`, the node listens on the advertised address if the host has it, and otherwise within `net`.
+    let is_own = |place: &LocalAddress| place.resolve(&config.nets).is_ok_and(is_address_of_this_host);
+    let bound = config.bind.as_ref().or(advertised.filter(|place| is_own(place)));
+    !(bound.map_or_else(|| config.nets.is_loopback(), is_loopback) && advertised.is_none_or(is_loopback))
 }
 
 /// The first peer that does not resolve to this host.

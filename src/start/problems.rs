@@ -72,7 +72,7 @@ pub enum StartupProblem {
     /// values of earlier calls.
     #[error(
         "settings: a call of `Builder::settings` or `Builder::config` has discarded earlier values of {}; make it the \
-         first call on the builder{}",
+         first call on the builder, or remove the earlier calls{}",
         Escaped(excerpt(&settings.join(", "))),
         rename_warning(settings)
     )]

@@ -100,7 +100,7 @@ fn a_key_in_another_spelling_gets_the_right_proposal() {
 #[test]
 fn a_duration_other_than_zero_needs_a_unit() {
     let error = Settings::from_toml_str("stop_grace = 30\ntiming.evict_after = 3600").unwrap_err().to_string();
-    assert!(error.contains(r#"stop_grace: 30 has no unit; write "30ms" for milliseconds, or "30s""#), "{error}");
+    assert!(error.contains("stop_grace: 30 has no unit; write '30ms' for milliseconds, or '30s'"), "{error}");
     assert!(error.contains("timing.evict_after: 3600 has no unit"), "{error}");
     for (text, key) in [
         ("leave_timeout = '10'", "leave_timeout"),
@@ -190,7 +190,7 @@ fn every_variable_is_read_in_its_usual_spellings() {
     cases.extend(numbers.map(|key| (key, "7", &["07", "+7"][..])));
     cases.extend(["RECORD_MAX_BYTES", "FOUNDING_MIN_NODES"].map(|key| (key, "7", &["07"][..])));
     let durations = ["STOP_GRACE", "CONVERGE_TIMEOUT", "LEAVE_TIMEOUT", "STALL_TIMEOUT", "MONITOR_INTERVAL"];
-    cases.extend(durations.map(|key| (key, "7s", &["7S", "7 s", "7 Seconds", "7000"][..])));
+    cases.extend(durations.map(|key| (key, "7s", &["7S", "7 s", "7 Seconds", "7000ms"][..])));
     cases.extend(["FOUNDING_WAIT", "FOUNDING_WAIT_FOR_DISKS"].map(|key| (key, "7s", &["7S"][..])));
     cases.extend(["BROADCAST", "OWN_THREAD", "MONITOR"].map(|key| (key, "false", &["False", "0", "no", "OFF"][..])));
     let switches = [

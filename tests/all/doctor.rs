@@ -117,7 +117,9 @@ fn a_round_trip_is_that_between_the_two_named_nodes() {
 
 #[tokio::test]
 async fn settings_that_prevent_the_start_are_found() {
-    let findings = Config { net: "203.0.113.0/24".to_owned(), ..Config::default() }.doctor().await;
+    let mut config = Config { cluster: "test".into(), net: "203.0.113.0/24".into(), ..Config::default() };
+    config.security.mode = Some(unisono::security::Mode::Off);
+    let findings = config.doctor().await;
     assert_finds(&findings, &[(Check::Subnet, "127.0.0.1")]);
     let findings = Config { peers: vec!["app".to_owned()], ..Config::default() }.doctor().await;
     assert_finds(&findings, &[(Check::PortUnknown, "own_port")]);

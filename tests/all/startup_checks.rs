@@ -54,7 +54,10 @@ async fn a_node_is_networked_if_it_may_bind_or_advertise_another_address_than_lo
         assert_eq!(refused(builder).await, [""; 0]);
     }
     let wildcard = named().bind("0.0.0.0").advertise("127.0.0.1");
-    for builder in [named().net(NET), anywhere(), wildcard, anywhere().bind("127.0.0.1").advertise("203.0.113.1")] {
+    let elsewhere = anywhere().advertise("127.9.9.9");
+    for builder in
+        [named().net(NET), anywhere(), wildcard, elsewhere, anywhere().bind("127.0.0.1").advertise("203.0.113.1")]
+    {
         assert_eq!(refused(builder).await, NETWORKED);
     }
 }
@@ -81,9 +84,8 @@ async fn the_mode_off_never_leaves_a_key_unused() {
     assert!(error.to_string().contains("`off` allows no cluster key"), "{error}");
     let node = named().key_mode(Mode::Off).start().await.unwrap();
     let (keyring, key) = (node.keyring(), Key::generate().unwrap());
-    assert_eq!(keyring.add(key.clone()).await, Err(KeyringError::Key(KeyError::ModeOff)));
-    keyring.set_mode(Mode::Prefer).await.unwrap();
     keyring.add(key).await.unwrap();
+    assert_eq!(keyring.mode(), Mode::Require);
     assert_eq!(keyring.set_mode(Mode::Off).await, Err(KeyringError::Key(KeyError::ModeOff)));
 }
 
@@ -137,6 +139,7 @@ async fn values_that_are_overridden_kept_or_set_again_are_not_discarded() {
     let builders = [
         Cluster::builder().name("default").role(RoleSpec::new("gate")).settings(loaded()),
         Cluster::builder().key(Key::generate().unwrap()).min_nodes(3).settings(loaded()),
+        Cluster::builder().peer("127.0.0.1:1").settings(loaded()).peer("127.0.0.1:2"),
         Cluster::builder().preset(Preset::Wan).settings(loaded()).preset(Preset::Lan),
     ];
     for builder in builders {

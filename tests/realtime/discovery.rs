@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use unisono::Builder;
-use unisono::discovery::{File, Local, Lookup, LookupError, Multicast, MulticastConfig, ask};
+use unisono::discovery::{File, Local, Lookup, LookupError, Multicast, MulticastConfig, StaticList, ask};
 use unisono::{
     Cluster, Event, Lww, RoleSpec, Status,
     config::{Plumbing, keep_connected},
@@ -20,6 +20,11 @@ use crate::workloads::idle;
 /// A node without broadcast.
 fn without_broadcast(cluster: &str, node: &str, own_port: u16) -> Builder {
     Cluster::builder().name(cluster).port(reserved_port(0)).own_port(own_port).node(node).broadcast(false)
+}
+
+/// For a node that listens on all addresses.
+fn trusting(builder: Builder) -> Builder {
+    builder.key_mode(unisono::security::Mode::Off).min_nodes(1)
 }
 
 async fn start(builder: Builder) -> Cluster {
@@ -48,10 +53,10 @@ fn own(port: u16) -> SocketAddr {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_name_of_a_host_is_enough() {
     let larry = start(without_broadcast("find-names", "larry", reserved_port(1))).await;
+    let names = [format!("localhost:{}", reserved_port(1)), "nowhere.invalid:1".to_owned()];
     let moe = start(
         without_broadcast("find-names", "moe", reserved_port(2))
-            .peer(format!("localhost:{}", reserved_port(1)))
-            .peer("nowhere.invalid:1"),
+            .discovery(StaticList::new(names.map(|name| name.parse().unwrap()))),
     )
     .await;
     wait_for_full_view(&[&larry, &moe]).await;
@@ -63,23 +68,18 @@ async fn the_name_of_a_host_is_enough() {
 /// As in a container: the node listens on all addresses, and the orchestrator says which one others reach.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_may_listen_everywhere_and_advertise_a_bare_address() {
-    let larry =
-        start(without_broadcast("find-bare", "larry", reserved_port(7)).bind("0.0.0.0").advertise("127.0.0.1")).await;
+    let node = |name, port| trusting(without_broadcast("find-bare", name, port)).bind("0.0.0.0").advertise("127.0.0.1");
+    let larry = start(node("larry", reserved_port(7))).await;
     assert_eq!(larry.address(), own(reserved_port(7)));
-    let moe = start(
-        without_broadcast("find-bare", "moe", reserved_port(8))
-            .bind("0.0.0.0")
-            .advertise("127.0.0.1")
-            .peer(own(reserved_port(7))),
-    )
-    .await;
+    let moe = start(node("moe", reserved_port(8)).peer(own(reserved_port(7)))).await;
     wait_for_full_view(&[&larry, &moe]).await;
     larry.converged().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_may_bind_the_wildcard_of_ipv6_and_advertise_a_host_name_of_ipv4() {
-    let node = |name| Cluster::builder().name("find-wildcard").port(0).node(name).bind("::").advertise("localhost");
+    let node =
+        |name| trusting(Cluster::builder().name("find-wildcard").port(0)).node(name).bind("::").advertise("localhost");
     let larry = start(node("larry")).await;
     assert_eq!(larry.address(), own(larry.address().port()));
     let moe = start(node("moe").peer(larry.address())).await;

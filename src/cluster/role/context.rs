@@ -142,7 +142,7 @@ impl RoleContext {
         // Empty arguments are a value without fields. A text that is not JSON is read as a string.
         let read = serde_json::from_str(if text.is_empty() { "{}" } else { text });
         let read = read.or_else(|why| serde_json::from_value(text.as_str().into()).map_err(|_| why));
-        read.map_err(|why| ArgumentsError { role: self.spec.name.clone(), why: without_quoted_text(&why.to_string()) })
+        read.map_err(|why| ArgumentsError { role: self.spec.name.clone(), why: without_value(&why.to_string()) })
     }
 
     /// Returns the role's definition.
@@ -354,16 +354,35 @@ impl RoleContext {
     }
 }
 
-/// serde quotes a string that has the wrong type. The error of a role is public, and its arguments are not.
-fn without_quoted_text(message: &str) -> String {
-    match message.split_once(" \"").zip(message.rsplit_once('"')) {
-        Some(((before, _), (_, after))) => format!("{before}{after}"),
-        None => message.to_owned(),
-    }
+/// serde quotes a value that does not fit, before it says what it expected. The error of a role is public, and its
+/// arguments are not.
+fn without_value(message: &str) -> String {
+    let Some((found, expected)) = message.rsplit_once(", expected ") else { return message.to_owned() };
+    let kind = found.split(['"', '`']).next().unwrap_or_default().trim_end();
+    if kind == "unknown field" { message.to_owned() } else { format!("{kind}, expected {expected}") }
 }
 
 impl fmt::Debug for RoleContext {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("RoleContext").field("spec", &self.spec).field("token", &self.token()).finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::roles::Balance;
+
+    #[test]
+    fn an_error_about_arguments_does_not_quote_them() {
+        let errors = [
+            serde_json::from_str::<u8>(r#""a, expected 123""#).unwrap_err(),
+            serde_json::from_str::<u8>("1234").unwrap_err(),
+            serde_json::from_str::<String>("123").unwrap_err(),
+            serde_json::from_str::<Balance>(r#""123""#).unwrap_err(),
+        ];
+        for message in errors.map(|error| without_value(&error.to_string())) {
+            assert!(message.contains(", expected ") && !message.contains("123"), "{message}");
+        }
     }
 }

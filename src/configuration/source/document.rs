@@ -112,7 +112,12 @@ pub(super) fn refuse_missing_units(text: &str, parsed: &impl Serialize) -> Resul
     let (Ok(written), Ok(parsed)) = (DeTable::parse(text), serde_json::to_value(parsed)) else { return Ok(()) };
     let mut found = BTreeMap::new();
     find_missing_units(&DeValue::Table(written.into_inner()), &parsed, &mut Vec::new(), &mut found);
-    if found.is_empty() { Ok(()) } else { Err(ConfigError::MissingUnits { durations: found.into_iter().collect() }) }
+    let problems: Vec<_> = found.iter().map(|(setting, number)| describe_missing_unit(setting, *number)).collect();
+    if problems.is_empty() { Ok(()) } else { Err(ConfigError::MissingUnits { problems }) }
+}
+
+pub(super) fn describe_missing_unit(setting: &str, number: u64) -> String {
+    format!("{setting}: {number} has no unit; write '{number}ms' for milliseconds, or '{number}s' for seconds")
 }
 
 fn find_missing_units<'a>(

@@ -8,7 +8,9 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::document::{ENV_PREFIX, deserialize_toml_table, parse_toml_table, refuse_missing_units};
+use super::document::{
+    ENV_PREFIX, describe_missing_unit, deserialize_toml_table, parse_toml_table, refuse_missing_units,
+};
 use crate::configuration::error::ConfigError;
 use crate::configuration::node_config::Preset;
 use crate::configuration::security::redact_secret_keys;
@@ -103,7 +105,7 @@ impl EnvVariable<'_> {
 
     pub(super) fn duration(&self) -> Result<Duration, ConfigError> {
         if let Ok(number @ 1..) = self.value.parse() {
-            return Err(ConfigError::MissingUnits { durations: vec![(self.name.to_owned(), number)] });
+            return Err(ConfigError::MissingUnits { problems: vec![describe_missing_unit(self.name, number)] });
         }
         span::parse_duration(self.value).ok_or_else(|| self.error(span::EXPECTED_DURATION_FORMAT))
     }

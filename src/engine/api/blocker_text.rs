@@ -64,7 +64,7 @@ impl fmt::Display for NotReady {
             }
             Self::NoCommonKey { address, keys } => {
                 let (problem, remedy) = describe_key_refusal(*address, keys);
-                write!(f, "{problem}; {remedy}")
+                write!(f, "{problem}; {remedy}, or remove that address from `peers` and discovery")
             }
             Self::Lookup { strategy, error: Some(why) } => write!(f, "discovery strategy {strategy} is failing: {why}"),
             Self::Lookup { strategy, .. } => write!(f, "discovery strategy {strategy} has not answered yet"),

@@ -37,10 +37,10 @@ impl Config {
     ///
     /// For 4 s, the check listens on the port that the node would use, and probes the nodes that discovery finds. It
     /// does not join their cluster, and does not appear in their member lists. Those nodes report a wrong cluster key
-    /// as they would for any process. If the node could not start, the network is not checked. A missing cluster name,
-    /// key or `min_nodes` is only a note, because the program's code may still set it.
+    /// as they would for any process. If the node could not start, the network is not checked. A missing cluster name
+    /// or key is only a note, because the program's code may still set it.
     ///
-    /// [`Settings::doctor`] also checks the data directory.
+    /// [`Settings::doctor`] also checks `founding.min_nodes` and the data directory.
     ///
     /// # Panics
     ///
@@ -63,7 +63,10 @@ impl Config {
     /// ```
     #[doc(alias = "preflight_check")]
     pub async fn doctor(&self) -> Vec<Finding> {
-        Settings::from(self.clone()).doctor().await
+        let mut settings = Settings::from(self.clone());
+        // A `Config` cannot hold this setting.
+        settings.founding.min_nodes = 1;
+        settings.doctor().await
     }
 
     async fn examine_network(&self) -> Vec<Finding> {

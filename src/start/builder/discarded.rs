@@ -1,8 +1,10 @@
 //! [`DiscardedValues`]: the values of earlier calls that `Builder::settings` or `Builder::config` has dropped.
 //!
 //! A later source may override a value with one of its own. A value counts as discarded only if its setting is back at
-//! the default, or if it was an element of a list and is gone. The settings are compared as JSON, so that this module
-//! needs no list of them.
+//! the default, or if it is a role that is gone. The settings are compared as JSON, so that this module needs no list of
+//! them.
+
+use std::collections::BTreeSet;
 
 use serde_json::Value;
 
@@ -59,16 +61,11 @@ fn lost_in<'a>(
     values.iter().filter(move |(keys, value)| {
         let [default, now] = [&default, &now].map(|root| keys.iter().fold(root, |table, key| &table[key]));
         match (value, now) {
-            (Value::Array(earlier), Value::Array(kept)) => {
-                let kept: std::collections::BTreeSet<_> = kept.iter().map(identity_of).collect();
-                earlier.iter().any(|element| !kept.contains(&identity_of(element)))
+            (Value::Array(earlier), Value::Array(kept)) if *keys == ["roles"] => {
+                let kept: BTreeSet<_> = kept.iter().map(|role| role["name"].as_str()).collect();
+                earlier.iter().any(|role| !kept.contains(&role["name"].as_str()))
             }
             _ => now == default && now != value,
         }
     })
-}
-
-/// A role of the same name overrides an earlier one.
-fn identity_of(element: &Value) -> String {
-    element.get("name").unwrap_or(element).to_string()
 }

@@ -78,7 +78,7 @@ fn an_application_starts_its_node_itself() {
         let larry = application(cluster.builder("larry")).await.unwrap();
         assert_eq!(larry.node().as_str(), "larry");
         assert_eq!(cluster.node("larry").replica(), larry.replica());
-        let wrong = cluster.start("gary", |builder| builder.name("")).await.unwrap_err();
+        let wrong = cluster.start("gary", |builder| builder.name("n".repeat(65))).await.unwrap_err();
         assert_eq!(wrong.field(), "cluster");
         cluster.assert_converged().await;
     });
