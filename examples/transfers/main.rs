@@ -25,7 +25,7 @@ const HOSTS: usize = 1;
 async fn main() -> Result<(), Box<dyn Error>> {
     let mut founding = FoundingConfig::default();
     founding.min_nodes = HOSTS / 2 + 1; // so that no smaller group bootstraps a cluster of its own
-    // With a data directory, add `wait_for_disk` to both.
+    // In production, give each host a data directory.
     let cluster = Cluster::builder()
         .name("transfers")
         .port(0) // any free port

@@ -85,14 +85,20 @@
 //! # Saved entity guarantees
 //!
 //! A caller gets its reply once the new state is *safely replicated*: another member holds a copy, and no member has
-//! reported a failover to another host.
+//! reported a failover to another host. A host with a [data directory](crate::storage) also waits until the state is on
+//! its disk, unless the type sets [`reply_before_disk`](EntitySpec::reply_before_disk), or the node has a
+//! [commit interval](crate::storage#commit-interval). Concurrent calls share one disk sync.
+//!
+//! If a host's disk fails for 2 s or hangs for 6 s, its shards move to members with healthy disks, until the disk has
+//! worked for 10 s; see [`Event::HostDiskFails`](crate::Event::HostDiskFails). If no host can commit, calls that change
+//! a state fail with the disk's error. Calls from the first seconds of the failure time out, and may have been executed.
 //!
 //! | Fault | By default | With the `Majority` [partition policy](EntitySpec::partition) |
 //! |---|---|---|
 //! | a node crashes, freezes for any time or leaves; the entity moves; rolling restart | no acknowledged change is lost | as by default |
 //! | several nodes crash at once | their last acknowledged changes may be lost | nothing is lost if they are a minority |
 //! | network partition | both sides accept changes (split brain), which causes [conflicts](#conflicts) | only the majority side accepts changes |
-//! | all nodes lose power | the [last writes](crate::storage#durability-guarantees) are lost, unless you set [`wait_for_disk`] | as by default |
+//! | all nodes lose power | no acknowledged change is lost if the hosts have data directories | as by default |
 //!
 //! Surviving one node's failure without loss requires that the live members reach each other; surviving a power loss
 //! requires [data directories](crate::storage). `Majority` cannot prevent split brain if

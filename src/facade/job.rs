@@ -114,7 +114,7 @@
 //! | the worker crashes, or freezes until it is declared Down | attempts that had started; a frozen attempt also continues when its process resumes |
 //! | the network partitions | each side runs every due job, even if the other side cancels it; with `Majority`, only attempts that had started before the partition run again |
 //! | an evicted member rejoins, or a node rejoins after a full-cluster restart's `wait_for_disks` timeout | the jobs stored on that node, even if since finished or cancelled |
-//! | all nodes lose power | jobs whose completion is [not yet committed to disk](crate::storage#durability-guarantees), unless the queue uses [`wait_for_disk`](QueueSpec::wait_for_disk) |
+//! | all nodes lose power | attempts that had started; with [`reply_before_disk`](QueueSpec::reply_before_disk) or a commit interval, also jobs whose completion is not yet on a disk |
 //! | you [restore a backup](crate::Cluster::restore) | all jobs in the backup; newer jobs are removed |
 //! | an outage interrupts delivery from an entity's outbox to a queue, and one is unavailable 25 s longer than the other | the job, even if finished or cancelled, because deduplication has expired |
 //! | the membership changes while the job's shard owner crashes or is Down | a job enqueued with a unique (deduplication) key, even if finished or cancelled |

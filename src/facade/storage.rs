@@ -29,7 +29,8 @@
 //!   the later write wins, and no counter increment is counted twice.
 //!
 //! The disk also stores [saved entities](crate::entity), [jobs](crate::job), fencing tokens, and roles that were
-//! changed at run time. A table's quota and TTL settings are not stored, so pass them at every start.
+//! changed at run time. **A change of a saved entity or a job is acknowledged only after its host has committed it.** A
+//! table's quota and TTL settings are not stored, so pass them at every start.
 //!
 //! # Restart a whole cluster
 //!
@@ -185,7 +186,7 @@
 //!
 //! | Problem | What the node does |
 //! |---|---|
-//! | The disk is full or failing. | Emits [`Event::StorageFailed`], serves from memory, and keeps retrying. `wait_durable` fails meanwhile. |
+//! | The disk is full or failing. | Emits [`Event::StorageFailed`], serves from memory, and keeps retrying. `wait_durable` fails meanwhile. Saved entities and jobs move to other hosts, or else their calls fail. |
 //! | The disk is slow. | Keeps running; `wait_durable` may time out. |
 //! | The data file is corrupt. | Quarantines (renames) the file, emits [`Event::DataSetAside`], and resyncs from the other members. Rows that only this disk held are lost. |
 //! | The data directory is in use, not writable, or belongs to another cluster. | Refuses to start, and leaves the stored rows untouched. |

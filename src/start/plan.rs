@@ -21,7 +21,7 @@ use crate::cluster::load::HardwareMonitor;
 use crate::cluster::load::LoadTracker;
 use crate::cluster::messaging::{LocalNodeView, MessageRouter};
 use crate::cluster::node::{ClusterHandleTimeouts, Node, NodeConstructorArgs};
-use crate::cluster::role::{CallHandlerFactories, RoleFactories, StartHook};
+use crate::cluster::role::{CallHandlerFactories, DiskUse, RoleFactories, StartHook};
 use crate::cluster::table::TableContext;
 use crate::configuration::{Config, MonitorConfig, Settings, ValidatedConfig};
 use crate::driver::{BindConfig, Clock, Driver, RoleRunner, WatchSender};
@@ -59,7 +59,7 @@ pub(crate) struct ClusterHandleParts {
     pub(super) monitor: MonitorConfig,
     handlers: CallHandlerFactories,
     on_start: Vec<StartHook>,
-    has_data_dir: bool,
+    disk_use: DiskUse,
     pub(crate) keys: watch::Sender<KeySet>,
     key_file: Option<PathBuf>,
     recorder: RecorderConfig,
@@ -91,7 +91,11 @@ impl NodeStartupPlan {
         let config = &settings.config;
         let handlers = std::mem::take(&mut factories.handlers);
         let on_start = std::mem::take(&mut factories.on_start);
-        let has_data_dir = factories.has_data_dir;
+        let disk_use = match &settings.storage {
+            storage if storage.data_dir.is_none() => DiskUse::NoDataDir,
+            storage if storage.commit_interval.is_zero() => DiskUse::PromptCommits,
+            _ => DiskUse::DeferredCommits,
+        };
         let made = WatchSender::new(None);
         let timeouts = ClusterHandleTimeouts {
             converge: validated.converge_timeout,
@@ -125,7 +129,7 @@ impl NodeStartupPlan {
                 monitor: validated.monitor,
                 handlers,
                 on_start,
-                has_data_dir,
+                disk_use,
                 keys,
                 key_file,
                 recorder: config.recorder.clone(),
@@ -193,7 +197,7 @@ impl ClusterHandleParts {
         let cluster = Cluster::new_owning_handle(Arc::new(Node::new(parts, driver)));
         crate::patterns::topic::install_topic_hub(&cluster);
         for hook in &self.on_start {
-            hook(&cluster, self.has_data_dir);
+            hook(&cluster, self.disk_use);
         }
         // An error does no harm: the names were checked before, and a node that is gone answers no calls.
         let _ = self.handlers.spawn_all(&cluster);

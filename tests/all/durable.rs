@@ -1,5 +1,6 @@
 //! Durable tables on simulated disks: how the disks of a cluster are merged.
 
+mod acknowledged_changes;
 mod bad_disks;
 mod changed_types;
 mod commit_interval;

@@ -25,8 +25,16 @@ use crate::roles::{RoleSpec, RoleStart};
 type BoxedRoleFuture = Pin<Box<dyn Future<Output = RoleResult> + Send>>;
 type RoleFactory = Arc<dyn Fn(RoleContext) -> BoxedRoleFuture + Send + Sync>;
 
-/// Gets the node, and whether it has a data directory.
-pub(crate) type StartHook = Arc<dyn Fn(&Cluster, bool) + Send + Sync>;
+pub(crate) type StartHook = Arc<dyn Fn(&Cluster, DiskUse) + Send + Sync>;
+
+/// How a node stores its durable tables.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum DiskUse {
+    NoDataDir,
+    /// With a commit interval, which accepts the loss of the last writes.
+    DeferredCommits,
+    PromptCommits,
+}
 
 /// The factories that a builder collects.
 #[derive(Clone, Default)]
@@ -43,10 +51,8 @@ pub(crate) struct RoleFactories {
     pub(crate) start_deadline: Option<Duration>,
     /// What the types of saved entities do before the first role starts.
     pub(crate) on_start: Vec<StartHook>,
-    /// The entity types that wait for the disk.
+    /// The entity types that set `wait_for_disk`, and so need a disk on each host.
     pub(crate) disk_types: BTreeSet<String>,
-    /// Set when the node starts.
-    pub(crate) has_data_dir: bool,
 }
 
 impl RoleFactories {

@@ -15,7 +15,7 @@ mod pin;
 mod slow_start;
 
 pub use context::{ArgumentsError, HandOverError, ReadinessGuard, RoleContext, RoleError, RoleResult};
-pub(crate) use factories::{RoleFactories, StartHook, format_error_chain};
+pub(crate) use factories::{DiskUse, RoleFactories, StartHook, format_error_chain};
 pub(crate) use handler::CallHandlerFactories;
 pub use handler::HandlerContext;
 pub use pin::{PinError, PinGuard};

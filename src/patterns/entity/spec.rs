@@ -48,7 +48,8 @@ pub struct EntitySpec {
     /// Whether the entities are jobs.
     pub(crate) is_queue: bool,
     pub(super) requires_copy: bool,
-    pub(crate) waits_for_disk: bool,
+    /// `None` leaves it to each host.
+    pub(crate) waits_for_disk: Option<bool>,
     /// What the specs of all shards have in common.
     role: RoleSpec,
 }
@@ -69,7 +70,7 @@ impl EntitySpec {
             is_saved: false,
             is_queue: false,
             requires_copy: false,
-            waits_for_disk: false,
+            waits_for_disk: None,
         }
     }
 
@@ -170,15 +171,23 @@ impl EntitySpec {
         self
     }
 
-    /// Makes a saved entity reply only after its state is also on its host's disk, so that no acknowledged change is
-    /// lost if all nodes lose power.
+    /// Makes a saved entity run only on hosts with a [data directory](crate::storage), and reply only after its state is
+    /// on that disk, even with a [commit interval](crate::storage#commit-interval).
     ///
-    /// This costs one disk sync, which concurrent calls share. The node needs a [data directory](crate::storage). If a
-    /// host's disk fails for 2 s or hangs for 6 s, its shards move to members with healthy disks until the disk has
-    /// worked for 10 s; see [`Event::HostDiskFails`](crate::Event::HostDiskFails).
+    /// By default, a host waits for its disk if it has one, unless it has a commit interval. With this setting, a voter
+    /// without a data directory does not start.
     #[doc(alias("durable", "fsync"))]
     pub fn wait_for_disk(mut self) -> Self {
-        self.waits_for_disk = true;
+        self.waits_for_disk = Some(true);
+        self
+    }
+
+    /// Lets a saved entity reply before its state is on its host's disk, which saves a disk sync and a round trip.
+    ///
+    /// **The last acknowledged changes are lost if all nodes lose power**, and all changes since the disks became full.
+    #[doc(alias("no_fsync", "skip_disk_wait"))]
+    pub fn reply_before_disk(mut self) -> Self {
+        self.waits_for_disk = Some(false);
         self
     }
 
@@ -188,7 +197,7 @@ impl EntitySpec {
 
     /// The specs of the shards, if all settings are valid for entities that are not saved.
     pub(crate) fn plain_shard_specs(&self) -> Result<Vec<RoleSpec>, ConfigError> {
-        if self.requires_copy || self.waits_for_disk {
+        if self.requires_copy || self.waits_for_disk == Some(true) {
             return Err(self.error("`require_copy` and `wait_for_disk` apply only to saved entities".to_owned()));
         }
         self.shard_specs()

@@ -150,10 +150,17 @@ impl QueueSpec {
         self
     }
 
-    /// Acknowledges a change to a job, such as an enqueue, only after it is also on the disk of the node that manages
-    /// the job (its shard owner). See [`EntitySpec::wait_for_disk`].
+    /// Manages the jobs only on nodes with a data directory, and acknowledges a change to a job only after it is on that
+    /// disk, even with a commit interval. See [`EntitySpec::wait_for_disk`].
     pub fn wait_for_disk(mut self) -> Self {
         self.entities = self.entities.wait_for_disk();
+        self
+    }
+
+    /// Acknowledges a change to a job, such as an enqueue, before it is on a disk. See
+    /// [`EntitySpec::reply_before_disk`].
+    pub fn reply_before_disk(mut self) -> Self {
+        self.entities = self.entities.reply_before_disk();
         self
     }
 

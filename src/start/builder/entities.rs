@@ -6,6 +6,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::Builder;
+use crate::cluster::role::DiskUse;
 use crate::cluster::role::RoleResult;
 use crate::configuration::ConfigError;
 use crate::patterns::entity::inspection::{INSPECT_ENTITY_HANDLER, INSPECT_TYPE_HANDLER, inspect_entity, inspect_type};
@@ -195,7 +196,7 @@ impl Builder {
             });
         }
         self = self.saved_type::<JobRecord>(entities, None, rescue_jobs);
-        let open = move |cluster: &_, is_durable| open_queue(cluster, &spec, is_durable, handler.clone());
+        let open = move |cluster: &_, disk| open_queue(cluster, &spec, disk != DiskUse::NoDataDir, handler.clone());
         self.factories.on_start.push(Arc::new(open));
         self
     }
@@ -209,13 +210,13 @@ impl Builder {
         if !self.declare_shards(spec.saved_shard_specs()) {
             return self;
         }
-        if spec.waits_for_disk {
+        if spec.waits_for_disk == Some(true) {
             self.factories.disk_types.insert(spec.name.clone());
         }
         spec.is_saved = true;
         let spec = Arc::new(spec);
         let hosted = Arc::clone(&spec);
-        let host = move |cluster: &_, is_durable| host_type::<E>(cluster, &hosted, is_durable);
+        let host = move |cluster: &_, disk| host_type::<E>(cluster, &hosted, disk);
         self.factories.on_start.push(Arc::new(host));
         // Only the factory holds `app_state`, and ends with the node: the state may hold the `Cluster`.
         self.role_kind(spec.role_kind(), move |context| {

@@ -48,8 +48,7 @@ impl Builder {
     /// assert_eq!(cluster.members().len(), 1);
     /// # Ok(()) }).unwrap();
     /// ```
-    pub async fn start(mut self) -> Result<Cluster, StartError> {
-        self.factories.has_data_dir = self.settings.storage.data_dir.is_some();
+    pub async fn start(self) -> Result<Cluster, StartError> {
         #[cfg(feature = "testkit")]
         if self.host.is_some() {
             return self.start_simulated();

@@ -1,7 +1,8 @@
 //! A node whose disk fails gives away the shards that wait for it.
 //!
-//! It names their types in an owner row. It stops declaring the kind of such a type while a member without that row
-//! can host it. So the shards stay if all disks are full, and nodes of all releases compute the same assignment.
+//! It names their types in an owner row. It stops declaring the kind of such a type while a member with a data
+//! directory and without that row can host it. So the shards stay if all disks are full, and nodes of all releases
+//! compute the same assignment.
 
 use std::collections::BTreeSet;
 
@@ -78,6 +79,7 @@ fn has_healthy_host(cx: &Context, system: &SystemTables, input: &RoleAssignmentI
     let Some(spec) = input.placement_input().spec(&first_shard_role_name(entity)) else { return false };
     let is_healthy = |candidate: &Candidate| {
         candidate.replica != cx.own_id
+            && system.directories().contains_key(&candidate.replica)
             && !system.lacks_disk_for(candidate.replica, &spec.kind)
             && unmet_requirement(spec, candidate).is_none()
     };

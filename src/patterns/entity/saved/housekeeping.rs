@@ -8,6 +8,7 @@ use std::time::Duration;
 use super::behaviour::SavedEntity;
 use super::saved_type::{SavedType, SavedTypes, states_table};
 use crate::cluster::handle::Cluster;
+use crate::cluster::role::DiskUse;
 use crate::engine::Event;
 use crate::patterns::entity::EntitySpec;
 use crate::util::log::log;
@@ -27,16 +28,15 @@ struct TypeHousekeeping {
     saved: Arc<SavedType>,
     /// How many resolved conflicts and kept versions were reported.
     reported: (u64, u64),
-    waits_for_disk: bool,
     /// What the engine knows of the disk, and how many rounds in a row have found the opposite.
     disk_works: bool,
     contrary_rounds: u32,
 }
 
 /// Opens the tables of a type on a node that has just started, and starts its housekeeping.
-pub(crate) fn host_type<E: SavedEntity>(cluster: &Cluster, spec: &EntitySpec, is_durable: bool) {
+pub(crate) fn host_type<E: SavedEntity>(cluster: &Cluster, spec: &EntitySpec, disk: DiskUse) {
     let name = &spec.name;
-    let saved = match SavedType::open::<E>(cluster, spec, is_durable) {
+    let saved = match SavedType::open::<E>(cluster, spec, disk) {
         Ok(saved) => Arc::new(saved),
         Err(why) => {
             return log!(
@@ -47,7 +47,7 @@ pub(crate) fn host_type<E: SavedEntity>(cluster: &Cluster, spec: &EntitySpec, is
             );
         }
     };
-    if is_durable && !spec.waits_for_disk {
+    if disk != DiskUse::NoDataDir && !saved.waits_for_disk {
         cluster.node.context.store.allow_deferred_saves(states_table(name).name());
     }
     SavedTypes::of(&cluster.node).add(Arc::clone(&saved));
@@ -55,7 +55,6 @@ pub(crate) fn host_type<E: SavedEntity>(cluster: &Cluster, spec: &EntitySpec, is
         cluster: cluster.clone_non_owning(),
         saved,
         reported: (0, 0),
-        waits_for_disk: spec.waits_for_disk,
         disk_works: true,
         contrary_rounds: 0,
     };
@@ -68,7 +67,7 @@ impl TypeHousekeeping {
         while tokio::time::timeout(ROUND_INTERVAL, gone.wait_for(|gone| *gone)).await.is_err() {
             self.saved.configure_pending_effects(&self.cluster);
             self.report_conflicts();
-            if self.waits_for_disk {
+            if self.saved.waits_for_disk {
                 self.report_disk_health().await;
             }
         }
@@ -76,6 +75,8 @@ impl TypeHousekeeping {
 
     async fn report_disk_health(&mut self) {
         let works = self.cluster.storage().is_none_or(|disk| disk.error.is_none() && disk.lag < MAX_DISK_LAG);
+        // The engine has known of the failure for a round.
+        self.saved.is_disk_overdue.store(!self.disk_works && !works, Ordering::Relaxed);
         self.contrary_rounds = if works == self.disk_works { 0 } else { self.contrary_rounds + 1 };
         if self.contrary_rounds < if works { ROUNDS_UNTIL_DISK_WORKS } else { ROUNDS_UNTIL_DISK_FAILS } {
             return;

@@ -1,7 +1,7 @@
 //! [`SavedType`]: the tables and counters of a type of saved entities on this node.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use serde::{Deserialize, Serialize};
@@ -12,6 +12,7 @@ use super::kept::KeptVersions;
 use crate::cluster::handle::Cluster;
 use crate::cluster::messaging::MessageKey;
 use crate::cluster::node::{Extension, Node};
+use crate::cluster::role::DiskUse;
 use crate::cluster::table::pending_effects_index::WorkKind;
 use crate::cluster::table::{SavedTable, TableConfig, TableError};
 use crate::patterns::entity::EntitySpec;
@@ -63,6 +64,10 @@ pub(crate) struct SavedType {
     pub(crate) kept: KeptVersions,
     pub(crate) counters: SavedCounters,
     pub(crate) is_queue: bool,
+    /// Whether this node acknowledges a change only after its commit.
+    pub(super) waits_for_disk: bool,
+    /// Whether the disk has failed for so long that any other host would have taken the shards.
+    pub(super) is_disk_overdue: AtomicBool,
     pub(crate) describe_key: fn(&MessageKey) -> String,
     key_with_names: fn(&MessageKey) -> Option<Vec<u8>>,
     state_as_json: fn(&[u8]) -> Result<String, String>,
@@ -76,9 +81,10 @@ impl SavedType {
     pub(super) fn open<E: SavedEntity>(
         cluster: &Cluster,
         spec: &EntitySpec,
-        is_durable: bool,
+        disk: DiskUse,
     ) -> Result<Self, TableError> {
         let name = spec.name.as_str();
+        let is_durable = disk != DiskUse::NoDataDir;
         // Half of the starts are left for calls.
         let max_alarms = spec.max_starting.div_ceil(2);
         let config = states_table(name);
@@ -92,10 +98,17 @@ impl SavedType {
             key_with_names: |key| Some(Named::bytes(&key.decode::<E::Key>().ok()?, false).ok()?.to_vec()),
             state_as_json: |state| Ok(to_json(&Named::value::<E>(state).map_err(|why| why.to_string())?)?.to_string()),
             is_queue: spec.is_queue,
+            waits_for_disk: spec.waits_for_disk.unwrap_or(disk == DiskUse::PromptCommits),
+            is_disk_overdue: AtomicBool::new(false),
             alarm_permits: Arc::new(Semaphore::new(max_alarms)),
             delivery_permits: Arc::new(Semaphore::new(MAX_CONCURRENT_WORK)),
             settle_permits: Arc::new(Semaphore::new(MAX_CONCURRENT_WORK)),
         })
+    }
+
+    /// The error of a disk for which callers should no longer wait.
+    pub(super) fn overdue_disk_error(&self, cluster: &Cluster) -> Option<String> {
+        if self.is_disk_overdue.load(Ordering::Relaxed) { cluster.storage()?.error } else { None }
     }
 
     pub(crate) fn configure_pending_effects(&self, cluster: &Cluster) {

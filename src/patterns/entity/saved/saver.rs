@@ -177,7 +177,7 @@ impl Saver {
             if may_write {
                 waiters.extend(self.write(generation, term, writer)?);
                 // The engine knows nothing of the wait for the disk.
-                if !self.shard.waits_for_disk {
+                if !self.shard.saved.waits_for_disk {
                     replies = answers.iter_mut().filter_map(|(caller, answer)| caller.prepare_reply(answer)).collect();
                 }
             }
@@ -261,7 +261,7 @@ impl Saver {
     }
 
     async fn wait_for_disk(&self) -> Result<(), SaveFailure> {
-        if !self.shard.waits_for_disk {
+        if !self.shard.saved.waits_for_disk {
             return Ok(());
         }
         loop {

@@ -38,7 +38,6 @@ pub(super) struct ShardTerm {
 pub(crate) struct SavedShard {
     pub(super) saved: Arc<SavedType>,
     pub(super) running: Arc<RunningShard>,
-    pub(super) waits_for_disk: bool,
     quorum: Quorum,
     term: Mutex<Option<ShardTerm>>,
     /// The members that granted the last takeover or copy, and when they were asked.
@@ -57,11 +56,9 @@ impl SavedShard {
             _ if spec.requires_copy => Quorum::One,
             _ => Quorum::OneUnlessAlone,
         };
-        let waits_for_disk = spec.waits_for_disk;
         Self {
             saved,
             running,
-            waits_for_disk,
             quorum,
             term: Mutex::new(None),
             last_grant: Mutex::default(),

@@ -53,7 +53,8 @@ impl<E: SavedEntity> TurnRunner<E> {
         Self { context, receiver, loaded: None }
     }
 
-    /// Returns the answer. A call with an id is remembered. Fails if the draft was discarded meanwhile.
+    /// Returns the answer. A call with an id is remembered. Fails if the draft was discarded meanwhile, or if a
+    /// change cannot be committed.
     pub(super) async fn take(
         &mut self,
         saver: &Saver,
@@ -74,6 +75,14 @@ impl<E: SavedEntity> TurnRunner<E> {
             saver.shard.saved.states.note_undecodable(why);
         }
         let mut changes = std::mem::take(&mut self.context.changes);
+        // The first attempt of a repeated call may have been executed, so only a new call can be refused.
+        if id.is_some_and(|id| !id.is_repeat)
+            && matches!(outcome, Ok(FinishedTurn { saves: Some(_), .. }))
+            && let Some(why) = saver.shard.saved.overdue_disk_error(self.context.cluster())
+        {
+            self.loaded = None;
+            return Err(Answer::Failed(format!("the state was not saved, because the host's disk is failing: {why}")));
+        }
         if let Some(id) = id {
             derive_entry_ids(&mut changes.outbox, id);
         }

@@ -1,0 +1,123 @@
+//! With a data directory and nothing else, an acknowledged change of a saved entity or a job is on a disk.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use unisono::entity::{EntitySpec, SavedContext, SavedEntity};
+use unisono::error::MessageError;
+use unisono::job::QueueSpec;
+use unisono::role::RoleError;
+use unisono::testkit::{DiskFault, TestCluster};
+use unisono::{Builder, Cluster};
+
+use crate::workloads::{LONG, SECOND};
+
+const HOSTS: [&str; 3] = ["larry", "gary", "harry"];
+
+#[derive(Default, Serialize, Deserialize)]
+struct Account(u32);
+
+impl SavedEntity for Account {
+    type Key = u8;
+    type Call = u32;
+    type Reply = u32;
+
+    async fn call(&mut self, amount: u32, _: &mut SavedContext<Self>) -> Result<u32, RoleError> {
+        self.0 += amount;
+        Ok(self.0)
+    }
+}
+
+fn accounts() -> EntitySpec {
+    EntitySpec::new("account").shards(4)
+}
+
+fn with_disk(builder: Builder) -> Builder {
+    builder.data_dir("/data").saved_entity::<Account>(accounts())
+}
+
+/// Returns the new balance.
+async fn deposit(node: &Cluster, key: u8, amount: u32) -> Result<u32, MessageError> {
+    node.saved_entity::<Account>("account", &key)?.call(amount).await
+}
+
+async fn cut_power_and_restart(cluster: &TestCluster, hosts: &[&str]) {
+    hosts.iter().for_each(|host| cluster.unplug(host));
+    for host in hosts {
+        cluster.disk(host).repair();
+        cluster.restart(host).await.unwrap();
+    }
+    cluster.settle().await.unwrap();
+}
+
+#[test]
+fn a_power_cut_right_after_a_reply_loses_neither_a_deposit_nor_a_job() {
+    for hosts in [&HOSTS[..1], &HOSTS] {
+        TestCluster::run(1, |cluster| async move {
+            let queue = || QueueSpec::new("mails").shards(1);
+            for host in hosts {
+                let set_up = move |builder| with_disk(builder).job_queue_without_handler(queue());
+                cluster.start(host, set_up).await.unwrap();
+            }
+            cluster.settle().await.unwrap();
+            assert_eq!(deposit(&cluster.node("larry"), 0, 7).await, Ok(7));
+            cut_power_and_restart(&cluster, hosts).await;
+            assert_eq!(deposit(&cluster.node("larry"), 0, 0).await, Ok(7));
+
+            let jobs = || cluster.node("larry").jobs::<u8>("mails").unwrap();
+            let job = jobs().enqueue(&1).await.unwrap();
+            cut_power_and_restart(&cluster, hosts).await;
+            assert!(jobs().state(&job.id).await.unwrap().is_some());
+        });
+    }
+}
+
+#[test]
+fn while_all_disks_are_full_calls_fail_with_their_error_and_no_shard_moves_to_a_diskless_member() {
+    TestCluster::run(1, |cluster| async move {
+        let [larry, ..] = cluster.start_all(HOSTS, with_disk).await.unwrap();
+        cluster.settle().await.unwrap();
+        let diskless = |builder: Builder| builder.saved_entity::<Account>(accounts()).cordoned(true);
+        cluster.start("diskless", diskless).await.unwrap();
+        cluster.settle().await.unwrap();
+        for key in 0..8 {
+            assert_eq!(deposit(&larry, key, 1).await, Ok(1));
+        }
+        HOSTS.iter().for_each(|host| cluster.disk(host).set_fault(DiskFault::Full));
+        for key in 0..8 {
+            deposit(&larry, key, 100).await.unwrap_err();
+        }
+        cluster.advance(10 * SECOND).await;
+        let disk_error = larry.storage().unwrap().error.unwrap();
+        for key in 0..8 {
+            let error = deposit(&larry, key, 1_000).await.unwrap_err();
+            assert!(matches!(&error, MessageError::Refused { why } if why.contains(&disk_error)), "{error}");
+        }
+        HOSTS.iter().for_each(|host| cluster.disk(host).repair());
+        cluster.advance(LONG).await;
+        for key in 0..8 {
+            // A call that timed out may have been executed, but not one that was refused.
+            assert!(matches!(deposit(&larry, key, 1).await, Ok(2 | 102)), "{key}");
+        }
+    });
+}
+
+#[test]
+fn a_type_or_a_commit_interval_opts_out() {
+    let set_ups: [fn(Builder) -> Builder; 2] = [
+        |builder| builder.data_dir("/data").saved_entity::<Account>(accounts().reply_before_disk()),
+        |builder| with_disk(builder).commit_interval(Duration::from_millis(100)),
+    ];
+    for set_up in set_ups {
+        TestCluster::run(1, |cluster| async move {
+            let [larry, _] = cluster.start_all(["larry", "gary"], set_up).await.unwrap();
+            cluster.settle().await.unwrap();
+            assert_eq!(deposit(&larry, 0, 1).await, Ok(1));
+            HOSTS[..2].iter().for_each(|host| cluster.disk(host).set_fault(DiskFault::Full));
+            for balance in 2..12 {
+                assert_eq!(deposit(&larry, 0, 1).await, Ok(balance));
+                cluster.advance(SECOND).await;
+            }
+        });
+    }
+}
