@@ -3,8 +3,9 @@
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{self, Write};
 #[cfg(unix)]
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -14,6 +15,7 @@ use super::error::StorageError;
 use super::reserve::Reserve;
 use super::volume::Volume;
 use crate::util::directory_sync::sync_directory;
+use crate::util::sync::IgnorePoison as _;
 
 const LOCK_FILE: &str = "lock";
 const LABEL_FILE: &str = "unisono.json";
@@ -51,6 +53,8 @@ pub struct Directory {
     /// The label to write, if there is no intact one.
     missing_label: Option<Vec<u8>>,
     reserve: Reserve,
+    /// That of the data file when it was last opened or renamed.
+    opened_file: Mutex<Option<FileId>>,
     _lock: File,
 }
 
@@ -92,7 +96,7 @@ impl Directory {
         if !try_lock(&lock).map_err(io_error)? {
             return Err(StorageError::InUse { path });
         }
-        Ok(Self { path, missing_label, reserve: Reserve::default(), _lock: lock })
+        Ok(Self { path, missing_label, reserve: Reserve::default(), opened_file: Mutex::default(), _lock: lock })
     }
 
     fn sync(&self) -> io::Result<()> {
@@ -114,6 +118,7 @@ impl Volume for Directory {
         let path = self.path.join(DATA_FILE);
         let database = if path.try_exists()? {
             drop(open_private(&path)?);
+            *self.opened_file.lock().ignore_poison() = file_id(&path);
             settings.open(path)?
         } else {
             let database = self.create_new_file(settings)?;
@@ -134,7 +139,8 @@ impl Volume for Directory {
         let path = self.path.join(DATA_FILE);
         // Windows may refuse to replace an open file.
         let former = if cfg!(unix) { File::open(&path).ok() } else { None };
-        fs::rename(self.path.join(NEW_DATA_FILE), path)?;
+        fs::rename(self.path.join(NEW_DATA_FILE), &path)?;
+        *self.opened_file.lock().ignore_poison() = file_id(&path);
         if let Some(former) = former {
             close_in_background(former);
         }
@@ -171,6 +177,10 @@ impl Volume for Directory {
         fs::metadata(self.path.join(DATA_FILE)).map_or(0, |file| file.len())
     }
 
+    fn is_replaced(&self) -> bool {
+        file_id(&self.path.join(DATA_FILE)).is_some_and(|now| Some(now) != *self.opened_file.lock().ignore_poison())
+    }
+
     fn files(&self) -> io::Result<Vec<PathBuf>> {
         fs::read_dir(&self.path)?.map(|entry| Ok(entry?.path())).collect()
     }
@@ -185,6 +195,20 @@ impl Volume for Directory {
     fn release_reserve(&self) -> bool {
         open_private(&self.path.join(RESERVE_FILE)).and_then(|file| self.reserve.release(&file)).is_ok()
     }
+}
+
+/// A device and an inode. No other file gets them while this one is open.
+type FileId = (u64, u64);
+
+#[cfg(unix)]
+fn file_id(path: &Path) -> Option<FileId> {
+    fs::metadata(path).ok().map(|file| (file.dev(), file.ino()))
+}
+
+/// Windows does not let another program replace the open data file.
+#[cfg(not(unix))]
+fn file_id(_: &Path) -> Option<FileId> {
+    None
 }
 
 /// The system frees a file without a name when its last handle is closed. That takes about a second for each GB.

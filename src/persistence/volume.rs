@@ -53,6 +53,11 @@ pub trait Volume: fmt::Debug + Send + Sync {
     /// The length of the data file, in bytes.
     fn file_bytes(&self) -> u64;
 
+    /// Whether another file has taken the name of the data file since that was opened.
+    fn is_replaced(&self) -> bool {
+        false
+    }
+
     /// The paths of all files in this place.
     ///
     /// # Errors

@@ -12,7 +12,6 @@ use super::disk::Disk;
 use super::full_disk::commit_to_full_disk;
 use super::set_aside_files::{self, as_unicode};
 use super::volume::Volume;
-use crate::crdt::CausalContext;
 use crate::engine::{Event, SetAsideReason};
 use crate::store::{Store, TypeChange};
 use crate::time::{ExponentialBackoff, Now};
@@ -202,7 +201,7 @@ impl DiskWriter {
             }
         }
         if changes.iter().all(Option::is_none) {
-            return Ok(false);
+            return self.check_file_has_its_name().map(|()| false);
         }
         if let Some(volume) = &self.volume {
             self.compaction.note_changes(&**volume, &changes);
@@ -212,17 +211,30 @@ impl DiskWriter {
             Some(volume) if self.is_full => commit_to_full_disk(&**volume, file, &self.owner, changes)?,
             _ => file.commit(&self.owner, changes)?,
         }
-        // The system accepts writes to a file that has no name any more.
-        let is_deleted = self.volume.as_ref().is_some_and(|volume| volume.file_bytes() == 0);
+        self.check_file_has_its_name()?;
         self.disk.progress.send_if_modified(|progress| {
             for (committed, context) in progress.committed.iter_mut().zip(contexts) {
-                if let Some(context) = if is_deleted { Some(CausalContext::new()) } else { context } {
+                if let Some(context) = context {
                     *committed = context;
                 }
             }
             false
         });
-        if is_deleted { Err(DataFileError::Io(std::io::Error::other("the data file was deleted"))) } else { Ok(true) }
+        Ok(true)
+    }
+
+    /// The system accepts writes to a file that has no name any more. No earlier commit counts then.
+    fn check_file_has_its_name(&self) -> Result<(), DataFileError> {
+        let why = match &self.volume {
+            Some(volume) if volume.file_bytes() == 0 => "the data file was deleted",
+            Some(volume) if volume.is_replaced() => "another program has replaced the data file",
+            _ => return Ok(()),
+        };
+        self.disk.progress.send_if_modified(|progress| {
+            progress.committed = Default::default();
+            false
+        });
+        Err(DataFileError::Io(std::io::Error::other(why)))
     }
 
     /// Takes a step of the compaction, if one is due.

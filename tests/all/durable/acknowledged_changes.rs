@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use unisono::entity::{EntitySpec, SavedContext, SavedEntity};
 use unisono::error::MessageError;
-use unisono::job::QueueSpec;
+use unisono::job::{JobState, QueueSpec};
 use unisono::role::RoleError;
 use unisono::testkit::{DiskFault, TestCluster};
 use unisono::{Builder, Cluster};
@@ -67,7 +67,7 @@ fn a_power_cut_right_after_a_reply_loses_neither_a_deposit_nor_a_job() {
             let jobs = || cluster.node("larry").jobs::<u8>("mails").unwrap();
             let job = jobs().enqueue(&1).await.unwrap();
             cut_power_and_restart(&cluster, hosts).await;
-            assert!(jobs().state(&job.id).await.unwrap().is_some());
+            assert!(matches!(jobs().state(&job.id).await.unwrap(), JobState::Waiting { .. }));
         });
     }
 }

@@ -262,3 +262,30 @@ async fn a_start_succeeds_at_once_after_one_that_was_dropped() {
         assert_eq!(settings(&ready(builder()).await).len(), 5_000);
     }
 }
+
+#[cfg(unix)]
+#[tokio::test]
+async fn a_data_file_that_a_tool_replaces_gets_all_rows_again() {
+    for writes_first in [true, false] {
+        let directory = ScratchDir::new("durable-replaced");
+        let (file, copy) = (directory.join("larry").join(DATA_FILE), directory.join("copy"));
+        write_limit(node("durable-replaced", &directory, "larry"), 1).await;
+        fs::copy(&file, &copy).unwrap();
+        let larry = ready(node("durable-replaced", &directory, "larry")).await;
+        let mut events = larry.events();
+        settings(&larry).insert("limit", &2).unwrap();
+        larry.wait_durable(TIMEOUT).await.unwrap();
+        // As `rsync` does.
+        fs::rename(copy, file).unwrap();
+        if writes_first {
+            settings(&larry).insert("later", &3).unwrap();
+        }
+        let error = larry.wait_durable(TIMEOUT).await.unwrap_err().to_string();
+        assert!(error.contains("replaced the data file"), "{error}");
+        while events.next().await.unwrap() != Ok(Event::StorageResumed) {}
+        larry.leave().await.unwrap();
+        let again =
+            settings(&ready(node("durable-replaced", &directory, "larry")).await).iter().collect::<BTreeMap<_, _>>();
+        assert_eq!((again["limit"], again.contains_key("later")), (2, writes_first));
+    }
+}
