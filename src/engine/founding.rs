@@ -8,6 +8,7 @@
 //! A lookup without an answer does not mean that there is no cluster. A node that founds too soon is ready and empty.
 //! Its operator then stops the nodes that hold the rows.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::engine::{Blocker, EngineConfig, FoundingConfig, LookupProgress, NotReady};
@@ -27,12 +28,15 @@ pub(in crate::engine) struct FoundingState {
     pub(in crate::engine) since: Instant,
     /// Whether this node is ready, and there may be an older cluster that it has not found.
     pub(in crate::engine) is_unconfirmed: bool,
+    /// A damaged data file whose rows no cluster has replaced yet. A new cluster would serve empty tables.
+    pub(in crate::engine) unreplaced_damaged_file: Option<PathBuf>,
 }
 
 impl FoundingState {
     pub(in crate::engine) fn new(now: Instant, config: &EngineConfig) -> Self {
         let lookups = config.lookups.clone().filter(|_| !is_broken(Rule::HastyFounding));
-        Self { config: config.founding.clone(), lookups, since: now, is_unconfirmed: false }
+        let config = config.founding.clone();
+        Self { config, lookups, since: now, is_unconfirmed: false, unreplaced_damaged_file: None }
     }
 
     pub(in crate::engine) fn on_lookup_progress(&mut self, progress: LookupProgress) {
@@ -89,6 +93,8 @@ impl FoundingState {
             now.since(self.since) < MIN_WAIT_BEFORE_FOUNDING || self.discovery_lookup_with_no_results().is_some();
         if let Some(lookup) = self.unanswered_lookup_reason().filter(|_| is_waiting) {
             Some(lookup)
+        } else if let Some(path) = self.unreplaced_damaged_file.clone() {
+            Some(NotReady::DamagedFile { path })
         } else if self.config.join_only || self.config.non_voting {
             Some(NotReady::JoinOnly)
         } else if others + 1 < self.config.min_nodes {

@@ -55,9 +55,14 @@ impl OpenedVolume {
                         checkpoint.addresses.clear();
                     }
                     volume.claim().map_err(io_error)?;
-                    let adopt_stale = config.adopt_stale;
-                    let summary =
-                        DiskSummary { checkpoint, local_checkpoint, adopt_stale, set_aside, ..DiskSummary::default() };
+                    let summary = DiskSummary {
+                        checkpoint,
+                        local_checkpoint,
+                        adopt_stale: config.adopt_stale,
+                        set_aside,
+                        damaged_file: set_aside_files::find_damaged(&*volume).map_err(io_error)?,
+                        ..DiskSummary::default()
+                    };
                     return Ok(Self { volume, file, rows, summary, commit_interval: config.commit_interval });
                 }
                 Err(DataFileError::Damaged(why)) if set_aside.is_none() => SetAsideReason::Damaged { why },

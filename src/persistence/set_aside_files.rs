@@ -1,5 +1,6 @@
 //! Finds the data files that were set aside. Their names are the only record, so deleting a file ends its finding.
 
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ const LIST_INTERVAL: Duration = Duration::from_secs(5);
 /// Puts the files of a volume that were set aside into the status. Blocks.
 pub(super) fn list(volume: &dyn Volume, disk: &Disk) {
     let Ok(mut files) = volume.files() else { return };
-    files.retain(|path| is_set_aside(path));
+    files.retain(|path| matches!(reason_in_name(path), Some("stale" | "damaged")));
     files.sort();
     disk.progress.send_modify(|progress| progress.status.set_aside_files = files);
 }
@@ -37,10 +38,15 @@ fn are_listed(disk: &Disk) -> bool {
     !disk.progress.borrow().status.set_aside_files.is_empty()
 }
 
-fn is_set_aside(path: &Path) -> bool {
-    let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let parts = name.strip_suffix(".redb").and_then(|stem| stem.split_once('-'));
-    matches!(parts, Some(("stale" | "damaged", number)) if number.parse::<u64>().is_ok())
+/// One of the files of a volume that were set aside as damaged. Blocks.
+pub(super) fn find_damaged(volume: &dyn Volume) -> io::Result<Option<PathBuf>> {
+    Ok(volume.files()?.into_iter().filter(|path| reason_in_name(path) == Some("damaged")).max().map(as_unicode))
+}
+
+/// The first part of a name such as `damaged-1.redb`.
+fn reason_in_name(path: &Path) -> Option<&str> {
+    let (reason, number) = path.file_name()?.to_str()?.strip_suffix(".redb")?.split_once('-')?;
+    number.parse::<u64>().is_ok().then_some(reason)
 }
 
 /// Events and recordings can hold only paths that are valid Unicode.

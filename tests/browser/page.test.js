@@ -162,8 +162,8 @@ test('the page shows all keys of a member, and that a recording has ended', asyn
 test('the page shows the data directory, its problems, and which tables are durable', async (t) => {
   const directory = await mkdtemp(join(tmpdir(), 'unisono-<u>-'));
   await writeFile(join(directory, 'rows.redb'), 'not a database'.repeat(1000));
-  const settings = (at) => ({ settings: at ? {} : { STORAGE_DATA_DIR: directory } });
-  const [larry, gary] = await startCluster(t, ['larry', 'gary'], settings);
+  const settings = (at) => ({ settings: at ? { STORAGE_DATA_DIR: directory } : {} });
+  const [gary, larry] = await startCluster(t, ['gary', 'larry'], settings);
   t.after(() => rm(directory, { recursive: true }));
   await withPage(browser, larry.link, async (page) => {
     await see(page, '.disk', /Data directory .*unisono-<u>-.*iB/);

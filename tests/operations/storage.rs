@@ -61,7 +61,9 @@ async fn a_damaged_file_is_reported_also_if_its_path_is_not_utf_8() {
     let directory = scratch.join(std::ffi::OsStr::from_bytes(b"caf\xe9"));
     std::fs::create_dir(&directory).unwrap();
     std::fs::write(directory.join("rows.redb"), [7; 8_192]).unwrap();
-    let larry = Cluster::builder().name("test").port(0).data_dir(directory).start().await.unwrap();
+    let gary = ready(Cluster::builder().name("test")).await;
+    let builder = Cluster::builder().name("test").node("resynced").port(0).peer(gary.address());
+    let larry = builder.data_dir(directory).start().await.unwrap();
     let _inspector = serve(Inspector::new(&larry));
     larry.wait_ready(TIMEOUT).await.unwrap();
     assert_eq!(metric(&larry, "set_aside").await, Some(1.0));

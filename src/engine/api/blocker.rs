@@ -158,6 +158,12 @@ pub enum NotReady {
     /// This node has found no cluster, and [`join_only`](crate::config::FoundingConfig::join_only) forbids it to
     /// bootstrap one.
     JoinOnly,
+    /// This node has quarantined a corrupt data file, and has found no cluster to resync from. It does not bootstrap
+    /// one, which would serve empty tables.
+    DamagedFile {
+        /// The quarantined file. To start without its rows, remove it and restart the node.
+        path: std::path::PathBuf,
+    },
     /// This node has found no cluster, and knows fewer nodes than
     /// [`min_nodes`](crate::config::FoundingConfig::min_nodes) requires to bootstrap one.
     TooFewNodes {

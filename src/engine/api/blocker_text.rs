@@ -82,6 +82,13 @@ impl fmt::Display for NotReady {
                 "it has joined no cluster, and founding.join_only or founding.non_voting forbids it to bootstrap one; \
                  start a node that may bootstrap a cluster",
             ),
+            Self::DamagedFile { path } => {
+                write!(
+                    f,
+                    "its data file is corrupt, and it has found no cluster to resync from; start another member, or \
+                     remove {path:?} and restart this node without its rows"
+                )
+            }
             Self::TooFewNodes { known, needed } => {
                 write!(
                     f,

@@ -35,6 +35,8 @@ pub struct DiskSummary {
     pub adopt_stale: bool,
     /// The file that was not used, and the reason.
     pub set_aside: Option<(PathBuf, SetAsideReason)>,
+    /// A file that this or an earlier process has set aside as damaged.
+    pub damaged_file: Option<PathBuf>,
 }
 
 /// Why a node quarantined the data file in its data directory; see [`Event::DataSetAside`](crate::Event::DataSetAside).

@@ -46,6 +46,8 @@ impl Engine {
         recovered.predecessor =
             summary.checkpoint.as_ref().filter(|_| summary.is_own).map(|checkpoint| checkpoint.replica);
         recovered.set_aside = summary.set_aside;
+        // A node writes its first checkpoint once it has a cluster.
+        cx.founding.unreplaced_damaged_file = summary.damaged_file.filter(|_| summary.checkpoint.is_none());
         recovered.directory = summary.directory;
         recovered.adopt_stale = summary.adopt_stale;
         for address in summary.checkpoint.iter().flat_map(|checkpoint| &checkpoint.addresses) {

@@ -108,6 +108,42 @@ fn a_damaged_file_is_set_aside_and_its_node_joins_empty() {
 }
 
 #[test]
+fn a_node_with_a_damaged_file_bootstraps_no_cluster_until_it_has_synced_or_the_file_is_gone() {
+    for has_peer in [true, false] {
+        TestCluster::run(1, |cluster| async move {
+            let n1 = start(&cluster, "n1").await;
+            settings(&n1).insert_many((0..100).map(|key| (key, key))).unwrap();
+            if has_peer {
+                start(&cluster, "n2").await;
+                cluster.assert_converged().await;
+                flush_and_unplug(&cluster, &["n2"]).await;
+            }
+            n1.leave().await.unwrap();
+            (0..50).for_each(|_| cluster.disk("n1").flip_byte());
+            // A supervisor restarts it, after a crash and after a shutdown.
+            for leaves in [false, true, false] {
+                let n1 = cluster.start("n1", with_disk).await.unwrap();
+                let error = n1.wait_ready(60 * SECOND).await.unwrap_err().to_string();
+                assert!(error.contains(r#"remove "/data/damaged-1.redb""#), "{error}");
+                if leaves {
+                    n1.leave().await.unwrap();
+                } else {
+                    cluster.unplug("n1");
+                }
+            }
+            if has_peer {
+                start(&cluster, "n2").await;
+                start(&cluster, "n1").await;
+                flush_and_unplug(&cluster, &["n1", "n2"]).await;
+            } else {
+                cluster.disk("n1").rename("/data/damaged-1.redb", "/backup/damaged-1.redb");
+            }
+            assert_eq!(settings(&start(&cluster, "n1").await).len(), if has_peer { 100 } else { 0 });
+        });
+    }
+}
+
+#[test]
 fn the_disk_of_another_cluster_is_refused() {
     TestCluster::run(1, |cluster| async move {
         settings(&start(&cluster, "n1").await).insert(&0, &1).unwrap();

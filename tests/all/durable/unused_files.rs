@@ -3,10 +3,10 @@
 use std::fs;
 use std::path::Path;
 
-use unisono::Cluster;
 use unisono::doctor::Check;
 use unisono::error::StartError;
 use unisono::testkit::TestCluster;
+use unisono::{Builder, Cluster};
 
 use crate::support::scratch::ScratchDir;
 use crate::workloads::LONG;
@@ -15,9 +15,12 @@ use crate::workloads::durable::start;
 /// Where the two commit slots of a file of redb begin, each with its version.
 const SLOTS: [usize; 2] = [64, 192];
 
+fn builder_in(directory: &Path) -> Builder {
+    Cluster::builder().name("unused-files").node("larry").bind("127.0.0.1").port(0).data_dir(directory)
+}
+
 async fn start_in(directory: &Path) -> Result<Cluster, StartError> {
-    let builder = Cluster::builder().name("unused-files").node("larry").bind("127.0.0.1").port(0);
-    let node = builder.data_dir(directory).start().await?;
+    let node = builder_in(directory).start().await?;
     node.wait_ready(LONG).await.unwrap();
     Ok(node)
 }
@@ -31,8 +34,8 @@ async fn set_aside_problems(node: &Cluster) -> Vec<String> {
 #[tokio::test]
 async fn a_damaged_file_is_a_finding_until_it_is_deleted() {
     let directory = ScratchDir::new("unused-damaged");
-    fs::write(directory.join("rows.redb"), [7; 8_192]).unwrap();
     start_in(&directory).await.unwrap().leave().await.unwrap();
+    fs::write(directory.join("damaged-1.redb"), [7; 8_192]).unwrap();
     let larry = start_in(&directory).await.unwrap();
     let problems = set_aside_problems(&larry).await;
     assert!(matches!(&problems[..], [problem] if problem.contains("damaged-1.redb")), "{problems:?}");
@@ -65,7 +68,7 @@ async fn a_file_in_another_format_of_redb_is_set_aside_unchanged() {
             bytes[slot] = format;
         }
         fs::write(&file, &bytes).unwrap();
-        let larry = start_in(&directory).await.unwrap();
+        let larry = builder_in(&directory).start().await.unwrap();
         let (kept, _) = larry.storage().unwrap().set_aside.unwrap();
         assert!(fs::read(kept).unwrap() == bytes, "format {format}");
         larry.leave().await.unwrap();
