@@ -98,7 +98,7 @@
 //! | a node crashes, freezes for any time or leaves; the entity moves; rolling restart | no acknowledged change is lost | as by default |
 //! | several nodes crash at once | their last acknowledged changes may be lost | nothing is lost if they are a minority |
 //! | network partition | both sides accept changes (split brain), which causes [conflicts](#conflicts) | only the majority side accepts changes |
-//! | all nodes lose power | no acknowledged change is lost if the hosts have data directories | as by default |
+//! | all nodes lose power | no acknowledged change is lost if the hosts have data directories; with `reply_before_disk` or a commit interval, the [last writes](crate::storage#durability-guarantees) are lost | as by default |
 //!
 //! Surviving one node's failure without loss requires that the live members reach each other; surviving a power loss
 //! requires [data directories](crate::storage). `Majority` cannot prevent split brain if

@@ -44,7 +44,7 @@ known_anomalies! {
         "wins, unless an isolated node created that version from scratch (Default).";
     ONLY_COPY_DIES = "only-copy-dies", ENTITIES,
         "survives in the winning or a conflicting version, unless its only replica is lost.";
-    POWER_CUT = "power-cut", ENTITIES, "all nodes lose power | the last writes";
+    POWER_CUT = "power-cut", ENTITIES, "with reply_before_disk or a commit interval, the last writes";
     LATE_DISK = "late-disk", ENTITIES, "states on a disk that misses the rejoin deadline are treated as conflicts.";
     TWO_MAJORITIES = "two-majorities", GUIDE, "can have a majority (split brain) if you add nodes to the minority";
     MEMBERS_CHANGE = "members-change", ENTITIES, "A conflict may be reported even though nothing was lost";

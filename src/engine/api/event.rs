@@ -730,7 +730,7 @@ pub enum Event {
         waited: Duration,
     },
     /// A node's disk is failing or hanging, and a saved entity type or job queue
-    /// [waits for that disk](crate::entity::EntitySpec::wait_for_disk).
+    /// [waits for that disk](crate::entity#saved-entity-guarantees).
     ///
     /// Members with healthy disks take over the node's shards. Only the affected node emits this event, but every
     /// member's [doctor](crate::doctor) reports the problem. The node accepts shards again 10 s after its disk

@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use unisono::internal::testkit::CheckTally;
 
-use super::setup::{Disks, Setup};
+use super::setup::Setup;
 use crate::known_anomalies::{self, KnownAnomaly};
 
 /// Within this time, a disk that works has each row of its node, unless that waits for a commit interval.
@@ -132,9 +132,8 @@ impl FaultLog {
     pub(super) fn new(setup: &Setup) -> Self {
         Self {
             needs_majority: setup.needs_majority,
-            awaits_disk: setup.disks == Disks::Awaited,
-            commit_delay: WRITE_BEHIND
-                + if setup.disks == Disks::Awaited { Duration::ZERO } else { setup.commit_interval },
+            awaits_disk: setup.waits_for_disk(),
+            commit_delay: WRITE_BEHIND + if setup.waits_for_disk() { Duration::ZERO } else { setup.commit_interval },
             hurts: Vec::new(),
             crashes_of_ledger_hosts: Vec::new(),
             unreplicated_attempts: Vec::new(),

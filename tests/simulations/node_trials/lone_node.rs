@@ -4,7 +4,6 @@ use unisono::config::FoundingConfig;
 
 use super::hosts::World;
 use super::ledgers::KEYS;
-use super::setup::Disks;
 use super::setup::Program;
 use crate::workloads::saved::{FIRST_MERGING_KEY, Order, kept_deposits, ledger, read};
 use crate::workloads::{LONG, SECOND};
@@ -27,7 +26,7 @@ impl World {
         }
         histories.retain(|(_, deposits)| !deposits.is_empty());
         self.recover().await;
-        if self.setup.disks == Disks::Awaited && self.rng.percent(50) {
+        if self.setup.waits_for_disk() && self.rng.percent(50) {
             self.cluster.advance(SECOND).await;
             self.cut_all_power().await;
         }

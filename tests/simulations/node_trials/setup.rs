@@ -23,7 +23,9 @@ pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Disks {
     None,
-    WrittenBehind,
+    /// Entities and jobs wait for them unless there is a commit interval.
+    Default,
+    /// With `wait_for_disk`.
     Awaited,
 }
 
@@ -156,9 +158,9 @@ impl Setup {
             _ if needs_three => &[3, 3, 4, 5],
             _ => [2, 3, 3, 4].as_slice(),
         });
-        let mut disks = if starts_cold { Disks::Awaited } else { Disks::WrittenBehind };
+        let mut disks = if starts_cold { Disks::Awaited } else { Disks::Default };
         if has_entities && !starts_cold {
-            disks = *rng.pick(&[Disks::None, Disks::None, Disks::WrittenBehind, Disks::Awaited]);
+            disks = *rng.pick(&[Disks::None, Disks::None, Disks::Default, Disks::Awaited]);
         }
         let has_callers = rng.percent(if nodes == 5 || focus == Focus::Growth { 35 } else { 15 });
         let callers = if has_callers { (nodes - usize::from(focus != Focus::Growth)) / 2 } else { 0 };
@@ -225,6 +227,11 @@ impl Setup {
 
     pub(super) fn has_disk(&self, host: usize) -> bool {
         self.disks != Disks::None && !self.is_caller(host)
+    }
+
+    /// Whether a change of an entity or a job is on a disk when it is acknowledged.
+    pub(super) fn waits_for_disk(&self) -> bool {
+        self.disks == Disks::Awaited || (self.disks == Disks::Default && self.commit_interval.is_zero())
     }
 
     pub(super) fn has_counters(&self) -> bool {

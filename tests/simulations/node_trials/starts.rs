@@ -8,7 +8,7 @@ use unisono::testkit::{DiskFault, NetworkRule};
 
 use super::fault_log::{Harm, HurtKind};
 use super::hosts::{Host, MS, World};
-use super::setup::{Disks, EVICT_AFTER, Focus, Setup};
+use super::setup::{EVICT_AFTER, Focus, Setup};
 use crate::known_anomalies;
 use crate::workloads::folds::UNTIL_FOLDED;
 use crate::workloads::jobs::holds_within;
@@ -227,8 +227,9 @@ impl World {
         if let Some(host) = self.pick_host(Host::is_ready).filter(|_| self.rng.percent(40)) {
             self.post_jobs(host).await;
         }
-        let is_lagging =
-            self.setup.disks == Disks::Awaited && self.rng.percent(if self.setup.needs_majority { 80 } else { 50 });
+        let is_lagging = self.setup.has_entities
+            && self.setup.waits_for_disk()
+            && self.rng.percent(if self.setup.needs_majority { 80 } else { 50 });
         let spared = self.healthy_shard_host().filter(|_| self.rng.percent(80));
         for host in self.hosts_where(Host::runs) {
             if is_lagging && self.setup.has_disk(host) && Some(host) != spared && self.rng.percent(95) {
