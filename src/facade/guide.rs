@@ -11,8 +11,8 @@
 //!
 //! # Checklist
 //!
-//! 1. **Set a [cluster key](crate::security), and `founding.min_nodes` to a majority of the nodes.** Outside loopback, a
-//!    node [does not start](crate::config#required-settings) without them.
+//! 1. **Set a [cluster key](crate::security), and `founding.min_nodes` to a majority of the nodes.** Outside loopback,
+//!    a node [does not start](crate::config#required-settings) without them.
 //! 2. **Set [`Config::net`], and open the firewall** for UDP port 4870, and UDP and TCP port 4871. Where broadcast is
 //!    unavailable, use [`discovery`]. Across continents, use the [`Preset`] `wan`.
 //! 3. **Await [`Cluster::wait_ready`] at startup, and [`Cluster::leave`] on SIGTERM.** Exiting without `leave` counts

@@ -106,8 +106,8 @@ fn toml_key_of_line(line: &str) -> &str {
 
 /// Refuses the durations that `text` gives without a unit. `parsed` was read from the text.
 ///
-/// A number was a duration if `parsed` writes it with a unit. So this needs no list of settings, and `Deserialize` still
-/// reads the numbers in recordings.
+/// A number was a duration if `parsed` writes it with a unit. So this needs no list of settings, and `Deserialize`
+/// still reads the numbers in recordings.
 pub(super) fn refuse_missing_units(text: &str, parsed: &impl Serialize) -> Result<(), ConfigError> {
     let (Ok(written), Ok(parsed)) = (DeTable::parse(text), serde_json::to_value(parsed)) else { return Ok(()) };
     let mut found = BTreeMap::new();

@@ -130,8 +130,8 @@ pub enum NotReady {
     },
     /// The cluster has reached its maximum number of members.
     Full,
-    /// This node knows no other node, and a discovered node has no cluster key in common with it. This node bootstraps no
-    /// cluster until the refusals have ceased for 30 s. On loopback, it waits only until 30 s after startup.
+    /// This node knows no other node, and a discovered node has no cluster key in common with it. This node bootstraps
+    /// no cluster until the refusals have ceased for 30 s. On loopback, it waits only until 30 s after startup.
     NoCommonKey {
         /// The address of the discovered node.
         address: SocketAddr,

@@ -171,8 +171,8 @@ impl EntitySpec {
         self
     }
 
-    /// Makes a saved entity run only on hosts with a [data directory](crate::storage), and reply only after its state is
-    /// on that disk, even with a [commit interval](crate::storage#commit-interval).
+    /// Makes a saved entity run only on hosts with a [data directory](crate::storage), and reply only after its state
+    /// is on that disk, even with a [commit interval](crate::storage#commit-interval).
     ///
     /// By default, a host waits for its disk if it has one, unless it has a commit interval. With this setting, a voter
     /// without a data directory does not start.

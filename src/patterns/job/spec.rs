@@ -150,8 +150,8 @@ impl QueueSpec {
         self
     }
 
-    /// Manages the jobs only on nodes with a data directory, and acknowledges a change to a job only after it is on that
-    /// disk, even with a commit interval. See [`EntitySpec::wait_for_disk`].
+    /// Manages the jobs only on nodes with a data directory, and acknowledges a change to a job only after it is on
+    /// that disk, even with a commit interval. See [`EntitySpec::wait_for_disk`].
     pub fn wait_for_disk(mut self) -> Self {
         self.entities = self.entities.wait_for_disk();
         self

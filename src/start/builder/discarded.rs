@@ -1,8 +1,8 @@
 //! [`DiscardedValues`]: the values of earlier calls that `Builder::settings` or `Builder::config` has dropped.
 //!
 //! A later source may override a value with one of its own. A value counts as discarded only if its setting is back at
-//! the default, or if it is a role that is gone. The settings are compared as JSON, so that this module needs no list of
-//! them.
+//! the default, or if it is a role that is gone. The settings are compared as JSON, so that this module needs no list
+//! of them.
 
 use std::collections::BTreeSet;
 
