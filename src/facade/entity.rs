@@ -92,7 +92,8 @@
 //! If a host's disk fails for 2 s or hangs for 6 s, its shards move to members with healthy disks, until the disk has
 //! worked for 10 s; see [`Event::HostDiskFails`](crate::Event::HostDiskFails). If no host can commit, calls that change
 //! a state fail with the disk's error. Calls from the first seconds of the failure time out, and may have been
-//! executed.
+//! executed. Until a disk works again, the entities that they changed answer no call, no job starts, and alarms may
+//! wait. Members without a data directory do not take over such shards.
 //!
 //! | Fault | By default | With the `Majority` [partition policy](EntitySpec::partition) |
 //! |---|---|---|

@@ -186,9 +186,9 @@
 //!
 //! | Problem | What the node does |
 //! |---|---|
-//! | The disk is full or failing. | Emits [`Event::StorageFailed`], serves from memory, and keeps retrying. `wait_durable` fails meanwhile. Saved entities and jobs move to other hosts, or else their calls fail. |
-//! | A tool deletes or replaces the data file of a running node. | Fails the next commit, emits [`Event::StorageFailed`], and writes its rows to the file at that path. |
-//! | The disk is slow. | Keeps running; `wait_durable` may time out. |
+//! | The disk is full or failing. | Emits [`Event::StorageFailed`], serves from memory, and keeps retrying. `wait_durable` fails meanwhile. Saved entities and jobs move to other hosts with data directories, or else their calls fail. |
+//! | A tool deletes or replaces the data file of a running node. | Fails the next commit, emits [`Event::StorageFailed`], quarantines the other file unchanged, and writes its rows to a new file at that path. |
+//! | The disk is slow. | Keeps running; `wait_durable` may time out. Saved entities and jobs wait for the disk, and move to other hosts if it stays 4 s behind for 2 s. |
 //! | The data file is corrupt. | Quarantines (renames) the file, emits [`Event::DataSetAside`], and resyncs from the other members. Rows that only this disk held are lost. Until it has resynced, it bootstraps no cluster, also after a restart; to start empty, remove the quarantined file and restart the node. |
 //! | The data directory is in use, not writable, or belongs to another cluster. | Refuses to start, and leaves the stored rows untouched. |
 //!

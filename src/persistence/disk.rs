@@ -69,6 +69,8 @@ pub(super) struct Progress {
     pub(super) status: StorageStatus,
     /// Since when a change has waited that is not on the disk.
     pub(super) behind_since: Option<tokio::time::Instant>,
+    /// Since when a caller has waited for a round that has not begun.
+    pub(super) awaited_since: Option<tokio::time::Instant>,
     pub(super) is_closed: bool,
     /// The contexts of the last successful commits: of the replicated tables, and of the local ones.
     pub(super) committed: [CausalContext; 2],
@@ -100,6 +102,10 @@ impl Disk {
     /// [`FlushError`], at once while commits fail.
     pub async fn flush(&self) -> Result<(), FlushError> {
         let round = self.rounds_begun.load(Ordering::SeqCst) + 1;
+        self.progress.send_if_modified(|progress| {
+            progress.awaited_since.get_or_insert_with(tokio::time::Instant::now);
+            false
+        });
         self.awaited.notify_one();
         loop {
             let round_ended = self.round_ended.notified();
@@ -140,7 +146,8 @@ impl Disk {
     /// The present state, with this number of changes that wait in the store.
     pub fn status(&self, backlog: u64) -> StorageStatus {
         let progress = self.progress.borrow();
-        let lag = progress.behind_since.map_or(Duration::ZERO, |since| since.elapsed());
+        let awaited_since = progress.awaited_since.filter(|_| !progress.is_closed);
+        let lag = progress.behind_since.or(awaited_since).map_or(Duration::ZERO, |since| since.elapsed());
         StorageStatus { backlog, lag, ..progress.status.clone() }
     }
 }

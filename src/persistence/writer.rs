@@ -124,9 +124,10 @@ impl DiskWriter {
     /// Commits what has changed, reports the result, and returns whether the disk has everything.
     fn run_round(&mut self, now: Now, emit: &impl Fn(Event)) -> bool {
         let round = self.disk.rounds_begun.fetch_add(1, Ordering::SeqCst) + 1;
-        // The lag also grows while a commit hangs. This wakes no caller.
+        // The lag also grows while a commit hangs, and includes the wait for the round before. This wakes no caller.
         self.disk.progress.send_if_modified(|progress| {
-            progress.behind_since.get_or_insert_with(Instant::now);
+            let began = progress.awaited_since.take().unwrap_or_else(Instant::now);
+            progress.behind_since.get_or_insert(began);
             false
         });
         let mut result = self.commit(now, emit);
@@ -296,6 +297,10 @@ impl DiskWriter {
     /// Opens the file after a failure. If it is damaged, begins a new one: the store has all rows.
     fn reopen(&mut self, emit: &impl Fn(Event)) -> Result<DataFile, DataFileError> {
         let volume = self.volume.as_deref().ok_or_else(|| DataFileError::Io(std::io::ErrorKind::NotFound.into()))?;
+        // It may be the only copy of a backup.
+        if volume.is_replaced() {
+            self.set_aside("stale", SetAsideReason::Replaced, emit)?;
+        }
         let why = match DataFile::reopen(volume, self.synced.as_ref()) {
             Err(DataFileError::Damaged(why)) => why,
             opened => return opened.inspect(|_| self.is_creating = false),

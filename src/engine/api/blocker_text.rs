@@ -85,8 +85,8 @@ impl fmt::Display for NotReady {
             Self::DamagedFile { path } => {
                 write!(
                     f,
-                    "its data file is corrupt, and it has found no cluster to resync from; start another member, or \
-                     remove {path:?} and restart this node without its rows"
+                    "it has only a corrupt data file, and has found no cluster to resync from; start another member, \
+                     or, to start empty, remove {path:?} and any other such file, and restart this node"
                 )
             }
             Self::TooFewNodes { known, needed } => {

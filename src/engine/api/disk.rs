@@ -57,6 +57,8 @@ pub enum SetAsideReason {
         /// How long ago the file was last written, in cluster time.
         age: Duration,
     },
+    /// Another program put the file in the place of the data file while the node was running.
+    Replaced,
 }
 
 impl fmt::Display for SetAsideReason {
@@ -64,6 +66,7 @@ impl fmt::Display for SetAsideReason {
         match self {
             Self::Damaged { why } => write!(f, "it is damaged ({why})"),
             Self::Stale { age } => write!(f, "it was last written {} days ago", age.as_secs() / 86_400),
+            Self::Replaced => f.write_str("another program put it there while the node was running"),
         }
     }
 }

@@ -228,7 +228,7 @@ impl Event {
             }
             Self::DataSetAside { path, reason } => {
                 let what = format!("the data file was quarantined as {path:?}");
-                let remedy = if matches!(reason, SetAsideReason::Stale { .. }) {
+                let remedy = if matches!(reason, SetAsideReason::Stale { .. } | SetAsideReason::Replaced) {
                     "delete that file if no rows are missing, or run `unisono doctor` to see how to recover them"
                 } else {
                     "check the disk, and delete that file if no rows are missing"

@@ -103,6 +103,31 @@ fn while_all_disks_are_full_calls_fail_with_their_error_and_no_shard_moves_to_a_
 }
 
 #[test]
+fn the_shards_leave_a_host_whose_disk_is_stuck_and_stay_away_while_it_is_slow() {
+    TestCluster::run(1, |cluster| async move {
+        let [larry, gary, _] = cluster.start_all(HOSTS, with_disk).await.unwrap();
+        cluster.settle().await.unwrap();
+        let disk = cluster.disk("gary");
+        disk.set_fault(DiskFault::Stuck);
+        gary.wait_durable(10 * SECOND).await.unwrap_err();
+        for balance in 1..8 {
+            // Each commit takes 3 s.
+            disk.repair();
+            gary.wait_durable(SECOND).await.unwrap();
+            disk.set_fault(DiskFault::Stuck);
+            for key in 0..8 {
+                assert_eq!(deposit(&larry, key, 1).await, Ok(balance));
+            }
+            gary.wait_durable(3 * SECOND).await.unwrap_err();
+        }
+        // A disk that had counted as working meanwhile would be reported again.
+        gary.wait_durable(10 * SECOND).await.unwrap_err();
+        assert_eq!(gary.story().to_string().matches("is failing or hanging").count(), 1, "{}", gary.story());
+        disk.repair();
+    });
+}
+
+#[test]
 fn a_type_or_a_commit_interval_opts_out() {
     let set_ups: [fn(Builder) -> Builder; 2] = [
         |builder| builder.data_dir("/data").saved_entity::<Account>(accounts().reply_before_disk()),

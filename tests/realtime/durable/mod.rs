@@ -275,6 +275,7 @@ async fn a_data_file_that_a_tool_replaces_gets_all_rows_again() {
         let mut events = larry.events();
         settings(&larry).insert("limit", &2).unwrap();
         larry.wait_durable(TIMEOUT).await.unwrap();
+        let backup = fs::read(&copy).unwrap();
         // As `rsync` does.
         fs::rename(copy, file).unwrap();
         if writes_first {
@@ -283,6 +284,7 @@ async fn a_data_file_that_a_tool_replaces_gets_all_rows_again() {
         let error = larry.wait_durable(TIMEOUT).await.unwrap_err().to_string();
         assert!(error.contains("replaced the data file"), "{error}");
         while events.next().await.unwrap() != Ok(Event::StorageResumed) {}
+        assert!(fs::read(directory.join("larry/stale-1.redb")).unwrap() == backup);
         larry.leave().await.unwrap();
         let again =
             settings(&ready(node("durable-replaced", &directory, "larry")).await).iter().collect::<BTreeMap<_, _>>();

@@ -74,7 +74,9 @@ impl TypeHousekeeping {
     }
 
     async fn report_disk_health(&mut self) {
-        let works = self.cluster.storage().is_none_or(|disk| disk.error.is_none() && disk.lag < MAX_DISK_LAG);
+        // Without its shards, a host waits for one commit at a time. A call may wait for two.
+        let max_lag = if self.disk_works { MAX_DISK_LAG } else { MAX_DISK_LAG / 2 };
+        let works = self.cluster.storage().is_none_or(|disk| disk.error.is_none() && disk.lag < max_lag);
         // The engine has known of the failure for a round.
         self.saved.is_disk_overdue.store(!self.disk_works && !works, Ordering::Relaxed);
         self.contrary_rounds = if works == self.disk_works { 0 } else { self.contrary_rounds + 1 };
