@@ -107,7 +107,9 @@ fn the_chart_adopts_the_released_manifests_and_keeps_all_cars() {
     namespace.run(&documented_command("kubectl create secret").replace("parking-keys", "parking"));
     for manifest in ["rbac", "service", "statefulset"] {
         let show = format!("git -c safe.directory='*' show d349b47c:examples/kubernetes/{manifest}.yaml");
-        namespace.run(&format!("{show} | kubectl apply -f -"));
+        // The pods run the program of this tree, which needs the upgrade step.
+        let step = r#"s/^\( *\)- name: RUST_LOG/\1- { name: UNISONO_FOUNDING_MIN_NODES, value: "1" }\n&/"#;
+        namespace.run(&format!("{show} | sed '{step}' | kubectl apply -f -"));
     }
     let mut kubelet = start_with_cars(&namespace);
     namespace.run(&documented_command("helm install parking ./chart --take-ownership"));
@@ -120,7 +122,8 @@ fn an_upgrade_of_the_released_chart_keeps_all_cars_and_adds_a_metrics_token() {
     let namespace = Namespace::create(plane, "released-chart");
     let released = namespace.directory.display();
     namespace.run(&format!("git -c safe.directory='*' archive 3e98d3c8 chart | tar -x -m -C {released}"));
-    namespace.run(&format!("helm install parking {released}/chart"));
+    // The pods run the program of this tree, which needs the upgrade step.
+    namespace.run(&format!("helm install parking {released}/chart --set-string env.UNISONO_FOUNDING_MIN_NODES=2"));
     let mut kubelet = start_with_cars(&namespace);
     assert!(namespace.shell(&documented_command("helm upgrade"), "").stderr.contains("set minNodes"));
     roll_out_with(&namespace, &mut kubelet, "statefulset", "--set minNodes=2");
@@ -133,7 +136,8 @@ fn an_upgrade_of_the_released_chart_keeps_all_cars_and_adds_a_metrics_token() {
 fn a_rolling_update_without_the_role_binding_stops_and_keeps_all_cars() {
     let Some(plane) = ControlPlane::shared() else { return };
     let namespace = Namespace::create(plane, "no-binding");
-    namespace.run(&documented_command("helm install"));
+    // With a majority, the pod would not even bootstrap a cluster.
+    namespace.run(&documented_command("helm install").replace("minNodes=2", "minNodes=1"));
     let mut kubelet = start_with_cars(&namespace);
     namespace.run("kubectl delete rolebinding parking");
     namespace.expect_discovery("parking", "service=parking", Err("(403)"));
