@@ -30,9 +30,15 @@ fn hide_role_arguments(value: &mut Value) {
             if fields.contains_key("kind") {
                 fields.entry("arguments").and_modify(|arguments| *arguments = Value::Null);
             }
-            fields.values_mut().for_each(hide_role_arguments);
+            for field in fields.values_mut() {
+                hide_role_arguments(field);
+            }
         }
-        Value::Array(items) => items.iter_mut().for_each(hide_role_arguments),
+        Value::Array(items) => {
+            for item in items {
+                hide_role_arguments(item);
+            }
+        }
         _ => {}
     }
 }
