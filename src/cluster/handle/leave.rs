@@ -24,7 +24,7 @@ impl Cluster {
     /// Shuts this node down gracefully, handing its roles and rows over to the other members.
     ///
     /// Stops this node's servers and jobs, and then moves its roles. Returns once members that stay hold every row
-    /// that this node holds, whoever wrote it. A joining node is treated as a member that stays. The result
+    /// that this node holds, from any writer. A joining node is treated as a member that stays. The result
     /// lists the rows that are lost because this node was the last member, and is empty otherwise.
     ///
     /// The last member first tries the discovered addresses and those of former members, for about half a second, and

@@ -284,7 +284,7 @@ impl Trial {
                 !has_staying_founder && holders().any(|one| holders().any(|other| one.was_hidden_from(other)));
             assert!(
                 is_counted || is_unknowable,
-                "write {position} of {writer} is lost, and nobody counts it: {left:?} say {results:?}"
+                "write {position} of {writer} is lost, and no result counts it: {left:?} say {results:?}"
             );
         }
         for Departure { name, result, .. } in departures {
