@@ -31,6 +31,7 @@ use crate::node_trials::Focus::{
     self, ColdStart, CopiedDisk, Entities, Failover, Growth, LongFreeze, MajorityColdStart, OldDisk, Outbox, Shutdown,
     Tables, Wake, WrongClocks,
 };
+use crate::node_trials::leave_ledger;
 use crate::old_clusters::{self, resets};
 use crate::rules::{fault_free, placement, scenarios};
 use crate::schedule;
@@ -93,7 +94,7 @@ const CANARIES: &[Canary] = &[
     // Each of these two rules saves the rows that an error in the other would lose.
     Canary { also_broken: &[Rule::LastHolderGoes], ..canary(Rule::HastyFounding, DEPLOY, "no node holds") },
     Canary { also_broken: &[Rule::HastyFounding], ..canary(Rule::LastHolderGoes, DEPLOY, "no node holds") },
-    canary(Rule::OnlyOwnRowsHandedOver, Workload::Trials(crate::node_trials::leave_ledger::run_trial), "nobody counts"),
+    canary(Rule::OnlyOwnRowsHandedOver, Workload::Trials(leave_ledger::run_trial), "no result counts"),
     canary(Rule::UncalibratedClock, DEPLOY, "know the same and hold"),
     canary(Rule::CounterRepeats, Workload::Engines(Plan::Lossy), "with a counter that it had used"),
     canary(Rule::RemovedKeyStays, Workload::Engines(Plan::Lossy), "under a key that it does not hold"),
