@@ -368,6 +368,12 @@ rules! {
     StaleDiskFolds = "stale-disk-folds";
     /// A cluster that is founded with `min_nodes` is ready with the disk of its founder.
     ReadyBeforeDisksMerge = "ready-before-disks-merge";
+    /// After a stop of all, a node is ready without a quorum of the listed disks.
+    RestartWithoutQuorum = "restart-without-quorum";
+    /// After a stop of all, the time goes on from the clock of the founder, and not from the median.
+    FounderClockDecides = "founder-clock-decides";
+    /// After a pause of its process, a node neither holds its mailboxes nor refuses the writes of its servers.
+    PausedServerGoesOn = "paused-server-goes-on";
     /// A copy of a data directory joins beside its original.
     CopyJoins = "copy-joins";
     /// A disk is merged although the cluster ran for longer than the grace without it.

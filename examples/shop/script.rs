@@ -164,7 +164,7 @@ impl Script {
         }
         let outage = now_millis()? + period_millis()?;
         sleep(2 * REPORT_PERIOD).await;
-        // The first node shows its own disk until others have joined, so the newest disk comes first.
+        // The node that stopped last needs no other disk, so it comes first.
         for node in stopped.iter().rev() {
             self.fleet.start(node.name, 0)?;
         }

@@ -15,13 +15,14 @@
 //! Calls of the application come in, typed answers go out. Lower modules decide what is agreed, which node hosts which
 //! role, and which write wins. Only the retries of messages are decided here, by each node alone.
 //!
-//! The parts, from the ground up; each imports only those before it: `table`, `messaging`, `load`, `node` (what all
-//! handles to one node share), `handle` (`Cluster`), `role`.
+//! The parts, from the ground up; each imports only those before it: `pause_gate`, `table`, `messaging`, `load`, `node`
+//! (what all handles to one node share), `handle` (`Cluster`), `role`.
 
 pub(crate) mod handle;
 pub(crate) mod load;
 pub(crate) mod messaging;
 pub(crate) mod node;
+pub(crate) mod pause_gate;
 pub(crate) mod role;
 pub(crate) mod table;
 

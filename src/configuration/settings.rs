@@ -85,7 +85,7 @@ pub(crate) fn check_commit_interval(storage: &StorageConfig) -> Result<Duration,
 
 pub(crate) fn check_founding_config(founding: &FoundingConfig) -> Result<(), ConfigError> {
     check_duration_or_zero("founding.wait", founding.wait)?;
-    check_duration_or_zero("founding.wait_for_disks", founding.wait_for_disks)?;
+    check_duration_or_zero("founding.wait_for_disks", founding.takeover_timeout())?;
     if founding.min_nodes > MAX_MEMBERS {
         return Err(ConfigError::MinNodes { value: founding.min_nodes });
     }

@@ -51,6 +51,12 @@ impl Clock {
         instant_after(instant.saturating_duration_since(self.start))
     }
 
+    /// The monotone time by the host's clock, which no test pauses or advances. `None` on a simulated host.
+    #[expect(clippy::disallowed_methods, reason = "the runtimes of one process may have different clocks")]
+    pub(crate) fn real_instant(&self) -> Option<Instant> {
+        matches!(self.wall, WallClock::Host(_)).then(|| self.to_engine_instant(std::time::Instant::now().into()))
+    }
+
     /// The time at which the runtime's timer fires for an instant of this clock.
     pub(super) fn to_tokio_instant(&self, instant: Instant) -> tokio::time::Instant {
         self.start + instant.since(Instant::ZERO)

@@ -22,7 +22,7 @@ use crate::engine::api::status::StatusPublisher;
 use crate::engine::coalescer::ChangeCoalescer;
 use crate::engine::founding::FoundingState;
 use crate::engine::timers::Timers;
-use crate::id::ReplicaId;
+use crate::id::{NodeId, ReplicaId};
 use crate::store::Store;
 use crate::time::Now;
 use crate::wire::{self, Envelope};
@@ -92,6 +92,12 @@ impl Context {
     /// Whether this node belongs to a cluster, possibly a cluster of one.
     pub(in crate::engine) fn has_joined_or_founded_cluster(&self) -> bool {
         self.store.is_open()
+    }
+
+    /// Sets the nodes whose disks this node needs to become ready. The errors of calls take them from the status.
+    pub(in crate::engine) fn set_awaited_disks(&mut self, nodes: Vec<NodeId>) {
+        self.status.dirty |= self.founding.awaited_disks != nodes;
+        self.founding.awaited_disks = nodes;
     }
 
     /// Whether this node belongs to a cluster, may run roles, and its application may write.

@@ -11,7 +11,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::engine::{Blocker, EngineConfig, FoundingConfig, LookupProgress, NotReady};
+use crate::engine::{Blocker, EngineConfig, Event, FoundingConfig, LookupProgress, NotReady};
+use crate::id::NodeId;
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
 
@@ -30,13 +31,25 @@ pub(in crate::engine) struct FoundingState {
     pub(in crate::engine) is_unconfirmed: bool,
     /// A damaged data file whose rows no cluster has replaced yet. A new cluster would serve empty tables.
     pub(in crate::engine) unreplaced_damaged_file: Option<PathBuf>,
+    /// Whether a node without a cluster has reported a disk with a list. A new cluster would wait for its rows.
+    pub(in crate::engine) knows_other_disk: bool,
+    /// The nodes whose disks a [restart](super::lifecycle::restart) waits for.
+    pub(in crate::engine) awaited_disks: Vec<NodeId>,
 }
 
 impl FoundingState {
     pub(in crate::engine) fn new(now: Instant, config: &EngineConfig) -> Self {
         let lookups = config.lookups.clone().filter(|_| !is_broken(Rule::HastyFounding));
         let config = config.founding.clone();
-        Self { config, lookups, since: now, is_unconfirmed: false, unreplaced_damaged_file: None }
+        Self {
+            config,
+            lookups,
+            since: now,
+            is_unconfirmed: false,
+            unreplaced_damaged_file: None,
+            knows_other_disk: false,
+            awaited_disks: Vec::new(),
+        }
     }
 
     pub(in crate::engine) fn on_lookup_progress(&mut self, progress: LookupProgress) {
@@ -81,6 +94,12 @@ impl FoundingState {
             .map(|(strategy, error)| NotReady::Lookup { strategy: strategy.clone(), error: error.clone() })
     }
 
+    /// The wait for disks as a problem, once the members of a running cluster have had the time to find this node.
+    pub(in crate::engine) fn restart_problem(&self, now: Instant) -> Option<Event> {
+        let is_problem = !self.awaited_disks.is_empty() && now.since(self.since) >= MIN_WAIT_BEFORE_FOUNDING;
+        is_problem.then(|| Event::RestartWaits { nodes: self.awaited_disks.clone() })
+    }
+
     /// Whether the time for all waits is over.
     pub(in crate::engine) fn is_wait_over(&self, now: Instant) -> bool {
         now.since(self.since) >= self.config.wait
@@ -93,10 +112,12 @@ impl FoundingState {
             now.since(self.since) < MIN_WAIT_BEFORE_FOUNDING || self.discovery_lookup_with_no_results().is_some();
         if let Some(lookup) = self.unanswered_lookup_reason().filter(|_| is_waiting) {
             Some(lookup)
-        } else if let Some(path) = self.unreplaced_damaged_file.clone() {
+        } else if let Some(path) = self.unreplaced_damaged_file.clone().filter(|_| !self.knows_other_disk) {
             Some(NotReady::DamagedFile { path })
         } else if self.config.join_only || self.config.non_voting {
             Some(NotReady::JoinOnly)
+        } else if !self.awaited_disks.is_empty() {
+            Some(NotReady::AwaitsDisks { nodes: self.awaited_disks.clone() })
         } else if others + 1 < self.config.min_nodes {
             Some(NotReady::TooFewNodes { known: others + 1, needed: self.config.min_nodes })
         } else if is_waiting && others == 0 && may_be_sought {

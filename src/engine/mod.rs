@@ -47,7 +47,6 @@ mod transport;
 mod witnesses;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 pub(crate) use api::app_message::REPLY_SEND_TIMEOUT;
 pub use api::app_message::{AppMessage, Arrived, MAX_APP_MESSAGE, MessageEvent, Unsent};
@@ -98,10 +97,6 @@ use net_context::net;
 use placement::{cluster_state, parts};
 use timers::EngineTimer;
 
-/// The engine is called at least once per [`HOUSEKEEPING_INTERVAL`]. A longer gap than this means that the process was
-/// suspended.
-const SUSPEND_DETECTION_THRESHOLD: Duration = HOUSEKEEPING_INTERVAL.saturating_add(Duration::from_millis(250));
-
 /// Application tests do not need this type: it is the low-level state machine of one node.
 ///
 /// An engine implements membership, replication, convergence and role placement, and performs no I/O. A driver passes
@@ -117,6 +112,9 @@ pub struct Engine {
     /// The content of the data directory, until the node is ready.
     recovered: Option<lifecycle::recovered::RecoveredState>,
     bootstrap_barrier: Option<lifecycle::bootstrap_barrier::BootstrapBarrier>,
+    restart: lifecycle::restart::Restart,
+    /// Set from a pause of the process until this node has caught up.
+    resumption: Option<dispatch::pauses::Resumption>,
     confirmation: lifecycle::confirmation::FoundingConfirmation,
     system: placement::SystemTables,
     view: placement::View,
@@ -162,6 +160,8 @@ impl Engine {
             join: lifecycle::join::JoinState::default(),
             recovered: None,
             bootstrap_barrier: None,
+            restart: Default::default(),
+            resumption: None,
             lasting_problems: Default::default(),
             confirmation: Default::default(),
             system: placement::SystemTables::new(),
@@ -195,15 +195,13 @@ impl Engine {
 
     fn dispatch_input(&mut self, now: Now, input: Input) {
         let stepped = now.stepped_ms(self.cx.now);
-        let stood_still = now.instant.since(self.cx.now.instant) > SUSPEND_DETECTION_THRESHOLD;
-        let may_have_been_down = stood_still || self.has_missed_suspicion_timeout(now.instant);
+        let (stood_still, may_have_been_down) = self.detect_pause(now.instant);
         self.cx.now = now;
         if stood_still && !self.cx.has_joined_or_founded_cluster() {
             self.join.restart_joining(&mut self.cx, &mut self.streams);
         }
         if may_have_been_down {
-            self.witnesses.on_process_paused();
-            self.publish_resumption();
+            self.on_process_paused();
         }
         if let Some(stepped) = stepped {
             self.replication.on_wall_clock_step(&mut self.cx, &self.members, stepped);
@@ -305,14 +303,6 @@ impl Engine {
         .min()
     }
 
-    /// Whether the process was frozen for longer than the suspicion timeout, which may be far below
-    /// [`SUSPEND_DETECTION_THRESHOLD`]. A node without peers can be idle for that long, but then misses no deadline.
-    fn has_missed_suspicion_timeout(&self, now: Instant) -> bool {
-        let suspicion = self.backoff.configured.membership.suspicion;
-        now.since(self.cx.now.instant) > suspicion
-            && self.poll_timeout().is_some_and(|due| now.since(due) > suspicion / 2)
-    }
-
     /// Sets the board whose signals this node publishes. The default board stays empty.
     pub fn set_board(&mut self, board: Arc<crate::signals::GaugeBoard>) {
         self.local.set_gauge_board(board);
@@ -376,12 +366,13 @@ impl Engine {
         queries.answer_convergence_waiters(net!(self), placement, cluster_state!(self), replication, messaging, names);
         self.publish_status();
         self.end_turn();
+        self.renew_pause_fence();
     }
 
     /// Returns whether the other parts have new work.
     fn poll_witnesses(&mut self) -> bool {
         let needs = witnesses::RoleNeeds {
-            awaits_absent_writes: self.placement.awaits_absent_writes(),
+            awaits_absent_writes: self.placement.awaits_absent_writes() || self.awaits_fetch_after_pause(),
             has_shards: crate::roles::has_shards(&self.placement.assignment_input().roles),
         };
         let Self { system, view, voters, replication, .. } = self;
@@ -390,7 +381,7 @@ impl Engine {
             self.placement.on_absent_writes_fetched(system);
             voters.on_disk_lists_fetched(system);
         }
-        progress.has_new_work
+        self.advance_resumption(progress.has_fetched) || progress.has_new_work
     }
 
     /// Sends the rows that were written on this node; returns whether there were any.

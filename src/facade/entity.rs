@@ -118,8 +118,8 @@
 //!   change that is not safely replicated.
 //! - **An entity whose state fails to deserialize rejects calls**, and is never reset. For schema evolution, give each
 //!   new field `#[serde(default)]`.
-//! - **After a full-cluster restart, calls wait for the other nodes to rejoin with their disks**, by default for 10 s.
-//!   Entity states on a disk that misses the rejoin deadline are treated as conflicts.
+//! - **After a full-cluster restart, calls wait for the other nodes to rejoin with their disks**: for a quorum, and
+//!   then by default for 10 s. Entity states on a disk that misses the rejoin deadline are treated as conflicts.
 //! - **A deleted entity can reappear** when a member rejoins that was unreachable long enough to be evicted (by
 //!   default, an hour).
 //!
@@ -269,8 +269,9 @@
 //! loss. Roles and servers also risk lost updates. An [`Lww`](crate::Lww) row is last-writer-wins, even if the last
 //! writer worked from stale state. Updates get lost in three ways:
 //!
-//! - **The host freezes** for a few seconds, and the entity fails over. When the frozen host resumes, the old instance
-//!   can handle another call and overwrite all of its successor's updates, even with `wait_replicated` and `Majority`.
+//! - **The host freezes** for a few seconds, and the entity fails over. When the frozen host resumes, its
+//!   [queued calls wait](crate::guide#paused-processes). But a call that the old instance had begun can still overwrite
+//!   its successor's updates, even with `wait_replicated` and `Majority`.
 //! - **The host crashes before its write is replicated.** To lose fewer writes in crashes, await
 //!   [`wait_replicated`](crate::Cluster::wait_replicated) with `Count(1)` (one other member) before you reply; that
 //!   wait fails on an isolated node.

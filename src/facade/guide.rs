@@ -3,7 +3,7 @@
 //!
 //! By default, unisono is AP in CAP terms: available and eventually consistent, with no quorum. During a network
 //! partition, each side keeps working (split brain), and the sides merge when the partition heals. A host that freezes
-//! for several seconds has the same effect as a partition.
+//! for several seconds is replaced, and [catches up](#paused-processes) when it resumes.
 //!
 //! The partition policy [`Majority`](PartitionPolicy::Majority) trades availability for consistency: a role, entity
 //! type or queue with this policy runs only on the side that has a majority of the voters. Tables stay writable on
@@ -90,30 +90,36 @@
 //! - A non-voter never bootstraps a cluster, and a restarting cluster does not wait for its disk. Stopping the last
 //!   voter counts as a full-cluster shutdown, even if non-voters keep running.
 //!
+//! # Paused processes
+//!
+//! While a process is paused for several seconds, for example by a VM migration, other members take over its roles. So
+//! after a pause, a node holds the mailboxes of its roles, servers and plain entities until it has the writes of each
+//! member that is not Down. A role that was taken over stays held until one of its two instances has stopped. No hold
+//! exceeds 30 s (120 s with `wan`), and a node without other members continues immediately.
+//!
+//! If a server runs as a role that can move, its running handler is held too, at its next `await`. Its writes to the
+//! server's table fail with [`WriteError::Paused`] before that, and after a takeover, also in `terminate`. That fails
+//! one call or drops one cast, and does not restart the server. Other writes are not refused, and a pause during a
+//! partition can still lose updates.
+//!
+//! With `own_thread(false)`, code that blocks the node's runtime causes a pause too.
+//!
 //! # Avoiding divergent histories
 //!
-//! After a full-cluster restart, any node's disk may hold the newest state. Resuming from a stale disk would fork the
-//! cluster's history. So each data directory lists the other nodes' disks (the *disk list*), and saved entities and
-//! jobs wait until those nodes rejoin. The node that shut down last has the newest state, and resumes without waiting.
-//! Tables and [`Cluster::is_ready`] do not wait for absent nodes, so you can start the nodes one by one.
+//! With data directories, saved entities and jobs are acknowledged only after the commit, and a
+//! [restarting cluster](crate::storage#restart-a-whole-cluster) waits for a quorum of its disks. By default, the
+//! cluster still prefers availability in three cases. If its history must never diverge, choose otherwise:
 //!
-//! If your cluster's history must never diverge:
-//!
-//! 1. **Give each host a data directory, and set `Majority` and [`wait_for_disk`](EntitySpec::wait_for_disk)** on
-//!    entity types and queues. After a full-cluster restart, `Majority` entities and queues wait indefinitely until a
-//!    majority of nodes rejoin with their disks. Nodes that have an empty disk, or had left gracefully, do not count
-//!    towards the restart quorum. So after all nodes shut down gracefully at once, `Majority` entities and queues wait
-//!    for every node to rejoin.
-//! 2. **Raise [`founding.wait_for_disks`](FoundingConfig::wait_for_disks) from 10 s to five minutes**: after this
-//!    timeout, a restarting cluster proceeds without the absent nodes' data. If a node rejoins after the timeout,
-//!    entity states that only its disk holds become [conflicting versions](crate::entity#conflicts).
-//! 3. **Make each diskless node a [non-voting member](#non-voting-members).**
-//! 4. **Set [`founding.join_only`](FoundingConfig::join_only) on a host with an empty disk**, except for the initial
-//!    bootstrap, or the host bootstraps a new cluster if it finds none. If a host with an empty disk reuses an absent
-//!    node's name, the restarting cluster stops waiting for that node's data, and all members report
-//!    [`Event::DiskReplaced`].
-//! 5. **Set `founding.min_nodes` to a majority of the hosts**, so that a host that has silently lost its disk cannot
-//!    bootstrap a cluster alone. After a cold start, no node is ready until `min_nodes` hosts are running.
+//! 1. **Both sides of a partition keep working, even after a restart.** Set `Majority` and
+//!    [`wait_for_disk`](EntitySpec::wait_for_disk) on entity types and queues, and make each diskless node a
+//!    [non-voting member](#non-voting-members). After a full-cluster restart, they then wait for a majority of all
+//!    disks, including those of nodes that were Down.
+//! 2. **Given a quorum, saved entities and jobs wait only 10 s for the other disks.** Entity states that only a late
+//!    disk holds become [conflicting versions](crate::entity#conflicts). Set
+//!    [`founding.wait_for_disks`](FoundingConfig::wait_for_disks) to wait longer. It also limits the wait for the
+//!    quorum, so keep `min_nodes` at a majority of the hosts.
+//! 3. **Nodes without stored data can bootstrap a cluster**, if `min_nodes` of them find no other node. Set
+//!    [`founding.join_only`](FoundingConfig::join_only) on a host with an empty disk, except for the initial bootstrap.
 
 #[cfg(doc)]
 use crate::{

@@ -124,9 +124,10 @@
 //! - **Two servers that share a table do not coordinate their writes**: each updates its local replica, so one update
 //!   can overwrite another. If several nodes increment one number, use a [`Counter`].
 //! - **A server can lose acknowledged updates.** After a graceful handover (the role moves, or its node leaves), the
-//!   next instance [continues from the last write](crate::guide#role-guarantees). But a crash, a frozen host or a
-//!   network partition can lose the most recent writes. In contrast, a [saved entity](crate::entity) replies only after
-//!   its state is saved.
+//!   next instance [continues from the last write](crate::guide#role-guarantees). So it does after a
+//!   [frozen host](crate::guide#paused-processes) resumes. But a crash, a freeze or a network partition can lose writes
+//!   that have reached no other member. In contrast, a [saved entity](crate::entity) replies only after its state is
+//!   saved.
 //! - **A full-cluster shutdown loses the server's table**, unless the table is [durable](ServerConfig::durable).
 //! - **A failed call may still have executed**; [`CallError`] tells you whether that is possible. A call never waits
 //!   longer than its timeout.

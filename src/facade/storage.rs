@@ -48,8 +48,7 @@
 //!     let node = std::env::args().nth(1).ok_or("pass the name of this node")?;
 //!
 //!     let mut founding = FoundingConfig::default();
-//!     founding.min_nodes = 3;
-//!     founding.wait_for_disks = Duration::from_secs(5 * 60);
+//!     founding.min_nodes = 2; // a majority
 //!     let builder = Cluster::builder()
 //!         .name("shop") // for several hosts, add their subnet and a key
 //!         .node(&node)
@@ -75,28 +74,37 @@
 //!    repair its disk first, because its latest writes are only in memory.
 //! 2. **Start all nodes, in any order**, each with its previous data directory and the same cluster name. The nodes
 //!    remember each other's addresses. Restart the same way after a power loss.
-//! 3. **Wait until [`Cluster::wait_ready`] returns**: all nodes' stored data is then merged, and the roles restart.
-//!    Non-durable tables are empty.
+//! 3. **Wait until [`Cluster::wait_ready`] returns**: the stored data of the started nodes is then merged, and the
+//!    roles restart. Non-durable tables are empty.
 //!
-//! Three settings prevent the first restarted node from serving stale or missing data:
+//! Any disk may hold the newest data, so each data directory lists the others (the *disk list*). A node that finds no
+//! running cluster is not ready until a quorum of these disks has started, and at least
+//! [`min_nodes`](crate::config::FoundingConfig::min_nodes) nodes. Meanwhile, `wait_ready`, the log, `/ready` and the
+//! doctor name the missing nodes.
 //!
-//! | Setting | Effect | Without the setting |
-//! |---|---|---|
-//! | [`min_nodes`](crate::config::FoundingConfig::min_nodes) | No node is ready until this many nodes have joined and merged their data. | The first node is ready after about 3 s, and serves its own, possibly stale, rows until the others join. |
-//! | [`wait_for_disks`](crate::config::FoundingConfig::wait_for_disks) | Saved entities and jobs wait this long for missing nodes to rejoin with their disks. Meanwhile, calls fail with `AwaitsDisks`, which names the missing nodes. | Saved entities and jobs resume after 10 s. Entity states on a disk that rejoins later become [conflicts](crate::entity#conflicts). |
-//! | [`join_only`](crate::config::FoundingConfig::join_only) | The node never bootstraps a cluster. Set `join_only` on nodes with an empty disk, except at the cluster's very first start. Make diskless nodes [non-voting](crate::guide#non-voting-members), which implies `join_only`. | A node without stored data can bootstrap alone with empty tables, and then runs [`DistrServer::created`] again. |
+//! | How the cluster stopped | Who must restart |
+//! |---|---|
+//! | All nodes lost power or crashed. | a majority of the nodes |
+//! | The nodes stopped one after another. | the last node to stop, which needs no other |
+//! | All nodes shut down gracefully at once. | every node |
+//! | A node had seen others Down, for example in a partition. | a majority of those that it had not seen Down |
 //!
-//! Roles, entities and jobs with the [`Majority`](crate::role::PartitionPolicy::Majority) policy wait, without a
-//! timeout, until a majority of the disks has rejoined. After a simultaneous graceful shutdown of all nodes, `Majority`
-//! workloads wait until every node rejoins with its disk.
+//! A quorum need not include the newest disk: for example, nodes that had crashed earlier can form a majority. So saved
+//! entities and jobs wait another 10 s for the remaining disks, and calls fail with `AwaitsDisks`. **Changes that only
+//! a later disk holds are missing until it rejoins**; such entity states become [conflicts](crate::entity#conflicts).
+//! The guide has [stricter choices](crate::guide#avoiding-divergent-histories).
 //!
-//! **If a node is permanently lost**, start a replacement with the same name and an empty data directory. To continue
-//! without a replacement, lower `min_nodes`, and call [`Cluster::forget`] with the lost node's name.
+//! **If a node is permanently lost**, do one of these. Each works before the cluster is ready:
+//!
+//! - Start a replacement with the same name and an empty data directory. The members report [`Event::DiskReplaced`].
+//! - Run `unisono forget NAME` on a waiting node, or call [`Cluster::forget`]. Lower `min_nodes` if too few remain.
+//! - Restart a waiting node with [`wait_for_disks`](crate::config::FoundingConfig::wait_for_disks), which limits the
+//!   whole wait.
 //!
 //! # Caveats
 //!
 //! - **Declaring a table durable on one node makes it durable on all nodes**, irreversibly. Nodes without a data
-//!   directory hold the table in memory only.
+//!   directory hold the table in memory only. If no member has ever had one, writes fail with [`WriteError::NoDisk`].
 //! - **Data files and backups are not encrypted**, even with a [cluster key](crate::security).
 //! - **A removed row may reappear briefly while a node with an outdated disk joins.** A removed row can reappear
 //!   permanently if it was written before its table was durable on all disks, or if the durable tables hold rows
@@ -105,8 +113,8 @@
 //!   snapshot reuses write sequence numbers; the cluster detects two writes with the same number, and keeps both. But
 //!   if a VM rollback gives two writes the same sequence number, and one is overwritten before the node rejoins, the
 //!   other can be lost, even in a durable table.
-//! - **TTLs keep running while all nodes are off.** If the first node to restart has a clock that is ahead, rows expire
-//!   early.
+//! - **TTLs keep running while all nodes are off.** The median of the restarting hosts' clocks decides for how long. If
+//!   a node needs no other disk, and its clock is ahead, rows expire early.
 //!
 //! # Backups
 //!
@@ -189,7 +197,7 @@
 //! | The disk is full or failing. | Emits [`Event::StorageFailed`], serves from memory, and keeps retrying. `wait_durable` fails meanwhile. Saved entities and jobs move to other hosts with data directories, or else their calls fail. |
 //! | A tool deletes or replaces the data file of a running node. | Fails the next commit, emits [`Event::StorageFailed`], quarantines the other file unchanged, and writes its rows to a new file at that path. |
 //! | The disk is slow. | Keeps running; `wait_durable` may time out. Saved entities and jobs wait for the disk, and move to other hosts if it stays 4 s behind for 2 s. |
-//! | The data file is corrupt. | Quarantines (renames) the file, emits [`Event::DataSetAside`], and resyncs from the other members. Rows that only this disk held are lost. Until it has resynced, it bootstraps no cluster, also after a restart; to start empty, remove the quarantined file and restart the node. |
+//! | The data file is corrupt. | Quarantines (renames) the file, emits [`Event::DataSetAside`], and resyncs from the other members. Rows that only this disk held are lost. Until it has resynced, it bootstraps no cluster without another disk, also after a restart; to start empty, remove the quarantined file and restart the node. |
 //! | The data directory is in use, not writable, or belongs to another cluster. | Refuses to start, and leaves the stored rows untouched. |
 //!
 //! ## Commit interval

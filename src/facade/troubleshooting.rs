@@ -32,7 +32,7 @@
 //! | Rows were removed by mistake. | Restore a backup with [`Cluster::restore`](crate::Cluster::restore). Preview it with `unisono restore FILE --dry-run`. |
 //! | A node rejects its data directory. | The [`StorageError`](crate::error::StorageError) names the remedy. Each node needs its own writable directory, from the same cluster and in a format that its release supports. |
 //! | Rows are lost after a full-cluster restart. | Make the table durable, and give each node a data directory. |
-//! | Rows are stale after a full-cluster restart. | Start the remaining nodes. Set `founding.min_nodes` so that startup waits for them. |
+//! | Rows are stale after a full-cluster restart. | Start the remaining nodes. Remove `founding.wait_for_disks`, so that startup waits for a quorum of the disks. |
 //! | Memory usage grows. | Check `unisono tables`. If rows accumulate, set a TTL or a quota. If tombstones accumulate, restart any Down member or run `unisono forget NODE`. |
 //! | `wait_durable` times out. | Use a faster disk, or write less. |
 //! | A subscriber misses messages. | Consume faster, raise the subscription's capacity, or use `publish_within` for backpressure. |
@@ -92,7 +92,7 @@
 //!
 //! | Problem | Remedy | Check |
 //! |---|---|---|
-//! | After a full-cluster restart, calls block until nodes with persisted data rejoin (`DisksAwaited`). | Start the listed nodes. For a lost node, run `unisono forget`, or start a replacement with its name and an empty disk. | `disks_awaited` |
+//! | After a full-cluster restart, a node is not ready (`RestartWaits`) or calls block (`DisksAwaited`) until nodes with persisted data rejoin. | Start the listed nodes. For a lost node, run `unisono forget`, or start a replacement with its name and an empty disk. | `disks_awaited` |
 //! | After a full-cluster restart, a node rejoined without its previous data volume (`DiskReplaced`). | If the volume still exists, restart the node with it, and check saved entities for write conflicts. | `disk_replaced` |
 //! | A disk is full or failing (`StorageFailed`, `HostDiskFails`). | Repair the disk, or free space: clear a table or remove a contiguous key range. Keep the node running: it retries automatically. | `disk_fails` |
 //! | A corrupt or stale data file was quarantined (`DataSetAside`). | Check the disk. If no rows are missing, delete the file. Otherwise [import a backup, or load the stale file with `adopt_stale`](crate::storage). | `data_set_aside` |

@@ -4,7 +4,7 @@
 //!   rows     scope (1) │ length of the table's name (1) │ name │ key   ─▶   entry
 //!   header   "format" ─▶ 4 bytes;   "state" ─▶ owner, checkpoints, sum of the hashes of all rows
 //!            "types", "local_types" ─▶ the types of the tables that have rows
-//!            "disk_list", "disk_list_writer" ─▶ the disks of the cluster
+//!            "disk_list", "disk_list_writer", "down_disks" ─▶ the disks of the cluster
 //! ```
 //!
 //! One commit holds rows and checkpoint together, so the context never runs ahead of the rows.
@@ -242,9 +242,11 @@ impl DataFile {
         let transaction = self.database.begin_write()?;
         let mut table = transaction.open_table(ROWS)?;
         for (scope, changes) in SCOPES.into_iter().zip(changes) {
-            let Some(DiskChanges { replaces_all, rows, checkpoint, types, disk_list }) = changes else { continue };
+            let Some(DiskChanges { replaces_all, rows, checkpoint, types, disk_list, down_disks }) = changes else {
+                continue;
+            };
             if scope == SCOPES[0] {
-                disk_list::write_disk_list(&transaction, checkpoint.replica, disk_list)?;
+                disk_list::write_disk_list(&transaction, checkpoint.replica, disk_list, down_disks)?;
             }
             if let Some(types) = types {
                 let types = postcard::to_stdvec(&types).map_err(io::Error::other)?;

@@ -60,6 +60,7 @@ impl OpenedVolume {
                         local_checkpoint,
                         adopt_stale: config.adopt_stale,
                         set_aside,
+                        down_disks: file.read_down_disks(),
                         damaged_file: set_aside_files::find_damaged(&*volume).map_err(io_error)?,
                         ..DiskSummary::default()
                     };

@@ -21,6 +21,7 @@ use crate::cluster::load::HardwareMonitor;
 use crate::cluster::load::LoadTracker;
 use crate::cluster::messaging::{LocalNodeView, MessageRouter};
 use crate::cluster::node::{ClusterHandleTimeouts, Node, NodeConstructorArgs};
+use crate::cluster::pause_gate::PauseGate;
 use crate::cluster::role::{CallHandlerFactories, DiskUse, RoleFactories, StartHook};
 use crate::cluster::table::TableContext;
 use crate::configuration::{Config, MonitorConfig, Settings, ValidatedConfig};
@@ -182,6 +183,7 @@ impl ClusterHandleParts {
             statuses: driver.status(),
             gone: local.node_gone_signal(),
             end: driver.shutdown_state(),
+            pause_gate: PauseGate::new(Arc::clone(local.store.pause_fence()), clock.clone()),
         };
         let router = MessageRouter::new(here, driver.messaging(), clock);
         let parts = NodeConstructorArgs {

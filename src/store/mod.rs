@@ -23,6 +23,7 @@
 mod collection;
 mod corrections;
 mod disk;
+mod pause_fence;
 mod reads;
 mod repair;
 mod rows;
@@ -40,6 +41,7 @@ pub use corrections::MIN_SKIP_MS;
 pub use disk::loaded_rows::LoadedRows;
 pub use disk::restore::Restore;
 pub use disk::stored_types::TypeChange;
+pub(crate) use pause_fence::PauseFence;
 pub(crate) use reads::scan::ScanPosition;
 pub use repair::import::ImportCounts;
 pub use repair::merge::MergeOutcome;
@@ -54,7 +56,7 @@ pub use rows::table::{ConflictSink, RowConflict, RowsSnapshot, StoredTable};
 pub(crate) use state::buckets::Bucket;
 pub use state::buckets::{BucketHashes, Digest};
 pub(crate) use state::creations::{LoneCreation, TableCreationRecord};
-pub use state::disk_log::{Checkpoint, DiskChange, DiskChanges, DiskWaker, RowTypes, TypesByTable};
+pub use state::disk_log::{Checkpoint, DiskChange, DiskChanges, DiskWaker, DownDisks, RowTypes, TypesByTable};
 pub(crate) use state::durable::DISK_LIST_TABLE;
 pub(crate) use state::journal_edit::JournalEdit;
 pub use state::outbox::OutboxBatch;
@@ -153,6 +155,8 @@ pub struct Store {
     acked_writes: AtomicU64,
     /// While set, only the system writes.
     holds_application: AtomicBool,
+    has_known_disk: AtomicBool,
+    pause_fence: Arc<PauseFence>,
     timeline: state::clock_jump_table::SharedTimeline,
     tables: RwLock<BTreeMap<TableName, Arc<StoredTable>>>,
     core: Mutex<StoreState>,
@@ -199,6 +203,8 @@ impl Store {
             closed: AtomicBool::new(false),
             acked_writes: AtomicU64::new(0),
             holds_application: AtomicBool::new(false),
+            has_known_disk: AtomicBool::new(false),
+            pause_fence: Arc::default(),
             timeline: Arc::clone(&core.gaps.shared),
             tables: RwLock::default(),
             core: Mutex::new(core),
@@ -234,6 +240,10 @@ impl Store {
     /// Sets whether the writes of the application are refused although the store is open.
     pub(crate) fn hold_application(&self, holds: bool) {
         self.holds_application.store(holds, Ordering::Release);
+    }
+
+    pub(crate) fn pause_fence(&self) -> &Arc<PauseFence> {
+        &self.pause_fence
     }
 
     /// Whether the store was opened for the application too.

@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 /// The lowest protocol version that this build speaks.
 pub const MIN_PROTOCOL_VERSION: u8 = 1;
 
-/// The highest protocol version that this build speaks. Version 2 has the bytes of version 1. It lets a later release
-/// refuse the 0.1 releases in the handshake.
+/// The highest protocol version that this build speaks. Version 2 adds the refusal `Restarting`. It also lets a later
+/// release refuse the 0.1 releases in the handshake.
 pub const MAX_PROTOCOL_VERSION: u8 = 2;
 
 /// A range of protocol versions, both ends included.

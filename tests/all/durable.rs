@@ -17,7 +17,7 @@ use unisono::testkit::{Skew, TestCluster};
 use unisono::{Builder, Cluster, Counter, RoleContext, RoleSpec, Table, TableConfig};
 
 use crate::support::scratch::ScratchDir;
-use crate::workloads::durable::{self, flush_and_unplug, settings, start, with_disk};
+use crate::workloads::durable::{self, flush_and_unplug, settings, start, with_disk, with_disk_alone};
 use crate::workloads::folds::{UNTIL_FOLDED, rows};
 use crate::workloads::recorder::exercise_store_and_gauges;
 use crate::workloads::{LONG, SECOND, sample};
@@ -97,7 +97,7 @@ fn a_disk_does_not_judge_rows_that_it_never_stored() {
 }
 
 fn with_jobs(builder: Builder) -> Builder {
-    with_disk(builder).role_kind("job", |context: RoleContext| async move {
+    with_disk_alone(builder).role_kind("job", |context: RoleContext| async move {
         context.stopped().await;
         Ok(())
     })
@@ -193,7 +193,8 @@ fn the_recording_of_a_node_with_a_disk_replays() {
         let mut nodes = Vec::new();
         for name in ["n3", "n1"] {
             let recorder = recorder.clone();
-            let node = cluster.start(name, move |builder| with_disk(builder).recorder(recorder.clone())).await.unwrap();
+            let node =
+                cluster.start(name, move |builder| with_disk_alone(builder).recorder(recorder.clone())).await.unwrap();
             node.table::<u32, Counter>(TableConfig::new("declared early").durable()).unwrap();
             node.wait_ready(LONG).await.unwrap();
             settings(&node).remove(&0).unwrap();
@@ -220,7 +221,7 @@ fn passages(node: &Cluster) -> Table<u8, Counter> {
 #[test]
 fn a_removed_counter_stays_away_although_an_old_disk_has_folded_it() {
     TestCluster::run(1, |cluster| async move {
-        let [_, old] = cluster.start_all(["new", "old"], |it| with_disk(it).preset(Preset::Wan)).await.unwrap();
+        let [_, old] = cluster.start_all(["new", "old"], |it| with_disk_alone(it).preset(Preset::Wan)).await.unwrap();
         cluster.assert_converged().await;
         passages(&old).add(&0, 7).unwrap();
         cluster.assert_converged().await;

@@ -11,14 +11,12 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use unisono::config::Settings;
-use unisono::error::MessageError;
 use unisono::job::{JobContext, JobOptions, JobState, QueueSpec};
 use unisono::role::RoleError;
 use unisono::{Builder, Cluster, NodeId};
 use uuid::Uuid;
 
 use crate::data_dirs::{copy_fixture, save_fixture};
-use crate::saved_fixtures::{Account, Order, account_spec};
 use crate::support::scratch::ScratchDir;
 use crate::workloads::LONG;
 use crate::workloads::jobs::holds_within;
@@ -104,9 +102,7 @@ async fn start_reader(builder: Builder) -> (Cluster, FinishedJobs) {
     let work = move |job: Print, context: JobContext| {
         std::future::ready(sender.send((context.id().to_owned(), job)).map_err(RoleError::from))
     };
-    let larry = builder.job_queue(queue_spec(), work).start().await.unwrap();
-    larry.wait_ready(LONG).await.unwrap();
-    (larry, finished)
+    (builder.job_queue(queue_spec(), work).start().await.unwrap(), finished)
 }
 
 async fn check_queue(node: &Cluster, mut finished: FinishedJobs) {
@@ -130,13 +126,11 @@ async fn the_data_directory_of_each_release_has_its_list_of_disks_and_its_queue(
     for release in RELEASES {
         let copy = ScratchDir::new("queue-fixture");
         copy_fixture(&fixture(release), &copy);
-        let builder = builder("larry", Settings::default()).data_dir(&*copy).saved_entity::<Account>(account_spec());
-        let (larry, finished) = start_reader(builder).await;
-        let ann = larry.saved_entity::<Account>("account", "ann").unwrap();
-        let refusal = ann.call_within(Order::Deposit(1), Duration::from_millis(200)).await;
-        let Err(MessageError::AwaitsDisks { nodes, .. }) = refusal else { panic!("{refusal:?}") };
-        assert_eq!(nodes, [NodeId::new("gary").unwrap()]);
-        larry.forget(&nodes[0]).await.unwrap();
+        let (larry, finished) = start_reader(builder("larry", Settings::default()).data_dir(&*copy)).await;
+        let refusal = larry.wait_ready(Duration::from_millis(200)).await.unwrap_err();
+        assert!(refusal.to_string().contains("waits for the disks of gary,"), "{refusal}");
+        larry.forget(&NodeId::new("gary").unwrap()).await.unwrap();
+        larry.wait_ready(LONG).await.unwrap();
         check_queue(&larry, finished).await;
         larry.leave().await.unwrap();
     }
@@ -147,9 +141,11 @@ async fn the_export_of_each_release_has_its_queue() {
     for release in RELEASES {
         let backup = fixture(release).join("export.backup");
         let (larry, finished) = start_reader(builder("larry", Settings::default())).await;
+        larry.wait_ready(LONG).await.unwrap();
         larry.import_file(&backup).await.unwrap();
         check_queue(&larry, finished).await;
         let (larry, finished) = start_reader(builder("larry", Settings::default())).await;
+        larry.wait_ready(LONG).await.unwrap();
         larry.restore_file(&backup, &[]).await.unwrap();
         check_queue(&larry, finished).await;
     }

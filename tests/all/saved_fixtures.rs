@@ -24,12 +24,12 @@ const RELEASES: [&str; 5] = ["0.1.2", "0.1.3", "0.1.4", "0.1.5", "0.1.6"];
 const FAR_FUTURE: WallTime = WallTime::from_millis(7_258_118_400_000);
 
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Account {
+struct Account {
     balance: u64,
 }
 
 #[derive(Serialize, Deserialize)]
-pub(crate) enum Order {
+enum Order {
     Deposit(u64),
     Remind,
     Mail(String),
@@ -61,7 +61,7 @@ fn builder(node: &str, storage: StorageConfig) -> Builder {
     builder.saved_entity::<Account>(account_spec())
 }
 
-pub(crate) fn account_spec() -> EntitySpec {
+fn account_spec() -> EntitySpec {
     EntitySpec::new("account").shards(2)
 }
 

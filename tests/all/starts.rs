@@ -1,5 +1,6 @@
 //! Starts from disks: one cluster has one history, and a wait says what it waits for.
 
+mod quorum;
 mod waits;
 
 use unisono::role::PartitionPolicy;

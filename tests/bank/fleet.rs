@@ -46,7 +46,8 @@ impl Fleet {
         Self { program: this_build(), web_node: None, nodes: BTreeMap::new(), directory, ports, environment }
     }
 
-    fn spawn(&mut self, node: usize) {
+    /// Starts a node that need not become ready.
+    pub(crate) fn spawn(&mut self, node: usize) {
         let peers: Vec<_> = self.ports.iter().map(|port| format!("127.0.0.1:{port}")).collect();
         let mut command = Command::new(&self.program);
         command.envs(self.environment.iter().copied());

@@ -50,10 +50,9 @@ fn an_old_disk_waits_for_a_majority_and_says_so() {
     assert_eq!((fleet.total(0), &fleet.ask(0, "state")["kept"]), (2 * ACCOUNTS, &0.into()));
 }
 
-/// Each node is ready before the next one starts, as in an ordered stateful set.
 #[test]
 fn nodes_that_return_in_the_order_of_their_leaves_run_no_job_twice() {
-    let mut fleet = Fleet::new(8, &[("UNISONO_FOUNDING_WAIT_FOR_DISKS", "5m")]);
+    let mut fleet = Fleet::new(8, &[]);
     fleet.start_all(&THREE);
     for node in THREE {
         fleet.deposit(node);
@@ -61,7 +60,7 @@ fn nodes_that_return_in_the_order_of_their_leaves_run_no_job_twice() {
         fleet.stop(node);
     }
     for node in [0, 1] {
-        fleet.start(node);
+        fleet.spawn(node);
         let refused = fleet.ask(node, "deposit 0 1000");
         assert!(refused["error"].to_string().contains("n2; start"), "{refused}");
     }
@@ -71,13 +70,13 @@ fn nodes_that_return_in_the_order_of_their_leaves_run_no_job_twice() {
 
 #[test]
 fn an_operator_ends_the_wait_for_a_lost_node() {
-    let mut fleet = Fleet::new(12, &[("UNISONO_FOUNDING_WAIT_FOR_DISKS", "5m")]);
+    let mut fleet = Fleet::new(12, &[]);
     fleet.start_all(&[0, 1]);
     fleet.deposit(0);
     fleet.audit(1);
     fleet.kill(1);
     fleet.kill(0);
-    fleet.start(0);
+    fleet.spawn(0);
     assert_eq!(fleet.ask(0, "deposit 0 500")["acknowledged"], 0);
     assert_eq!(fleet.ask(0, "forget n1"), serde_json::json!({ "Ok": null }));
     assert_eq!(fleet.total(0), ACCOUNTS);

@@ -89,6 +89,10 @@ async fn every_form_is_set_read_and_removed_through_its_types() {
 #[tokio::test]
 async fn a_row_has_its_author_time_expiry_and_durability() {
     let (larry, gary) = pair().await;
+    let directory = scratch::ScratchDir::new("operations-durable-row");
+    let archive = Cluster::builder().name("test").node("archive").port(0).peer(gary.address()).data_dir(&*directory);
+    let archive = archive.start().await.unwrap();
+    archive.wait_converged(TIMEOUT).await.unwrap();
     let server = serve(Inspector::new(&larry).token(TOKEN).show_rows().allow_changes());
     let open = |node: &Cluster| node.table::<u32, Lww<u32>>(TableConfig::new("tickets").durable()).unwrap().readable();
     let visits = |node: &Cluster| node.table::<String, Counter>("visits").unwrap();

@@ -1,8 +1,11 @@
 //! What the metrics, the snapshot and the doctor say about a data directory.
 
+use std::io::Read as _;
+
 use unisono::TableConfig;
 use unisono::doctor::{Check, Finding};
 
+use super::routes::http_request;
 use super::scratch::ScratchDir;
 use super::*;
 
@@ -81,4 +84,22 @@ async fn the_doctor_names_the_durable_tables_of_a_node_without_a_directory() {
     let _tables = ["a", "x", "y", "z"].map(local);
     let problem = finding(&larry, Check::NoDataDir).await.unwrap().problem;
     assert!(problem.ends_with(r#": "a", "cars", "x", and 2 more"#), "{problem}");
+}
+
+#[tokio::test]
+async fn the_readiness_probe_names_the_host_that_a_restart_waits_for() {
+    let directory = ScratchDir::new("operations-restart");
+    let builder = |name: &str| Cluster::builder().name("test").node(name).port(0).data_dir(directory.join(name));
+    let first = ready(builder("first")).await;
+    let last = ready(builder("last").peer(first.address())).await;
+    last.converged().await.unwrap();
+    first.leave().await.unwrap();
+    last.leave().await.unwrap();
+
+    let first = builder("first").start().await.unwrap();
+    let server = serve(Inspector::new(&first).token(TOKEN));
+    let (status, mut connection) = http_request(&server, "GET /ready", &["Host: 10.0.0.5", "Connection: close"]);
+    let mut answer = String::new();
+    connection.read_to_string(&mut answer).unwrap();
+    assert!(status == 503 && answer.contains("waits for the disks of last,"), "{status} {answer}");
 }

@@ -1,5 +1,6 @@
-//! Saved entities on three processes, which are stopped, killed and restarted under load. Each node is this test
-//! program, started again. `UNISONO_ROUNDS` sets how often. The example `transfers` runs beside the deposits.
+//! Saved entities on three processes, which are stopped, killed and restarted under load, one or all at once. Each node
+//! is this test program, started again. `UNISONO_ROUNDS` sets how often. The example `transfers` runs beside the
+//! deposits.
 
 #![allow(clippy::disallowed_types, reason = "the moment of a fault is meant to differ from run to run")]
 
@@ -179,6 +180,19 @@ impl Fleet {
         self.children.insert(node, child);
     }
 
+    /// Kills all nodes at once, and starts them again from any one on.
+    async fn kill_and_restart_all(&mut self) {
+        for process in self.children.values_mut() {
+            process.child.kill().unwrap();
+        }
+        self.children.clear();
+        let first = u16::try_from(random_below(NODES.into())).unwrap();
+        for node in first..first + NODES {
+            self.start(node % NODES);
+            tokio::time::sleep(Duration::from_millis(random_below(500))).await;
+        }
+    }
+
     /// Ends the payments, and waits until each node has the sum of the beginning.
     async fn await_sum(&mut self) {
         for child in self.children.values_mut() {
@@ -249,6 +263,10 @@ async fn no_deposit_is_lost_or_doubled_by_stops_kills_and_restarts() {
             fleet.children[&victim].signal("-CONT").unwrap();
         }
         fleet.await_service(&all).await;
+        if is_killed {
+            fleet.kill_and_restart_all().await;
+            fleet.await_service(&all).await;
+        }
     }
     fleet.await_sum().await;
     let payments = fleet.history.lock().unwrap().payments;

@@ -12,6 +12,7 @@ use unisono::{Builder, Cluster, RoleContext, RoleSpec};
 
 use crate::seeds::{Seeds, run_all};
 use crate::workloads::saved::Ledger;
+use crate::workloads::saved::site::wait_ready_or_for_disks;
 use crate::workloads::{LONG, SECOND};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
@@ -63,7 +64,7 @@ impl Release {
 
     async fn start(&self, cluster: &TestCluster, names: &[&str]) {
         for name in names {
-            self.builder(cluster, name).start().await.unwrap().wait_ready(LONG).await.unwrap();
+            wait_ready_or_for_disks(&self.builder(cluster, name).start().await.unwrap()).await;
             cluster.advance(2 * SECOND).await;
         }
     }

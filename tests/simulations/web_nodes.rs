@@ -292,7 +292,8 @@ fn a_volume_that_is_not_mounted_is_a_warning_and_a_finding() {
         let nodes = tokio::join!(site.start("a"), site.start("b"), site.start("c"));
         site.cluster.advance(20 * SECOND).await;
         for node in [&nodes.0, &nodes.1, &nodes.2] {
-            assert!(node.story().to_string().contains("a rejoined without its previous disk"));
+            let story = node.story().to_string();
+            assert!(story.contains("a rejoined without its previous disk"), "{story}");
             assert!(finding(node, Check::DiskReplaced).await.contains("a rejoined without its previous disk"));
         }
         leave_in_turn(site, &["a"]).await;

@@ -1,7 +1,9 @@
 //! Disks that meet after a row was removed and its tombstone collected. Each scenario panics if a row is wrong.
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use unisono::config::FoundingConfig;
 use unisono::internal::store::Store;
 use unisono::member::ReplicateTo;
 use unisono::table::MultiValue;
@@ -15,6 +17,17 @@ pub fn with_disk(builder: Builder) -> Builder {
     builder.data_dir("/data")
 }
 
+/// With these settings, a node resumes from its own disk, however old that is.
+pub fn impatient() -> FoundingConfig {
+    let mut founding = FoundingConfig::default();
+    founding.wait_for_disks = Duration::ZERO;
+    founding
+}
+
+pub fn with_disk_alone(builder: Builder) -> Builder {
+    with_disk(builder).founding(impatient())
+}
+
 pub fn settings(node: &Cluster) -> Table<u32, Lww<u32>> {
     node.table(TableConfig::new("settings").durable()).unwrap()
 }
@@ -23,9 +36,9 @@ fn values(node: &Cluster) -> Table<u32, MultiValue<u32>> {
     node.table(TableConfig::new("values").durable()).unwrap()
 }
 
-/// Starts a node with a disk, and waits until it is ready.
+/// Starts a node that waits for no other disk, and waits until it is ready.
 pub async fn start(cluster: &TestCluster, name: &str) -> Cluster {
-    let node = cluster.start(name, with_disk).await.unwrap();
+    let node = cluster.start(name, with_disk_alone).await.unwrap();
     node.wait_ready(LONG).await.unwrap();
     node
 }

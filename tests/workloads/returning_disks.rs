@@ -8,7 +8,7 @@ use unisono::member::Ended;
 use unisono::testkit::{NodeOptions, TestCluster};
 use unisono::{Builder, Cluster, Counter, Lww, RoleContext, RoleSpec, Table, TableConfig};
 
-use super::durable::{flush_and_unplug, forget_disk, settings, start, with_disk};
+use super::durable::{flush_and_unplug, forget_disk, settings, start, with_disk, with_disk_alone};
 use super::folds::{UNTIL_FOLDED, checked};
 use super::wrong_clocks::DAY;
 use super::{LONG, SECOND};
@@ -83,7 +83,7 @@ pub fn stale_disk_founds_alone(seed: u64) -> Result<(), String> {
         let new = leave_a_disk_behind(&cluster).await;
         run_on(&cluster, "new", 11 * DAY).await;
         let split = cluster.partition(&[&["old"], &["new"]]);
-        let old = cluster.start("old", |builder| with_disk(builder).preset(Preset::Wan)).await.unwrap();
+        let old = cluster.start("old", |builder| with_disk_alone(builder).preset(Preset::Wan)).await.unwrap();
         passages(&old);
         cluster.advance(UNTIL_FOLDED).await;
         split.heal();

@@ -11,7 +11,7 @@ use unisono::timer::Every;
 use unisono::{Builder, Cluster, Lww, RoleContext, RoleSpec, Table, TableConfig};
 
 use super::backups::export;
-use super::durable::{flush_and_unplug, settings, start, with_disk};
+use super::durable::{flush_and_unplug, impatient, settings, start, with_disk};
 use super::folds::checked;
 use super::{LONG, SECOND};
 
@@ -134,7 +134,8 @@ pub fn device_without_a_battery(seed: u64) -> Result<(), String> {
 /// One node runs alone with its clock nine days ahead. Then it joins the others, or with an odd seed they join it.
 pub fn one_boot_nine_days_ahead(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| async move {
-        let [right, _] = cluster.start_all(["right", "wrong"], with_timer).await.unwrap();
+        let setup = |builder| with_timer(builder).founding(impatient());
+        let [right, _] = cluster.start_all(["right", "wrong"], setup).await.unwrap();
         cluster.assert_converged().await;
         settings(&right).insert_for(&0, &0, DAY).unwrap();
         cluster.advance(SECOND).await;

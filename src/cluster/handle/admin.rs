@@ -162,7 +162,7 @@ impl Cluster {
     /// has really stopped: if it is still running behind a partition, both sides may then run the same role.
     ///
     /// After a full-cluster restart, this call also stops the [wait for the member to rejoin with its
-    /// data](crate::guide#avoiding-divergent-histories), even if this node is not ready yet.
+    /// data](crate::storage#restart-a-whole-cluster), even if this node is not ready yet.
     ///
     /// If the evicted member does rejoin, it loses no data, but removed rows may reappear.
     ///

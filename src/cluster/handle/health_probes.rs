@@ -37,7 +37,9 @@ impl Cluster {
     ///
     /// Returns `false` while [incomplete discovery may be hiding an existing cluster](crate::Status::unconfirmed).
     ///
-    /// Readiness requires neither other nodes nor convergence, so nodes never wait for each other to become ready.
+    /// Readiness does not require convergence. A node waits for other nodes only if it finds no running cluster: for
+    /// [`min_nodes`](crate::config::FoundingConfig::min_nodes), and for a
+    /// [quorum of the disks](crate::storage#restart-a-whole-cluster).
     #[doc(alias = "readiness_probe")]
     pub fn is_ready(&self) -> bool {
         let status = self.status();

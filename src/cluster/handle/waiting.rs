@@ -59,7 +59,7 @@ impl Cluster {
     }
 
     /// What this node is waiting for now.
-    async fn current_wait_reason(&self) -> Blocker {
+    pub(crate) async fn current_wait_reason(&self) -> Blocker {
         let mut is_taken = false;
         let ask = async {
             let command = |request| Command::AwaitConverged { request };

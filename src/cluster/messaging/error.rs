@@ -152,7 +152,7 @@ pub enum MessageError {
         limit: usize,
     },
     /// The call timed out because, after a full-cluster restart, the cluster is [waiting for nodes to rejoin with their
-    /// disks](crate::guide#avoiding-divergent-histories).
+    /// disks](crate::storage#restart-a-whole-cluster).
     #[error(
         "the call timed out after {after:?}, because after a full-cluster restart the cluster is waiting for the disks \
          of {}; {AWAITED_DISKS_REMEDY}",

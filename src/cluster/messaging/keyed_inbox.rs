@@ -55,6 +55,8 @@ pub(crate) struct KeyedInbox {
     /// One permit for each key. All shards of a type on this node share them.
     room: Arc<Semaphore>,
     calls_per_key: usize,
+    /// Whether calls wait after a pause of the process. Saved entities have their witnesses instead.
+    is_held_after_pause: bool,
     attached: Instant,
 }
 
@@ -156,6 +158,7 @@ impl KeyedInbox {
         inbox: &Inbox,
         room: Arc<Semaphore>,
         calls_per_key: usize,
+        is_held_after_pause: bool,
     ) -> Arc<Self> {
         let keyed = Arc::new(Self {
             router,
@@ -166,6 +169,7 @@ impl KeyedInbox {
             awaited_calls: AtomicUsize::new(0),
             room,
             calls_per_key,
+            is_held_after_pause,
             attached: Instant::now(),
         });
         for early in inbox.set_dispatcher(Arc::<Self>::clone(&keyed)) {

@@ -30,6 +30,9 @@ use crate::values::{EncodedBytes, ValueUsage};
 /// and counted in [`EngineStats::casts_dropped`](crate::member::EngineStats::casts_dropped). Casts forwarded by the
 /// role's previous instance may fill the mailbox to twice these limits. Messages that arrive before the task requests
 /// its mailbox are queued too.
+///
+/// After a [pause of the process](crate::guide#paused-processes), the mailbox returns no message until the node has
+/// caught up with the other members.
 pub struct Mailbox<P: RoleProtocol> {
     /// A panic leaves nothing half done in the router, and programs may rely on a mailbox being unwind safe.
     router: AssertUnwindSafe<Arc<MessageRouter>>,
@@ -131,7 +134,9 @@ impl<P: RoleProtocol> Mailbox<P> {
             if !self.inbox.overdraft.covers_next(|| self.inbox.queued()) {
                 tokio::task::coop::consume_budget().await;
             }
-            let waiting = if self.control.is_stop_requested() { Poll::Pending } else { self.inbox.try_next() };
+            let gate = self.router.pause_gate();
+            let may_take = !self.control.is_stop_requested() && gate.is_open(Some(&self.role));
+            let waiting = if may_take { self.inbox.try_next() } else { Poll::Pending };
             let item = match waiting {
                 Poll::Ready(item) => item?,
                 Poll::Pending => tokio::select! {
@@ -140,7 +145,7 @@ impl<P: RoleProtocol> Mailbox<P> {
                         self.router.close_inbox(&self.role, &self.inbox, true);
                         return None;
                     }
-                    item = self.inbox.next() => item?,
+                    item = gate.hold(Some(&self.role), self.inbox.next()) => item?,
                 },
             };
             if let Some(message) = self.decode(item) {
@@ -175,6 +180,9 @@ impl<P: RoleProtocol> Mailbox<P> {
             if self.control.is_stop_requested() {
                 self.router.close_inbox(&self.role, &self.inbox, true);
                 return Err(TryNextError::Closed);
+            }
+            if !self.router.pause_gate().is_open(Some(&self.role)) {
+                return Err(TryNextError::Empty);
             }
             let Poll::Ready(item) = self.inbox.try_next() else { return Err(TryNextError::Empty) };
             if let Some(message) = self.decode(item.ok_or(TryNextError::Closed)?) {

@@ -23,6 +23,7 @@ use super::packet::{self, AppMessageHeader, MAX_BODY_BYTES, MessageTarget, Undel
 use super::pending_casts::PendingCasts;
 use super::topic_transport::TopicTransport;
 use super::undecoded::{DecodeFailure, UndecodedMessages};
+use crate::cluster::pause_gate::PauseGate;
 use crate::driver::channels::end_state::NodeShutdownState;
 use crate::driver::{AppMessages, Clock, Ended, EnqueueError, RoleTaskControl, WatchReceiver};
 use crate::engine::{AppMessage, CastDropReason, REPLY_SEND_TIMEOUT, Status};
@@ -41,6 +42,7 @@ pub(crate) struct LocalNodeView {
     /// Turns true when the node stops.
     pub(crate) gone: WatchReceiver<bool>,
     pub(crate) end: NodeShutdownState,
+    pub(crate) pause_gate: PauseGate,
 }
 
 impl LocalNodeView {
@@ -138,6 +140,10 @@ impl RemoteReplySender for MessageRouter {
 }
 
 impl MessageRouter {
+    pub(crate) fn pause_gate(&self) -> &PauseGate {
+        &self.local_node.pause_gate
+    }
+
     pub(crate) fn new(here: LocalNodeView, messaging: Arc<AppMessages>, clock: Clock) -> Arc<Self> {
         let router = Arc::new(Self {
             local_node: here,

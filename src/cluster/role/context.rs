@@ -226,9 +226,14 @@ impl RoleContext {
     }
 
     /// Makes this role a shard: its messages have keys, and it declines moves while it is busy.
-    pub(crate) fn keyed_inbox(&self, room: Arc<Semaphore>, calls_per_key: usize) -> Arc<KeyedInbox> {
+    pub(crate) fn keyed_inbox(
+        &self,
+        room: Arc<Semaphore>,
+        calls_per_key: usize,
+        is_held_after_pause: bool,
+    ) -> Arc<KeyedInbox> {
         let router = Arc::clone(&self.cluster.node.router);
-        let inbox = KeyedInbox::attach(router, &self.spec.name, &self.inbox, room, calls_per_key);
+        let inbox = KeyedInbox::attach(router, &self.spec.name, &self.inbox, room, calls_per_key, is_held_after_pause);
         self.control.set_move_check(Arc::<KeyedInbox>::clone(&inbox));
         inbox
     }

@@ -121,6 +121,9 @@ impl TableConfig {
     ///
     /// Opening the table with this setting on any one node permanently makes it durable on all nodes, including its
     /// existing rows. A [local](Self::local) table becomes durable on this node only.
+    ///
+    /// Writes fail with [`WriteError::NoDisk`](crate::error::WriteError::NoDisk) on a ready node that has never known a
+    /// member with a data directory, except in a `TestCluster`.
     #[doc(alias("persistent", "disc_copies"))]
     pub fn durable(mut self) -> Self {
         self.is_durable = true;

@@ -99,6 +99,22 @@ pub enum WriteError {
     /// This node's share of a counter (the sum of its own additions) would overflow an `i64`.
     #[error("this node's share of the counter would overflow a 64-bit integer; remove the counter to reset it")]
     Overflow,
+    /// The table is [durable](crate::TableConfig::durable), but this node has never known a member with a data
+    /// directory, so a restart would lose the row.
+    #[error(
+        "the table {table} is durable, but no member has a data directory; set `data_dir` on a node, or open the table \
+         without `durable`",
+        table = Escaped(.table)
+    )]
+    NoDisk {
+        /// The name of the table.
+        table: String,
+    },
+    /// The table is that of a server that runs as a role, and the [process was paused](crate::guide#paused-processes).
+    /// Another instance may have changed the rows meanwhile. Return this error from the handler: that fails the current
+    /// call, and does not restart the server.
+    #[error("this process was paused, and another instance of the server may have changed the table; repeat the call")]
+    Paused,
     /// The node's store rejected the write for another reason, such as an exceeded quota or a write inside an `update`
     /// closure.
     #[error(transparent)]

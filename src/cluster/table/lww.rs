@@ -91,14 +91,14 @@ where
         if self.creation.strong_count() > 0 {
             return self.transact(|writer| Ok(writer.put(self.stored_table(), key, value, ttl)?));
         }
-        let now = self.context.now_if_running()?;
+        let now = self.now_if_writable()?;
         self.shared.store.put_in_table(now, &self.shared.stored, key, value, ttl)?;
         Ok(())
     }
 
     /// Puts a value that is encoded already.
     pub(crate) fn insert_encoded(&self, key: &K, value: &[u8]) -> Result<(), WriteError> {
-        let now = self.context.now_if_running()?;
+        let now = self.now_if_writable()?;
         self.shared.store.put_in_table(now, &self.shared.stored, &crate::values::encode_key(key)?, value, None)?;
         Ok(())
     }
@@ -205,7 +205,7 @@ where
         let old = if self.creation.strong_count() > 0 {
             self.transact(|writer| Ok(writer.remove(self.stored_table(), &key)?))?
         } else {
-            self.shared.store.remove_from_table(self.context.now_if_running()?, &self.shared.stored, &key)?
+            self.shared.store.remove_from_table(self.now_if_writable()?, &self.shared.stored, &key)?
         };
         Ok(old.and_then(|bytes| self.skipped.decode_removed_value(|| E::value(&bytes))))
     }

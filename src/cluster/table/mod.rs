@@ -79,7 +79,9 @@ pub use watch::{Change, Watch};
 
 use self::closed_tables::TableTypes;
 use self::open_tables::OpenTable;
+use crate::cluster::pause_gate::WriteFence;
 use crate::store::{LoneCreation, StoreTransaction};
+use crate::time::Now;
 use crate::values::{KeyCodec, RowError, TableValue, ValueCodec, check_key_round_trip, is_always_decodable};
 
 /// A replicated, eventually consistent map, with a full copy on every node of the cluster.
@@ -182,6 +184,8 @@ pub struct Table<K, T> {
     checks_values: bool,
     /// Alive while this handle writes initial rows. A clone that outlasts the creation writes ordinary ones.
     creation: Weak<LoneCreation>,
+    /// Set in the handle of a server whose role can move.
+    fence: Option<Arc<WriteFence>>,
     types: PhantomData<fn() -> (K, T)>,
 }
 
@@ -200,6 +204,7 @@ impl<K, T: TableValue> Table<K, T> {
             checks_keys,
             checks_values,
             creation: Weak::new(),
+            fence: None,
             types: PhantomData,
         })
     }
@@ -211,11 +216,30 @@ impl<K, T: TableValue> Table<K, T> {
         (Self { creation: creation.as_ref().map(Arc::downgrade).unwrap_or_default(), ..self.clone() }, creation)
     }
 
+    /// This handle, with writes that a pause of the process stops.
+    pub(crate) fn with_fence(self, fence: Option<Arc<WriteFence>>) -> Self {
+        Self { fence, ..self }
+    }
+
+    /// The time for a write, unless the write must be refused.
+    #[inline]
+    fn now_if_writable(&self) -> Result<Now, WriteError> {
+        let now = self.context.now_if_running()?;
+        let store = &self.context.store;
+        if self.shared.config.is_durable && !store.has_known_disk() && store.is_ready() {
+            return Err(WriteError::NoDisk { table: self.shared.name.to_string() });
+        }
+        if self.fence.as_ref().is_some_and(|fence| fence.refuses_write()) {
+            return Err(WriteError::Paused);
+        }
+        Ok(now)
+    }
+
     fn transact<R>(
         &self,
         write: impl FnOnce(&mut StoreTransaction<'_>) -> Result<R, WriteError>,
     ) -> Result<R, WriteError> {
-        self.shared.store.transact(self.context.now_if_running()?, |writer| {
+        self.shared.store.transact(self.now_if_writable()?, |writer| {
             writer.creation = self.creation.upgrade();
             write(writer)
         })
@@ -284,6 +308,7 @@ impl<K, T> Clone for Table<K, T> {
             checks_keys: self.checks_keys,
             checks_values: self.checks_values,
             creation: Weak::clone(&self.creation),
+            fence: self.fence.clone(),
             types: PhantomData,
         }
     }

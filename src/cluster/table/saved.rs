@@ -25,6 +25,7 @@ impl<K, V> From<Table<K, Saved<V>>> for SavedTable {
             checks_keys: false,
             checks_values: false,
             creation: Weak::new(),
+            fence: None,
             types: PhantomData,
         })
     }

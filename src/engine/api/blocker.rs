@@ -164,6 +164,12 @@ pub enum NotReady {
         /// The quarantined file. To start without its rows, remove it and restart the node.
         path: std::path::PathBuf,
     },
+    /// This node has found no running cluster, and another node's disk may hold newer data than the disks that are
+    /// here. See [Restart a whole cluster](crate::storage#restart-a-whole-cluster).
+    AwaitsDisks {
+        /// The nodes whose disks are missing. Some of them may be enough.
+        nodes: Vec<NodeId>,
+    },
     /// This node has found no cluster, and knows fewer nodes than
     /// [`min_nodes`](crate::config::FoundingConfig::min_nodes) requires to bootstrap one.
     TooFewNodes {
@@ -172,8 +178,8 @@ pub enum NotReady {
         /// The number of nodes required to bootstrap a cluster.
         needed: usize,
     },
-    /// The cluster was bootstrapped with [`min_nodes`](crate::config::FoundingConfig::min_nodes), and the stored data
-    /// of that many live members has not been merged yet.
+    /// The cluster was just bootstrapped, and the stored data of its members has not been merged yet. That takes at
+    /// least [`min_nodes`](crate::config::FoundingConfig::min_nodes) live members.
     MergesDisks {
         /// The number of voting members that have joined, including this node.
         members: usize,

@@ -7,7 +7,7 @@ use std::fmt;
 use std::net::SocketAddr;
 
 use super::blocker::{Blocker, MemberLag, NotReady, RoleLag};
-use super::event_text::describe_key_refusal;
+use super::event_text::{RESTART_REMEDY, describe_key_refusal, describe_restart_wait};
 use crate::id::NodeId;
 use crate::util::text::fmt_escaped;
 use crate::wire::MAX_MEMBERS;
@@ -89,6 +89,7 @@ impl fmt::Display for NotReady {
                      or, to start empty, remove {path:?} and any other such file, and restart this node"
                 )
             }
+            Self::AwaitsDisks { nodes } => write!(f, "it {}; {RESTART_REMEDY}", describe_restart_wait(nodes)),
             Self::TooFewNodes { known, needed } => {
                 write!(
                     f,
@@ -99,8 +100,8 @@ impl fmt::Display for NotReady {
             Self::MergesDisks { members } => {
                 write!(
                     f,
-                    "it is waiting for founding.min_nodes nodes to join, so that their stored data can be merged; \
-                     {members} have joined"
+                    "it is waiting for the stored data of at least founding.min_nodes nodes to be merged; {members} \
+                     have joined"
                 )
             }
             Self::Full => {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::store::{Checkpoint, Row};
+use crate::store::{Checkpoint, DownDisks, Row};
 
 /// A part of the content of a data directory. All parts come before any other input.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -37,6 +37,8 @@ pub struct DiskSummary {
     pub set_aside: Option<(PathBuf, SetAsideReason)>,
     /// A file that this or an earlier process has set aside as damaged.
     pub damaged_file: Option<PathBuf>,
+    /// The disks whose nodes its last process had seen Down.
+    pub down_disks: Option<DownDisks>,
 }
 
 /// Why a node quarantined the data file in its data directory; see [`Event::DataSetAside`](crate::Event::DataSetAside).

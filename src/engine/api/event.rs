@@ -703,8 +703,16 @@ pub enum Event {
         /// The queue name.
         queue: String,
     },
+    /// This node has found no running cluster, and is not ready until
+    /// [enough nodes have restarted with their disks](crate::storage#restart-a-whole-cluster).
+    ///
+    /// Reported a few seconds after startup, and whenever the set of missing nodes changes.
+    RestartWaits {
+        /// The nodes whose disks are missing. Some of them may be enough.
+        nodes: Vec<NodeId>,
+    },
     /// After a full-cluster restart, the cluster is
-    /// [waiting for nodes to rejoin with their disks](crate::guide#avoiding-divergent-histories).
+    /// [waiting for nodes to rejoin with their disks](crate::storage#restart-a-whole-cluster).
     ///
     /// Start the missing nodes. If a node is permanently gone, call [`Cluster::forget`](crate::Cluster::forget).
     /// Reported when the set of missing nodes changes, and only if a saved entity, a job queue or a role is waiting.
@@ -715,8 +723,8 @@ pub enum Event {
         /// wait is unlimited, because a role needs a majority and a majority of the disks has not rejoined yet.
         within: Option<Duration>,
     },
-    /// After a full-cluster restart, saved entities and jobs stopped waiting for missing disks, and resumed. Data that
-    /// exists only on those disks causes conflicts if the disks rejoin.
+    /// After a full-cluster restart, the cluster stopped waiting for missing disks, and resumed. Data that exists only
+    /// on those disks causes conflicts if the disks rejoin.
     DisksGivenUp {
         /// The nodes whose disks are missing.
         nodes: Vec<NodeId>,

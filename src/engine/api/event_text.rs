@@ -29,6 +29,9 @@ const MAX_NAMED_ROLES: usize = 5;
 pub(crate) const AWAITED_DISKS_REMEDY: &str =
     "start these nodes, or run `unisono forget NAME` for each one that is permanently gone";
 
+pub(super) const RESTART_REMEDY: &str = "start these nodes; to resume without their data, run `unisono forget NAME` \
+                                         for each, or restart this node with `founding.wait_for_disks = \"10s\"`";
+
 const ROLE_COUNT_REMEDY: &str = "run `unisono explain ROLE` to see what the role is waiting for";
 const ROLE_SPEC_REMEDY: &str = "use the same spec on all nodes, and give a changed spec a higher `revision`";
 
@@ -242,6 +245,10 @@ impl Event {
                     .because(format_args!("it and live member {node} use copies of the same data directory"))
                     .with_remedy(remedy)
             }
+            Self::RestartWaits { nodes } => {
+                EventDescription::new(WARN, format!("this node {}", describe_restart_wait(nodes)))
+                    .with_remedy(RESTART_REMEDY)
+            }
             Self::DisksAwaited { nodes, within } => {
                 let (level, wait) = match within {
                     Some(within) => {
@@ -257,10 +264,8 @@ impl Event {
             }
             Self::DisksGivenUp { nodes, waited } => {
                 let nodes = format_node_name_list(nodes);
-                let problem = format!(
-                    "saved entities and jobs resume without the disks of {nodes}, which did not rejoin within \
-                     {waited:?}"
-                );
+                let problem =
+                    format!("the cluster resumes without the disks of {nodes}, which did not rejoin within {waited:?}");
                 let remedy = "expect conflicting versions of saved entities and repeated jobs if these nodes return, \
                               and raise `founding.wait_for_disks` to wait longer";
                 EventDescription::new(WARN, problem).with_remedy(remedy)
@@ -720,6 +725,12 @@ pub(super) fn describe_key_refusal(address: SocketAddr, keys: &[KeyId]) -> (Stri
 
 pub(crate) fn format_node_name_list(nodes: &[NodeId]) -> String {
     nodes.iter().map(NodeId::as_str).collect::<Vec<_>>().join(", ")
+}
+
+/// A clause without its subject, which is the waiting node.
+pub(super) fn describe_restart_wait(nodes: &[NodeId]) -> String {
+    let nodes = format_node_name_list(nodes);
+    format!("has found no running cluster, and waits for the disks of {nodes}, which may hold newer data")
 }
 
 #[cfg(test)]

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+const DEFAULT_TAKEOVER_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// The conditions under which a node that finds no cluster bootstraps one. In TOML, this is the `[founding]` table.
 ///
 /// A node bootstraps a cluster after all its discovery lookups have answered and it has tried the discovered addresses
@@ -54,13 +56,15 @@ pub struct FoundingConfig {
     /// Whether a lone node that bootstrapped while discovery was pending or failing passes its readiness probe anyway
     /// after 60 s. Default: false, so that a rollout stops at the first node whose lookups fail.
     pub confirm_alone: bool,
-    /// How long saved entities and jobs [wait for the other nodes' disks](crate::guide#avoiding-divergent-histories)
-    /// after a full-cluster restart, measured from when the latest disk rejoined: 0 to 1 day. Default: 10 s. In
-    /// production, use 5 minutes.
+    /// How long a [full-cluster restart](crate::storage#restart-a-whole-cluster) waits for missing nodes, measured from
+    /// when the latest disk rejoined: 0 to 1 day. Default: unset, which is `Duration::MAX`.
+    ///
+    /// If it is unset, no node is ready without a quorum of the disks, and saved entities and jobs then wait 10 s for
+    /// the others. If it is set, it limits both waits, and **the cluster may resume from outdated disks**.
     ///
     /// Roles, entities and queues with the [`Majority`](crate::role::PartitionPolicy::Majority) partition policy wait
     /// indefinitely for a majority of the disks.
-    #[serde(with = "crate::time::span")]
+    #[serde(with = "crate::time::span", skip_serializing_if = "is_unset")]
     pub wait_for_disks: Duration,
     /// Whether this node is a [non-voting member](crate::guide#non-voting-members). Enable `non_voting` on stateless
     /// nodes such as web servers. A non-voting member does not count toward a majority, and hosts nothing that needs a
@@ -76,10 +80,26 @@ impl Default for FoundingConfig {
             join_only: false,
             min_nodes: 0,
             confirm_alone: false,
-            wait_for_disks: Duration::from_secs(10),
+            wait_for_disks: Duration::MAX,
             non_voting: false,
         }
     }
+}
+
+impl FoundingConfig {
+    /// `wait_for_disks`, if it is set.
+    pub(crate) fn restart_timeout(&self) -> Option<Duration> {
+        Some(self.wait_for_disks).filter(|wait| !is_unset(wait))
+    }
+
+    /// How long saved entities and jobs wait for missing disks.
+    pub(crate) fn takeover_timeout(&self) -> Duration {
+        self.restart_timeout().unwrap_or(DEFAULT_TAKEOVER_TIMEOUT)
+    }
+}
+
+fn is_unset(wait: &Duration) -> bool {
+    *wait == Duration::MAX
 }
 
 /// How far the lookups of a node have answered. The variant is that of the lookup that is furthest behind.

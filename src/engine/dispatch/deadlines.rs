@@ -151,6 +151,9 @@ impl Engine {
             );
             self.report_lasting_problems();
             self.remove_late_initial_rows();
+        } else {
+            let problems = Vec::from_iter(self.cx.founding.restart_problem(self.cx.now.instant));
+            self.lasting_problems.update(&mut self.cx, problems);
         }
         if self.cx.has_joined_or_founded_cluster() {
             self.cx.store.confirm_present_members(self.absent_members());

@@ -16,6 +16,7 @@ impl Engine {
     pub(in crate::engine) fn problems(&self) -> Vec<Event> {
         let Self { cx, members, transport, system, voters, reporter, queries, .. } = self;
         let mut problems: Vec<_> = transport.versions.recent_mismatches(cx.now.instant).collect();
+        problems.extend(cx.founding.restart_problem(cx.now.instant));
         if cx.has_joined_or_founded_cluster() && !cx.is_leaving() {
             problems.extend(members.down_in_roster(cx));
             problems.extend(self.too_old_member_problems());

@@ -7,8 +7,9 @@ use crate::engine::admission::name_succession::{
 };
 use crate::engine::members::FormerNameHolder;
 use crate::engine::net_context::net;
-use crate::engine::protocol::message::{HelloRefusal, StreamMessage, StreamPurpose};
-use crate::engine::transport::stream_table::StreamPhase;
+use crate::engine::protocol::message::{Hello, HelloRefusal, StreamMessage, StreamPurpose};
+use crate::engine::protocol::restart::{DISK_REPORT_VERSION, DiskReport};
+use crate::engine::transport::stream_table::{Stream, StreamPhase};
 use crate::engine::{Engine, StreamId};
 use crate::membership::{Identity, MemberRecord};
 
@@ -43,6 +44,7 @@ impl Engine {
             self.join.on_join_request(&self.cx, &self.members, hello.identity.replica);
         }
         let refusal = match (refusal, name) {
+            (Some(HelloRefusal::NotFormed), _) => self.refusal_before_cluster(hello),
             (Some(refusal), _) => refusal,
             (None, NameAvailability::NeedsCheck(run)) if self.names.can_queue_joiner(run) => {
                 return self.names.queue_joiner_for_holder_check(net!(self), run, received_hello);
@@ -56,6 +58,14 @@ impl Engine {
         self.cx.stats.hellos_refused += 1;
         self.transport.send_first_frame(&mut self.cx, stream, version, StreamMessage::Refuse(refusal));
         self.streams.close(&mut self.cx, stream);
+    }
+
+    fn refusal_before_cluster(&self, hello: &Hello) -> HelloRefusal {
+        let takes_report = hello.purpose == StreamPurpose::Join && hello.common_versions.has(DISK_REPORT_VERSION);
+        match self.recovered.as_ref().filter(|_| takes_report) {
+            Some(disk) => HelloRefusal::Restarting(Box::new(self.restart.report(&self.cx, &self.members, disk))),
+            None => HelloRefusal::NotFormed,
+        }
     }
 
     /// Accepts the other side, and sends a welcome.
@@ -146,6 +156,7 @@ impl Engine {
             }
             StreamPurpose::Join => {
                 self.join.on_welcome(&mut self.cx, &mut self.streams, peer);
+                self.restart.on_welcome(&mut self.cx);
                 self.replication.adopt_contact_node_time(&self.cx, roster.as_ref().unwrap_or(&self.members.roster));
                 self.on_session_welcome(stream, peer, roster, members);
             }
@@ -155,7 +166,8 @@ impl Engine {
 
     /// Handles a refusal by the other end.
     pub(in crate::engine) fn on_hello_refused(&mut self, stream: StreamId, refusal: &HelloRefusal) {
-        let Some(address) = self.streams.open.get(&stream).map(|state| state.address) else { return };
+        let Some(&Stream { address, peer, purpose, .. }) = self.streams.open.get(&stream) else { return };
+        let asked = peer.filter(|_| purpose == StreamPurpose::Join);
         match refusal {
             HelloRefusal::Cluster(name) => self.transport.on_named_foreign_cluster(&mut self.cx, address, name),
             HelloRefusal::Protocol(theirs, address) => {
@@ -165,7 +177,11 @@ impl Engine {
                 self.names.on_refused_for_name(net!(self), name_holder);
             }
             HelloRefusal::Full => self.names.cluster_full_at = Some(self.cx.now.instant),
-            HelloRefusal::NotFormed | HelloRefusal::Busy => {}
+            HelloRefusal::NotFormed => self.restart.on_answer(&self.cx, asked, None),
+            HelloRefusal::Restarting(report) => {
+                self.restart.on_answer(&self.cx, asked, Some(DiskReport::clone(report)));
+            }
+            HelloRefusal::Busy => {}
         }
         self.abort_stream(stream, Some(refusal));
     }

@@ -4,6 +4,7 @@ use crate::crdt::{DepartureProof, Roster};
 use crate::engine::lifecycle::bootstrap_barrier::BootstrapBarrier;
 use crate::engine::lifecycle::join::JoinState;
 use crate::engine::lifecycle::leave::LeaveStep;
+use crate::engine::lifecycle::restart::Restart;
 use crate::engine::net_context::net;
 use crate::engine::placement::parts;
 use crate::engine::protocol::message::DIRECTORY_ROW_KEY;
@@ -14,9 +15,13 @@ use crate::engine::{Engine, Event, EvictionReason};
 impl Engine {
     /// Takes the next step of joining, or of the confirmation after that.
     pub(in crate::engine) fn on_join_timer(&mut self) {
-        let Self { cx, system, view, replication, names, .. } = self;
+        let Self { cx, system, view, replication, restart, .. } = self;
         if let Some(bootstrap_barrier) = &mut self.bootstrap_barrier {
-            if !cx.is_leaving() && bootstrap_barrier.poll(net!(self), replication) {
+            if !cx.is_leaving() && bootstrap_barrier.poll(net!(self), system, replication, restart) {
+                if let Some(given_up) = bootstrap_barrier.given_up.take() {
+                    self.voters.disks_mut().on_restart_timed_out();
+                    self.cx.emit_event(given_up);
+                }
                 self.release_barrier();
             }
         } else if cx.has_joined_or_founded_cluster() {
@@ -25,7 +30,16 @@ impl Engine {
             self.recovered.as_ref().and_then(|recovered| recovered.ready_as_unconfirmed)
         {
             self.restore_and_become_ready(is_unconfirmed);
-        } else if self.join.try_join(net!(self), names) {
+        } else {
+            self.join_or_bootstrap();
+        }
+    }
+
+    fn join_or_bootstrap(&mut self) {
+        if !self.join.has_contact_node() {
+            self.restart.update(&mut self.cx, &self.members, self.recovered.as_ref());
+        }
+        if self.join.try_join(net!(self), &self.names) {
             self.bootstrap_new_cluster();
         }
     }
@@ -43,6 +57,11 @@ impl Engine {
             cx.emit_event(Event::FoundedAfterEmptyLookup { strategy });
         }
         self.join.cancel_pending_requests(&mut self.cx, &mut self.streams, None);
+        if let Some(disk) = self.recovered.as_ref().and_then(|recovered| recovered.replicated.checkpoint.as_ref()) {
+            let offset_ms = self.restart.clock_offset_ms(&self.cx, disk.stamp.as_millis());
+            self.cx.store.set_clock_offset_ms(self.cx.now, offset_ms);
+            self.replication.adopt_time_of_store(&self.cx);
+        }
         let identity = self.members.swim.identity().clone();
         self.admit_to_roster(&identity, DepartureProof::Left);
         self.restore_and_become_ready(is_in_doubt);
@@ -53,7 +72,12 @@ impl Engine {
         self.join = JoinState::default();
         self.transport.postponed_lists = None;
         self.cx.timers.stop(EngineTimer::Join);
-        self.bootstrap_barrier = BootstrapBarrier::open_store(&mut self.cx);
+        // Before the store opens, so that no early write is refused for the lack of a disk.
+        self.system.refresh(&self.cx);
+        if self.voters.disks().announced_directory().is_some() || self.system.has_met_disk() {
+            self.cx.store.note_known_disk();
+        }
+        self.bootstrap_barrier = BootstrapBarrier::open_store(&mut self.cx, self.restart.needs_barrier);
         self.cx.coalescer.skip_pause();
         // This node's own entry in the roster counts from now on.
         self.merge_and_broadcast_roster(None, &Roster::default());
@@ -106,6 +130,8 @@ impl Engine {
     }
 
     fn become_ready(&mut self) {
+        self.restart = Restart::default();
+        self.cx.set_awaited_disks(Vec::new());
         parts!(self).publish_initial_rows(&mut self.cx, &mut self.members);
         self.cx.store.on_opened(self.cx.now);
         // The disk may hold an older creation of a table than the rows of the contact node.

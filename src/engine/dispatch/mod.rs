@@ -15,6 +15,7 @@ mod lifecycle;
 mod members;
 mod new_replica_id;
 mod old_members;
+pub(super) mod pauses;
 mod probes;
 mod restore;
 mod roster;

@@ -40,7 +40,7 @@ impl Engine {
     }
 
     fn on_disk_loaded(&mut self, summary: DiskSummary) {
-        let Self { cx, members, transport, recovered: Some(recovered), .. } = self else { return };
+        let Self { cx, members, transport, restart, recovered: Some(recovered), .. } = self else { return };
         recovered.local.checkpoint = summary.local_checkpoint;
         cx.store.unsent().restore_local(cx.now, std::mem::take(&mut recovered.local));
         recovered.predecessor =
@@ -50,6 +50,9 @@ impl Engine {
         cx.founding.unreplaced_damaged_file = summary.damaged_file.filter(|_| summary.checkpoint.is_none());
         recovered.directory = summary.directory;
         recovered.adopt_stale = summary.adopt_stale;
+        // Release 0.1.6 keeps them, and does not update them.
+        let down = summary.down_disks.filter(|down| Some(down.writer) == recovered.writer_of_own_row());
+        restart.on_disk_loaded(cx, down.map(|down| down.directories).unwrap_or_default());
         for address in summary.checkpoint.iter().flat_map(|checkpoint| &checkpoint.addresses) {
             transport.known_addresses.insert(cx.now.instant, *address);
             transport.silent_stored_addresses.push(*address);
@@ -58,6 +61,7 @@ impl Engine {
         transport.ping_known_addresses(cx, members);
         recovered.replicated.checkpoint = summary.checkpoint;
         recovered.replicated.finish_loading(replaced_shares);
+        restart.update(cx, members, Some(recovered));
     }
 
     /// Makes this node ready once its store has the rows of its disk: it has pulled everything, or has no contact node.

@@ -1,7 +1,8 @@
-//! A cluster that is founded with `min_nodes` merges the disks of that many members before any of them is ready.
+//! A cluster that is founded with `min_nodes`, or from a disk that lists others, merges the disks of its members before
+//! any of them is ready. It needs `min_nodes` members, and the [quorum](super::restart) of the merged list of disks.
 //!
 //! ```text
-//!   founds with `min_nodes` ────┬─▶ gathers ─┬─ lowest id: enough members hold equal rows ─┬─▶ ready
+//!   founds ──────────────────────────┬─▶ gathers ─┬─ lowest id: enough members hold equal rows ─┬─▶ ready
 //!   joins a gathering contact node ──┘            └─ pulls from a member that is ready ─────────┘
 //! ```
 //!
@@ -10,15 +11,18 @@
 
 use std::time::Duration;
 
+use super::restart::Restart;
 use crate::crdt::CausalContext;
-use crate::engine::NotReady;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::net_context::NetContext;
+use crate::engine::placement::{StartedNodes, SystemTables, nodes_awaited_for_restart};
 use crate::engine::protocol::features::{Features, PROTOCOL_FEATURES_ROW_KEY};
+use crate::engine::protocol::restart::{DISK_WAIVER_ROW_KEY, DiskWaiver};
 use crate::engine::replication::Replication;
 use crate::engine::timers::EngineTimer;
-use crate::id::ReplicaId;
+use crate::engine::{Event, NotReady};
+use crate::id::{NodeId, ReplicaId};
 use crate::replication::RepairKind;
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
@@ -43,14 +47,18 @@ pub(in crate::engine) struct BootstrapBarrier {
     since: Instant,
     /// When this node first pulled from a ready member that has not gathered with it.
     met_cluster_at: Option<Instant>,
+    /// Set while only `wait_for_disks` lets the cluster go on: the report of that.
+    pub(in crate::engine) given_up: Option<Event>,
 }
 
 impl BootstrapBarrier {
-    /// Opens the store. Returns the wait, if this node has founded with `min_nodes` or no member is ready.
-    pub(in crate::engine) fn open_store(cx: &mut Context) -> Option<Self> {
-        let asked = cx.member_rows(BARRIER_ROW_KEY).into_iter().filter_map(|(_, row)| wire::decode(&row).ok());
-        let needed: usize = asked.max().unwrap_or(cx.config.founding.min_nodes);
-        let gathers = needed > 1 && cx.declared_members().is_empty() && !is_broken(Rule::ReadyBeforeDisksMerge);
+    /// Opens the store. Returns the wait, if this node has founded a cluster that needs one, or no member is ready.
+    pub(in crate::engine) fn open_store(cx: &mut Context, has_other_disks: bool) -> Option<Self> {
+        let asked = cx.member_rows(BARRIER_ROW_KEY).into_iter().filter_map(|(_, row)| wire::decode(&row).ok()).max();
+        let needed: usize = asked.unwrap_or(cx.config.founding.min_nodes);
+        let gathers = (needed > 1 || asked.is_some() || has_other_disks)
+            && cx.declared_members().is_empty()
+            && !is_broken(Rule::ReadyBeforeDisksMerge);
         cx.store.hold_application(gathers);
         cx.store.open();
         if !gathers {
@@ -59,16 +67,23 @@ impl BootstrapBarrier {
         cx.set_member_row(PROTOCOL_FEATURES_ROW_KEY, Some(&wire::encode(&cx.config.features)));
         cx.set_member_row(BARRIER_ROW_KEY, Some(&wire::encode(&needed)));
         cx.timers.set(EngineTimer::Join, cx.now.instant);
-        Some(Self { needed, peers: Vec::new(), since: cx.now.instant, met_cluster_at: None })
+        Some(Self { needed, peers: Vec::new(), since: cx.now.instant, met_cluster_at: None, given_up: None })
     }
 
     /// Takes the next step. Returns whether this node ends the wait.
-    pub(in crate::engine) fn poll(&mut self, net: &mut NetContext<'_>, replication: &mut Replication) -> bool {
+    pub(in crate::engine) fn poll(
+        &mut self,
+        net: &mut NetContext<'_>,
+        system: &mut SystemTables,
+        replication: &mut Replication,
+        restart: &mut Restart,
+    ) -> bool {
         let now = net.cx.now.instant;
         net.cx.timers.set(EngineTimer::Join, now + BARRIER_POLL_INTERVAL);
         let is_live = |member: &ReplicaId| net.members.live_roster_peers().contains(member);
         if let Some(ready) = net.cx.declared_members().into_iter().find(is_live) {
             replication.pull_from(net, ready, RepairKind::Rosters);
+            net.cx.set_awaited_disks(Vec::new());
             return false;
         }
         let peers = peers_at_barrier(net.cx, net.members);
@@ -79,7 +94,10 @@ impl BootstrapBarrier {
         // Nodes beyond `min_nodes` have disks too, but one that cannot join must not hold up the others.
         let more_may_follow = net.members.live_peers_incl_unadmitted().len() > self.peers.len()
             && now.since(self.since) < net.cx.config.founding.wait;
-        if count_voters(net.cx, &self.peers) < self.needed || more_may_follow || self.peers[0] < net.cx.own_id {
+        let awaited = self.awaited_disks(net.cx, net.members, system, restart);
+        net.cx.set_awaited_disks(awaited);
+        let has_enough = count_voters(net.cx, &self.peers) >= self.needed && net.cx.founding.awaited_disks.is_empty();
+        if !has_enough || more_may_follow || self.peers.first().is_some_and(|lowest| *lowest < net.cx.own_id) {
             return false;
         }
         let mut are_equal = true;
@@ -90,6 +108,48 @@ impl BootstrapBarrier {
             }
         }
         are_equal
+    }
+
+    /// Publishes the waiver of this node. The disks are enough if they are so under the waiver of any member.
+    fn awaited_disks(
+        &mut self,
+        cx: &Context,
+        members: &Members,
+        system: &mut SystemTables,
+        restart: &mut Restart,
+    ) -> Vec<NodeId> {
+        system.refresh(cx);
+        self.given_up = None;
+        if system.listed_disks().is_empty() {
+            return Vec::new();
+        }
+        let is_here = |member: &ReplicaId| *member == cx.own_id || self.peers.binary_search(member).is_ok();
+        let mut started = StartedNodes::new();
+        for member in self.peers.iter().chain([&cx.own_id]) {
+            let is_voter = system.is_non_voting(*member) != Some(true);
+            let directory = system.directories().get(member).copied().filter(|_| is_voter);
+            if let Some(directory) = directory.filter(|_| *member != cx.own_id) {
+                restart.note_arrival(cx, directory);
+            }
+            started.extend(members.node_id_of_replica(*member).map(|node| (node, directory)));
+        }
+        cx.set_member_row(DISK_WAIVER_ROW_KEY, Some(&wire::encode(&restart.waiver(cx))));
+        let mut awaited = nodes_awaited_for_restart(system.listed_disks(), &started, &[]);
+        let mut timeout = None;
+        for (_, row) in cx.member_rows(DISK_WAIVER_ROW_KEY).into_iter().filter(|(member, _)| is_here(member)) {
+            match wire::decode(&row) {
+                Ok(DiskWaiver::Down(down)) if !down.is_empty() && !awaited.is_empty() => {
+                    let rest = nodes_awaited_for_restart(system.listed_disks(), &started, &down);
+                    awaited = std::cmp::min_by_key(awaited, rest, Vec::len);
+                }
+                Ok(DiskWaiver::All(waited)) => timeout = Some(waited),
+                Ok(DiskWaiver::Down(_)) | Err(_) => {}
+            }
+        }
+        if let Some(waited) = timeout.filter(|_| !awaited.is_empty()) {
+            self.given_up = Some(Event::DisksGivenUp { nodes: std::mem::take(&mut awaited), waited });
+        }
+        awaited
     }
 
     /// Takes a complete pull from a member that had this context. Returns whether that ends the wait.
@@ -118,12 +178,16 @@ impl BootstrapBarrier {
     /// Lets the application write.
     pub(in crate::engine) fn end(self, cx: &Context) {
         cx.set_member_row(BARRIER_ROW_KEY, None);
+        cx.set_member_row(DISK_WAIVER_ROW_KEY, None);
         cx.store.hold_application(false);
     }
 }
 
 /// Why a gathering node is not ready.
 pub(in crate::engine) fn bootstrap_barrier_reason(cx: &Context, members: &Members) -> NotReady {
+    if !cx.founding.awaited_disks.is_empty() {
+        return NotReady::AwaitsDisks { nodes: cx.founding.awaited_disks.clone() };
+    }
     NotReady::MergesDisks { members: count_voters(cx, &peers_at_barrier(cx, members)) }
 }
 

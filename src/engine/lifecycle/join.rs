@@ -120,6 +120,10 @@ impl JoinState {
         self.backoff.answer_delay(cx.now.instant)
     }
 
+    pub(in crate::engine) fn has_contact_node(&self) -> bool {
+        self.contact_node.is_some()
+    }
+
     /// Asks a member that was just found.
     pub(in crate::engine) fn schedule_attempt_now(&mut self, cx: &mut Context) {
         if self.pending_requests.is_empty() && self.contact_node.is_none() {
@@ -143,6 +147,10 @@ impl JoinState {
                 net.cx.timers.set_if_earlier(EngineTimer::Join, now + JOIN_RETRY_INTERVAL);
             }
             return founds;
+        }
+        if !net.cx.founding.awaited_disks.is_empty() {
+            // Otherwise all nodes that have waited would found a cluster at once.
+            self.postpone_forced_founding(net.cx);
         }
         self.look_beyond_first_member(net);
         self.detect_overload(net);
@@ -327,7 +335,7 @@ impl JoinState {
             self.pause_until = cx.now.instant + REFUSED_JOIN_RETRY_INTERVAL;
         }
         let answer = match refusal {
-            Some(HelloRefusal::NotFormed) => JoinAnswer::NotFormed,
+            Some(HelloRefusal::NotFormed | HelloRefusal::Restarting(_)) => JoinAnswer::NotFormed,
             Some(HelloRefusal::Busy) => JoinAnswer::Busy,
             _ => JoinAnswer::Failed,
         };

@@ -12,6 +12,7 @@ pub(super) mod leave_stages;
 #[cfg(test)]
 mod leave_tests;
 pub(super) mod recovered;
+pub(super) mod restart;
 mod row_handover;
 mod saving_rows;
 mod unsaved_rows;

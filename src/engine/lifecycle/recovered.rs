@@ -45,6 +45,23 @@ impl RecoveredState {
         self.replicated.add_rows(rows);
     }
 
+    pub(super) fn has_list(&self) -> bool {
+        !self.listed.is_empty()
+    }
+
+    pub(super) fn lists_other_disks(&self) -> bool {
+        self.listed.keys().any(|directory| Some(*directory) != self.directory)
+    }
+
+    pub(super) fn unforgotten_disks(&self) -> impl Iterator<Item = (&u64, &ListedDisk)> {
+        self.listed.iter().filter(|(_, disk)| !self.forgotten.contains(&disk.node))
+    }
+
+    /// The process that has last kept the list on this disk.
+    pub(in crate::engine) fn writer_of_own_row(&self) -> Option<ReplicaId> {
+        Some(self.listed.get(&self.directory?)?.writer)
+    }
+
     /// Whether the disk lists all disks that were in the cluster beside it.
     pub(in crate::engine) fn has_complete_list(&self) -> bool {
         match self.directory.and_then(|own| self.listed.get(&own)) {

@@ -23,7 +23,7 @@ mod system_tables;
 mod view;
 mod voters;
 
-pub(in crate::engine) use controller::PlacementController;
+pub(in crate::engine) use controller::{PlacementController, role_handover_timeout};
 pub(in crate::engine) use local_member::LocalMember;
 pub(in crate::engine) use parts::{ClusterState, PlacementParts, cluster_state, parts};
 pub(in crate::engine) use registry::RoleRegistry;
@@ -32,3 +32,4 @@ pub(in crate::engine) use reporter::RoleReporter;
 pub(in crate::engine) use system_tables::{SystemTable, SystemTables};
 pub(in crate::engine) use view::View;
 pub(in crate::engine) use voters::Voters;
+pub(in crate::engine) use voters::restart_quorum::{StartedNodes, nodes_awaited_for_restart};

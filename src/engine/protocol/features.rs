@@ -46,6 +46,9 @@ impl Features {
     /// A state of the member: it is cordoned.
     pub(in crate::engine) const IS_CORDONED: Self = Self(1 << 32);
 
+    /// A state of the member: it has known a member with a data directory, and no disk is left in the list.
+    pub(in crate::engine) const HAS_MET_DISK: Self = Self(1 << 34);
+
     /// Whether this set has all features of the other one.
     pub fn contains(self, other: Self) -> bool {
         self.0 & other.0 == other.0

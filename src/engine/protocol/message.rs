@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::restart::DiskReport;
 use super::witness::{GuardedReply, WitnessAnswer, WitnessQuery};
 use crate::crdt::{CausalContext, Dot, Roster, codec};
 use crate::id::{NodeId, ReplicaId};
@@ -279,6 +280,8 @@ pub(in crate::engine) enum HelloRefusal {
     NameTaken(Box<Identity>),
     /// The cluster has the maximum number of members.
     Full,
+    /// `NotFormed`, from a node with a data directory.
+    Restarting(Box<DiskReport>),
 }
 
 /// A row of [`MEMBERS_TABLE`]: what a member declares about itself once it is ready.

@@ -22,7 +22,8 @@ impl LastingProblems {
                 self.0.push((problem, Some(now)));
                 continue;
             };
-            let blocks_work = matches!(problem, Event::DisksAwaited { .. } | Event::MajorityLost { .. });
+            let blocks_work =
+                matches!(problem, Event::RestartWaits { .. } | Event::DisksAwaited { .. } | Event::MajorityLost { .. });
             if since.take_if(|since| blocks_work || now.since(*since) >= MIN_PROBLEM_AGE).is_some() {
                 cx.emit_event(problem);
             }

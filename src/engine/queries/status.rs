@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::engine::admission::NameOwnership;
-use crate::engine::api::status::Uncompared;
+use crate::engine::api::status::{AwaitedDisks, Uncompared};
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::placement::{ClusterState, PlacementController, RoleReporter};
@@ -11,6 +11,11 @@ use crate::engine::transport::Transport;
 use crate::engine::{Features, Liveness, Member, Phase, Status};
 use crate::membership::{self, Identity};
 use crate::time::WallTime;
+
+fn disks_awaited_before_ready(cx: &Context) -> Option<AwaitedDisks> {
+    let nodes = cx.founding.awaited_disks.clone();
+    (!nodes.is_empty()).then_some(AwaitedDisks { nodes, holds_saved: true, holds_majority: true })
+}
 
 /// Collects the status of the cluster, as this node sees it.
 pub(in crate::engine) fn build_status(
@@ -92,6 +97,6 @@ pub(in crate::engine) fn build_status(
         queue_hosts: Uncompared(input.queue_hosts.clone()),
         missing_voters: Uncompared(voters.missing().to_vec()),
         may_stop_for_minority: Uncompared(placement.may_stop_for_minority(voters)),
-        awaited_disks: Uncompared(voters.awaited_disks()),
+        awaited_disks: Uncompared(disks_awaited_before_ready(cx).unwrap_or_else(|| voters.awaited_disks())),
     }
 }

@@ -80,7 +80,7 @@ pub(in crate::engine) struct Witnesses {
 /// What the roles of this node need from a poll.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::engine) struct RoleNeeds {
-    /// Whether a start waits for the writes of a host outside the view.
+    /// Whether a start waits for the writes of a host outside the view, or a mailbox for those of a pause.
     pub(in crate::engine) awaits_absent_writes: bool,
     /// Whether any role is a shard of an entity type.
     pub(in crate::engine) has_shards: bool,
@@ -158,6 +158,14 @@ impl Witnesses {
     pub(in crate::engine) fn on_process_paused(&mut self) {
         self.has_caught_up = false;
         self.fetched_view.clear();
+    }
+
+    /// Lets only answers from now on complete a takeover or a fetch.
+    pub(in crate::engine) fn fetch_anew(&mut self, cx: &Context) {
+        for round in self.rounds.iter_mut().filter(|round| !round.is_copy()) {
+            self.last_number += 1;
+            round.restart(cx, self.last_number);
+        }
     }
 
     /// The writes of this node have new numbers, so all rounds begin anew.

@@ -183,8 +183,8 @@ pub enum Check {
     /// The rows use more memory than remains free under the cgroup limit, so the node may be unable to restart: a
     /// restart briefly needs up to twice the rows' memory.
     MemoryLimit,
-    /// After a full-cluster restart, saved entities, jobs or roles are waiting for missing nodes, whose disks may hold
-    /// newer state.
+    /// After a full-cluster restart, this node, or saved entities, jobs or roles are waiting for missing nodes, whose
+    /// disks may hold newer state.
     DisksAwaited,
     /// The minimum round-trip time to a node exceeds the probe timeout of the timing [preset](crate::config::Preset).
     RoundTrip,

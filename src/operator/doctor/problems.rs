@@ -26,7 +26,7 @@ pub(crate) fn problem_finding(event: &Event) -> Option<Finding> {
         Event::FoundedAfterEmptyLookup { .. } => (Check::EmptyLookup, Severity::Note),
         Event::EvictedStillCount { .. } => (Check::EvictedStillCount, Severity::Error),
         Event::DisksAwaited { within: Some(_), .. } => (Check::DisksAwaited, Severity::Warning),
-        Event::DisksAwaited { within: None, .. } => (Check::DisksAwaited, Severity::Error),
+        Event::DisksAwaited { within: None, .. } | Event::RestartWaits { .. } => (Check::DisksAwaited, Severity::Error),
         Event::RolesUndeclared { ends: true, .. } => (Check::RoleUndeclared, Severity::Note),
         Event::RolesUndeclared { ends: false, .. } => (Check::RoleUndeclared, Severity::Warning),
         Event::MajorityLost { .. } => (Check::MajorityLost, Severity::Error),

@@ -14,6 +14,7 @@ use super::state::{InspectorApiError, InspectorState, InspectorStateExtractor};
 use super::views::as_millis_f64;
 use super::{access, backup, entities, jobs, page, rows, sse};
 use crate::cluster::handle::{Cluster, LeaveError};
+use crate::engine::{Blocker, NotReady};
 use crate::id::NodeId;
 use crate::roles::{NewNode, ShardName, WhatIf};
 use crate::util::sync::IgnorePoison as _;
@@ -23,14 +24,32 @@ type UrlQueryPairs = Query<Vec<(String, String)>>;
 
 /// Returns a router with only the health probes `/alive` and `/ready`, to add to your own web server.
 ///
-/// The routes respond with 200 or 503, according to [`Cluster::is_alive`] and [`Cluster::is_ready`]. The router is a
-/// `tower` service, so `hyper` can serve it too. It does not keep the node running.
+/// The routes respond with 200 or 503, according to [`Cluster::is_alive`] and [`Cluster::is_ready`]. While a
+/// restart waits for disks, the body of `/ready` names their nodes. The router is a `tower` service, so `hyper` can
+/// serve it too. It does not keep the node running.
 pub fn probes(cluster: &Cluster) -> Router {
     let answer = |yes| if yes { (StatusCode::OK, "yes\n") } else { (StatusCode::SERVICE_UNAVAILABLE, "no\n") };
     Router::new()
         .route("/alive", get(move |cluster: State<Cluster>| async move { answer(cluster.is_alive().await) }))
-        .route("/ready", get(move |cluster: State<Cluster>| async move { answer(cluster.is_ready()) }))
+        .route(
+            "/ready",
+            get(move |cluster: State<Cluster>| async move {
+                let (status, text) = answer(cluster.is_ready());
+                (status, awaited_disks_text(&cluster).await.unwrap_or_else(|| text.to_owned()))
+            }),
+        )
         .with_state(cluster.clone_non_owning())
+}
+
+/// The probe needs no token, so it gives no other reason: those have addresses and paths.
+async fn awaited_disks_text(cluster: &Cluster) -> Option<String> {
+    if cluster.node.context.store.is_ready() {
+        return None;
+    }
+    match cluster.current_wait_reason().await {
+        Blocker::NotReady { why: why @ NotReady::AwaitsDisks { .. } } => Some(format!("no: {why}\n")),
+        _ => None,
+    }
 }
 
 pub(super) fn inspector_api_router(shared: Arc<InspectorState>) -> Router {

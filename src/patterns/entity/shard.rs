@@ -63,7 +63,7 @@ where
 impl RunningShard {
     pub(super) fn attach<K: Serialize + DeserializeOwned>(spec: Arc<EntitySpec>, context: RoleContext) -> Arc<Self> {
         let hosted = HostedEntityTypes::of(&context.cluster().node).get_or_add::<K>(&spec);
-        let inbox = context.keyed_inbox(Arc::clone(&hosted.active.0), spec.mailbox_capacity);
+        let inbox = context.keyed_inbox(Arc::clone(&hosted.active.0), spec.mailbox_capacity, !spec.is_saved);
         let index = ShardName::parse(context.role()).map_or(u32::MAX, |name| name.index);
         hosted.add_shard(index, &inbox);
         Arc::new(Self { spec, context, index, hosted, inbox })

@@ -5,8 +5,10 @@ use std::sync::Arc;
 
 use super::endpoint::SharedDistrServerState;
 use super::{DistrServer, LocalServer};
-use crate::cluster::{Cluster, RoleContext, Table};
+use crate::cluster::pause_gate::WriteFence;
+use crate::cluster::{Cluster, RoleContext, Scope, Table};
 use crate::driver::WatchReceiver;
+use crate::roles::RoleSpec;
 
 /// The context passed to a [`DistrServer`]'s methods: its table, its node, and a handle to the server itself.
 pub struct ServerContext<S: DistrServer> {
@@ -14,6 +16,8 @@ pub struct ServerContext<S: DistrServer> {
     pub(super) shared: Arc<SharedDistrServerState<S>>,
     pub(super) stop: DistrServerStopSignal,
     table: Table<S::Key, S::Value>,
+    /// That of `table`, if the server is a role that can move.
+    pub(super) fence: Option<Arc<WriteFence>>,
 }
 
 /// The source of the request to end.
@@ -27,12 +31,22 @@ pub(super) enum DistrServerStopSignal {
 
 impl<S: DistrServer> ServerContext<S> {
     pub(super) fn new(cluster: Cluster, shared: Arc<SharedDistrServerState<S>>, stop: DistrServerStopSignal) -> Self {
-        Self { table: shared.table().clone(), cluster, shared, stop }
+        let movable_role = stop.role().filter(|role| role.spec().count != RoleSpec::EVERY_NODE);
+        let fence = movable_role
+            .filter(|_| shared.table().scope() == Scope::Replicated)
+            .map(|role| Arc::new(WriteFence::new(cluster.node.router.pause_gate().clone(), role.role())));
+        Self { table: shared.table().clone().with_fence(fence.clone()), cluster, shared, stop, fence }
     }
 
     /// This context with another handle to its table.
     pub(super) fn with_table(&self, table: Table<S::Key, S::Value>) -> Self {
-        Self { cluster: self.cluster.clone(), shared: Arc::clone(&self.shared), stop: self.stop.clone(), table }
+        Self {
+            cluster: self.cluster.clone(),
+            shared: Arc::clone(&self.shared),
+            stop: self.stop.clone(),
+            table,
+            fence: self.fence.clone(),
+        }
     }
 
     /// Returns the server's table, as named in [`config`](DistrServer::config).
@@ -80,6 +94,11 @@ impl<S: DistrServer> ServerContext<S> {
 }
 
 impl DistrServerStopSignal {
+    /// The role as which the server runs.
+    pub(super) fn role(&self) -> Option<&RoleContext> {
+        if let Self::Role(role) = self { Some(role) } else { None }
+    }
+
     pub(super) async fn wait_requested(&self) {
         match self {
             Self::Role(context) => context.stopped().await,

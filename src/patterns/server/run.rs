@@ -12,7 +12,7 @@ use super::receiver::DistrServerMailbox;
 use super::table_creation::{self, TableCreationLock};
 use super::{CallError, DistrServer, Refusal, ServerContext, ServerState};
 use crate::cluster::role::format_error_chain;
-use crate::cluster::{Change, Lagged, Scope, Watch};
+use crate::cluster::{Change, Lagged, RoleContext, Scope, Watch};
 use crate::driver::panic_guard::catch_future_panic;
 use crate::util::log::log;
 use crate::values::TableValue;
@@ -29,8 +29,8 @@ pub(super) async fn run_distr_server_without_restart<S: DistrServer>(
     build: impl FnOnce() -> S,
     judge: impl FnOnce(&str) -> ServerState,
 ) -> Result<(), String> {
-    let ended =
-        catch_future_panic(run_distr_server_lifecycle(context, build, &mut receiver)).await.and_then(|ended| ended);
+    let lifecycle = hold_after_pause(context, run_distr_server_lifecycle(context, build, &mut receiver));
+    let ended = catch_future_panic(lifecycle).await.and_then(|ended| ended);
     let table = context.table().name();
     // The task of a role reports its own failures.
     let is_role = matches!(context.stop, DistrServerStopSignal::Role(_));
@@ -51,6 +51,15 @@ pub(super) async fn run_distr_server_without_restart<S: DistrServer>(
         Err(why) => receiver.close(judge(why), why),
     }
     ended
+}
+
+/// Lets a running method of a server wait until the node knows whether another instance has taken over. If none has,
+/// its writes are not refused.
+async fn hold_after_pause<S: DistrServer, T>(context: &ServerContext<S>, lifecycle: impl Future<Output = T>) -> T {
+    match context.fence {
+        Some(_) => context.cluster.node.router.pause_gate().hold(None, lifecycle).await,
+        None => lifecycle.await,
+    }
 }
 
 async fn run_distr_server_lifecycle<S: DistrServer>(
@@ -104,8 +113,11 @@ async fn run_distr_server_message_loop<S: DistrServer>(
     loop {
         // Messages and changes take turns, so that neither blocks the other permanently.
         changes_first = !changes_first;
-        let input = next_distr_server_input(&context.stop, receiver, changes, changes_first).await;
+        let input = next_distr_server_input(context, receiver, changes, changes_first).await;
         let span = receiver.take_span();
+        if let Some(fence) = &context.fence {
+            fence.begin_handler();
+        }
         let done = match input {
             DistrServerInput::Stop => return Ok(()),
             DistrServerInput::Message(DistrServerMailboxMessage::Call(call, answer)) => {
@@ -125,9 +137,15 @@ async fn run_distr_server_message_loop<S: DistrServer>(
                 server.handle_change(change, context).await
             }
         };
+        let was_fenced = context.fence.as_ref().is_some_and(|fence| fence.end_handler());
         if let Err(error) = done {
             span.fail("Refused");
-            return Err(format_error_chain(&*error));
+            let why = format_error_chain(&*error);
+            if !was_fenced {
+                return Err(why);
+            }
+            log!(warn, table = context.table().name(), why, "a server could not finish a message after a pause");
+            receiver.reply_to_current_call(Err(CallError::Refused { why }));
         }
     }
 }
@@ -141,14 +159,17 @@ enum DistrServerInput<S: DistrServer> {
 /// The next message, change or request to end. Cancel safe. If several are ready, a fixed order decides and not chance,
 /// so that a simulated run can be repeated.
 async fn next_distr_server_input<S: DistrServer>(
-    stop: &DistrServerStopSignal,
+    context: &ServerContext<S>,
     receiver: &mut DistrServerMailbox<S>,
     changes: &mut OptionalTableWatch<S>,
     changes_first: bool,
 ) -> DistrServerInput<S> {
+    let stop = &context.stop;
+    let gate = context.cluster.node.router.pause_gate();
+    let role = stop.role().map(RoleContext::role);
     let change = async {
         match changes {
-            Some(watch) => match watch.next().await {
+            Some(watch) => match gate.hold(role, watch.next()).await {
                 Some(change) => change,
                 // The node is gone. The caller of this function notices that by itself.
                 None => std::future::pending().await,
@@ -161,13 +182,13 @@ async fn next_distr_server_input<S: DistrServer>(
             biased;
             () = stop.wait_requested() => DistrServerInput::Stop,
             change = change => DistrServerInput::Change(change),
-            message = receiver.next() => DistrServerInput::Message(message),
+            message = gate.hold(role, receiver.next()) => DistrServerInput::Message(message),
         }
     } else {
         tokio::select! {
             biased;
             () = stop.wait_requested() => DistrServerInput::Stop,
-            message = receiver.next() => DistrServerInput::Message(message),
+            message = gate.hold(role, receiver.next()) => DistrServerInput::Message(message),
             change = change => DistrServerInput::Change(change),
         }
     }

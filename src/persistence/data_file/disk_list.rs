@@ -10,19 +10,24 @@ use redb::{ReadableDatabase, ReadableTable, WriteTransaction};
 use super::{DataFile, HEADER, decode_row, file_key};
 use crate::crdt::Record;
 use crate::id::ReplicaId;
-use crate::store::{DISK_LIST_TABLE, LoadedRows, TableName};
+use crate::store::{DISK_LIST_TABLE, DownDisks, LoadedRows, TableName};
 
 const ROWS_KEY: &str = "disk_list";
 const WRITER_KEY: &str = "disk_list_writer";
+const DOWN_KEY: &str = "down_disks";
 
 /// Call this in each commit of the replicated tables. `rows` is `None` if they have not changed.
 pub(super) fn write_disk_list(
     transaction: &WriteTransaction,
     writer: ReplicaId,
     rows: Option<Vec<Record>>,
+    down: Option<DownDisks>,
 ) -> Result<(), redb::Error> {
     let mut header = transaction.open_table(HEADER)?;
     header.insert(WRITER_KEY, &writer.0.to_be_bytes()[..])?;
+    if let Some(down) = down {
+        header.insert(DOWN_KEY, &postcard::to_stdvec(&down).map_err(io::Error::other)?[..])?;
+    }
     let Some(rows) = rows else { return Ok(()) };
     let table = TableName::new(DISK_LIST_TABLE).map_err(io::Error::other)?;
     let mut encoded = Vec::new();
@@ -42,6 +47,11 @@ impl DataFile {
                 rows.push(table, record);
             }
         }
+    }
+
+    pub(in crate::persistence) fn read_down_disks(&self) -> Option<DownDisks> {
+        let header = self.database.begin_read().ok()?.open_table(HEADER).ok()?;
+        postcard::from_bytes(header.get(DOWN_KEY).ok()??.value()).ok()
     }
 
     fn encoded_disk_list(&self) -> Option<Vec<(Vec<u8>, Vec<u8>)>> {

@@ -57,6 +57,7 @@ impl Store {
         log.due = CommitDue::Never;
         let has_list = std::mem::take(&mut log.list.is_changed) || replaces_all;
         log.list.is_committing_joiner = std::mem::take(&mut log.list.has_joiner);
+        let down_disks = log.list.down.as_ref().filter(|_| has_list).cloned();
         let disk_list = (has_list && core.is_replicated).then(|| self.disk_list_records());
         let mut shards: Vec<(TableName, Arc<Shard>)> = Vec::new();
         for table in if replaces_all || !new_tables.is_empty() { self.all_tables() } else { Vec::new() } {
@@ -79,7 +80,7 @@ impl Store {
         for (table, shard) in shards {
             rows.extend(shard.iter().map(|record| (table.clone(), record.key_handle(), Some(record.clone()))));
         }
-        Some(DiskChanges { replaces_all, rows, checkpoint, types, disk_list })
+        Some(DiskChanges { replaces_all, rows, checkpoint, types, disk_list, down_disks })
     }
 
     /// Makes the next changes replace everything on the disk: a commit has failed.

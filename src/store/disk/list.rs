@@ -2,9 +2,12 @@
 //!
 //! A data file keeps them apart from its other rows. An earlier release would load such rows, and never update them.
 
+use std::sync::atomic::Ordering;
+
 use crate::crdt::Record;
 use crate::store::Store;
 use crate::store::rows::row::TableName;
+use crate::store::state::disk_log::DownDisks;
 use crate::store::state::durable::DISK_LIST_TABLE;
 
 impl Store {
@@ -12,6 +15,23 @@ impl Store {
     pub(super) fn disk_list_records(&self) -> Vec<Record> {
         let table = self.table(&TableName::system(DISK_LIST_TABLE));
         table.snapshot().into_filter_map(|record| Some(record.clone())).collect()
+    }
+
+    /// Has these written to the disk, unless it has them.
+    pub(crate) fn set_down_disks(&self, down: DownDisks) {
+        if let Some(log) = self.lock().disk_log.as_mut().filter(|log| log.list.down.as_ref() != Some(&down)) {
+            log.list.down = Some(down);
+            log.on_list_changed(false);
+        }
+    }
+
+    /// Whether this node or another member has ever had a data directory, as far as this process knows.
+    pub(crate) fn has_known_disk(&self) -> bool {
+        self.has_known_disk.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn note_known_disk(&self) {
+        self.has_known_disk.store(true, Ordering::Release);
     }
 
     /// The number of commits so far, if this replica has a disk that works, and that lacks a disk which another member

@@ -31,23 +31,25 @@ impl Store {
         tables.flat_map(|table| table.snapshot().into_filter_map(|row| Some(row.meta().stamp))).min()
     }
 
-    /// Sets the time of a store without members from the host's clock and the highest stamp of its disk.
+    /// Sets the time of a store without members from the highest stamp of its disk, and from its present time, which
+    /// is the clock of this host or the median of several.
     pub(in crate::store) fn resume_time_alone(&self, core: &mut StoreState, now: Now, stopped: Stamp) {
+        let clock_ms = core.stamp_time_ms(now);
         let stopped_ms = stopped.as_millis();
         let lead_ms = core.gaps.timeline.lead_ms(stopped_ms);
         if stopped_ms >= MAX_SKIP_END_MS || is_broken(Rule::BootClockDecides) {
             return;
         }
-        if now.wall_ms + MIN_SKIP_MS >= stopped_ms {
+        if clock_ms + MIN_SKIP_MS >= stopped_ms {
             // The clock has reached the stamps, so no lead is needed any more.
-            let time_ms = now.wall_ms.max(stopped_ms);
+            let time_ms = clock_ms.max(stopped_ms);
             core.set_stamp_time(now, time_ms);
             self.record_stop(core, now, stopped, time_ms, (lead_ms > 0).then_some(0));
-        } else if is_clock_set(now.wall_ms) {
+        } else if is_clock_set(clock_ms) {
             // A clock that is nearer to the stamps than to their time of day suggests that the lead was the error.
-            let lead_ms = if stopped_ms - now.wall_ms < lead_ms / 2 { 0 } else { lead_ms };
-            core.set_stamp_time(now, now.wall_ms + lead_ms);
-            self.record_stop(core, now, stopped, now.wall_ms + lead_ms, None);
+            let lead_ms = if stopped_ms - clock_ms < lead_ms / 2 { 0 } else { lead_ms };
+            core.set_stamp_time(now, clock_ms + lead_ms);
+            self.record_stop(core, now, stopped, clock_ms + lead_ms, None);
             self.skip_past_stamps(core, now, Some(lead_ms));
         } else {
             core.set_stamp_time(now, stopped_ms);

@@ -45,6 +45,15 @@ pub struct Checkpoint {
     pub addresses: Vec<SocketAddr>,
 }
 
+/// The listed disks whose nodes a replica has last seen Down. Data directories have these fields in this order.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct DownDisks {
+    /// The replica. It counts only while the list has this writer in the row of its own disk.
+    pub writer: ReplicaId,
+    /// The ids of the directories.
+    pub directories: Vec<u64>,
+}
+
 /// The types of the rows of a table. Data directories have these fields in this order.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct RowTypes {
@@ -73,6 +82,8 @@ pub struct DiskChanges {
     pub types: Option<TypesByTable>,
     /// All rows of the list of disks; `None` if the disk has them already.
     pub disk_list: Option<Vec<Record>>,
+    /// `None` if the disk has them already.
+    pub down_disks: Option<DownDisks>,
 }
 
 /// Called under the store's lock when there is something to write.
@@ -104,6 +115,8 @@ pub(in crate::store) enum RestorePhase {
 #[derive(Default)]
 pub(in crate::store) struct DiskListProgress {
     pub(in crate::store) is_changed: bool,
+    /// They are written with the list.
+    pub(in crate::store) down: Option<DownDisks>,
     /// Whether another member has added a disk since the last commit began.
     pub(in crate::store) has_joiner: bool,
     pub(in crate::store) is_committing_joiner: bool,

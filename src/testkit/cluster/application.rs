@@ -73,6 +73,8 @@ impl TestClusterApp {
         }));
         let (alive, keep_alive) = oneshot::channel();
         let driver = ends.into_driver(Arc::default(), Arc::default(), alive);
+        // A test may open durable tables without simulating disks.
+        host.store.note_known_disk();
         let run = StartedNode {
             node: host.options.node.clone(),
             address: host.address,

@@ -8,7 +8,7 @@ use super::parts::upward;
 use super::sources;
 
 /// The parts from first to last.
-const ORDER: &[&str] = &["table", "messaging", "load", "node", "handle", "role"];
+const ORDER: &[&str] = &["pause_gate", "table", "messaging", "load", "node", "handle", "role"];
 
 #[test]
 fn parts_import_only_what_comes_before_them() {

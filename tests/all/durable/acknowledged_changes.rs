@@ -5,11 +5,12 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use unisono::entity::{EntitySpec, SavedContext, SavedEntity};
 use unisono::error::MessageError;
-use unisono::job::{JobState, QueueSpec};
+use unisono::job::{JobOptions, JobState, QueueSpec};
 use unisono::role::RoleError;
 use unisono::testkit::{DiskFault, TestCluster};
 use unisono::{Builder, Cluster};
 
+use crate::workloads::jobs::{Work, all_runs, forget_runs, queue, queue_spec, successes, with_queue};
 use crate::workloads::{LONG, SECOND};
 
 const HOSTS: [&str; 3] = ["larry", "gary", "harry"];
@@ -54,9 +55,9 @@ async fn cut_power_and_restart(cluster: &TestCluster, hosts: &[&str]) {
 fn a_power_cut_right_after_a_reply_loses_neither_a_deposit_nor_a_job() {
     for hosts in [&HOSTS[..1], &HOSTS] {
         TestCluster::run(1, |cluster| async move {
-            let queue = || QueueSpec::new("mails").shards(1);
+            let mails = || QueueSpec::new("mails").shards(1);
             for host in hosts {
-                let set_up = move |builder| with_disk(builder).job_queue_without_handler(queue());
+                let set_up = move |builder| with_disk(builder).job_queue_without_handler(mails());
                 cluster.start(host, set_up).await.unwrap();
             }
             cluster.settle().await.unwrap();
@@ -99,6 +100,30 @@ fn while_all_disks_are_full_calls_fail_with_their_error_and_no_shard_moves_to_a_
             // A call that timed out may have been executed, but not one that was refused.
             assert!(matches!(deposit(&larry, key, 1).await, Ok(2 | 102)), "{key}");
         }
+    });
+}
+
+#[test]
+fn while_all_disks_are_full_no_job_is_accepted_or_started_and_none_is_lost() {
+    TestCluster::run(1, |cluster| async move {
+        forget_runs();
+        let set_up = |builder: Builder| with_queue(builder.data_dir("/data"), queue_spec().shards(1));
+        let [larry, ..] = cluster.start_all(HOSTS, set_up).await.unwrap();
+        cluster.settle().await.unwrap();
+        queue(&larry).enqueue_with(&Work::new(1), JobOptions::new().delay(15 * SECOND)).await.unwrap();
+        for host in HOSTS {
+            cluster.disk(host).set_fault(DiskFault::Full);
+        }
+        queue(&larry).enqueue(&Work::new(2)).await.unwrap_err();
+        cluster.advance(LONG).await;
+        let error = queue(&larry).enqueue(&Work::new(3)).await.unwrap_err();
+        assert!(error.to_string().contains(&larry.storage().unwrap().error.unwrap()), "{error}");
+        assert!(all_runs().is_empty());
+        for host in HOSTS {
+            cluster.disk(host).repair();
+        }
+        cluster.advance(LONG).await;
+        assert_eq!([successes(1), successes(3)], [1, 0]);
     });
 }
 

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
+use unisono::config::FoundingConfig;
 use unisono::error::{StartError, StorageError, WaitError};
 use unisono::storage::SetAsideReason;
 use unisono::testkit::{DiskFault, DiskImage, TestCluster};
@@ -104,6 +105,35 @@ fn a_damaged_file_is_set_aside_and_its_node_joins_empty() {
         assert_eq!(cluster.disk("n1").files(), ["/data/damaged-1.redb", "/data/rows.redb"].map(PathBuf::from));
         flush_and_unplug(&cluster, &["n1", "n2"]).await;
         assert_eq!(settings(&start(&cluster, "n1").await).len(), 100);
+    });
+}
+
+#[test]
+fn a_seed_with_a_damaged_file_bootstraps_beside_the_disks_of_nodes_that_only_join() {
+    TestCluster::run(1, |cluster| async move {
+        let join_only = |builder| {
+            let mut founding = FoundingConfig::default();
+            founding.join_only = true;
+            with_disk(builder).founding(founding)
+        };
+        let seed = cluster.start("seed", with_disk).await.unwrap();
+        cluster.start_all(["n1", "n2"], join_only).await.unwrap();
+        cluster.assert_converged().await;
+        settings(&seed).insert_many((0..100).map(|key| (key, key))).unwrap();
+        cluster.assert_converged().await;
+        seed.leave().await.unwrap();
+        flush_and_unplug(&cluster, &["n1", "n2"]).await;
+        for _ in 0..50 {
+            cluster.disk("seed").flip_byte();
+        }
+        let seed = cluster.restart("seed").await.unwrap();
+        seed.wait_ready(10 * SECOND).await.unwrap_err();
+        for name in ["n1", "n2"] {
+            cluster.restart(name).await.unwrap();
+        }
+        seed.wait_ready(10 * SECOND).await.unwrap();
+        assert!(set_aside(&seed).is_some());
+        assert_eq!(settings(&seed).len(), 100);
     });
 }
 

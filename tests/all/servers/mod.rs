@@ -9,6 +9,7 @@ mod islands;
 #[cfg(feature = "storage")]
 mod lone_starts;
 mod numbers;
+mod pauses;
 mod refusals;
 mod roles;
 

@@ -76,7 +76,7 @@ fn the_bound_counts_from_the_last_disk_and_its_end_is_a_warning() {
         site.start("b").await;
         let waited = time_to_answer(&a).await;
         assert!((9 * SECOND..11 * SECOND).contains(&waited), "{waited:?}");
-        let warning = "resume without the disks of c, which did not rejoin within 10s";
+        let warning = "resumes without the disks of c, which did not rejoin within 10s";
         assert!(count_in_story(site, "a", warning) + count_in_story(site, "b", warning) > 0);
     });
 }

@@ -4,11 +4,8 @@ use unisono::error::{TimerError, WaitError};
 use unisono::testkit::DiskFault;
 
 use super::*;
+use crate::workloads::durable::{with_disk, with_disk_alone};
 use crate::workloads::sample;
-
-fn with_disk(builder: Builder) -> Builder {
-    builder.data_dir("/data")
-}
 
 /// The last run before all nodes lose power for 32 s, and the first run after that.
 async fn runs_around_a_stop_of_all(cluster: &TestCluster, storage: fn(Builder) -> Builder) -> (Run, Run) {
@@ -28,7 +25,7 @@ async fn runs_around_a_stop_of_all(cluster: &TestCluster, storage: fn(Builder) -
 #[test]
 fn with_data_directories_a_stop_of_all_keeps_the_last_slot() {
     TestCluster::run_seeds(sample(0..2), |cluster| async move {
-        let (last, first) = runs_around_a_stop_of_all(&cluster, with_disk).await;
+        let (last, first) = runs_around_a_stop_of_all(&cluster, with_disk_alone).await;
         assert_eq!((first.slot.since(last.slot), first.missed), (30 * SECOND, 2));
     });
 }

@@ -11,6 +11,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use unisono::config::Settings;
+use unisono::error::WriteError;
 use unisono::internal::persistence::{DataFile, Directory};
 use unisono::{Builder, Cluster, Counter, Event, Lww, Table, TableConfig};
 
@@ -64,6 +65,29 @@ async fn a_lone_node_finds_its_durable_rows_again_and_no_others() {
         larry.wait_durable(TIMEOUT).await.unwrap();
         assert_eq!(larry.leave().await.unwrap().rows, 1, "only the row of the cache is lost");
     }
+}
+
+#[tokio::test]
+async fn a_durable_table_takes_no_write_until_a_member_has_had_a_disk() {
+    let directory = ScratchDir::new("durable-diskless");
+    let web = ready(Cluster::builder().name("durable-diskless").node("web").bind("127.0.0.1").port(0)).await;
+    let error = settings(&web).insert("limit", &1).unwrap_err();
+    assert_eq!(error, WriteError::NoDisk { table: "settings".into() });
+    assert!(error.to_string().contains("set `data_dir`"), "{error}");
+
+    let larry = ready(node("durable-diskless", &directory, "larry").peer(web.address())).await;
+    larry.wait_tables(TIMEOUT).await.unwrap();
+    web.wait_until(|_| web.active_nodes().len() == 2, TIMEOUT).await.unwrap();
+    settings(&web).insert("limit", &2).unwrap();
+    larry.leave().await.unwrap();
+    settings(&web).insert("limit", &3).expect("the disk may return");
+
+    web.wait_converged(TIMEOUT).await.unwrap();
+    let builder = Cluster::builder().name("durable-diskless").node("later").bind("127.0.0.1").port(0);
+    let later = ready(builder.peer(web.address())).await;
+    later.wait_converged(TIMEOUT).await.unwrap();
+    web.leave().await.unwrap();
+    settings(&later).insert("limit", &4).expect("a member has told it of the disk");
 }
 
 #[tokio::test]

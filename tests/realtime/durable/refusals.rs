@@ -76,6 +76,6 @@ async fn a_path_that_is_a_file_is_refused() {
 #[tokio::test]
 async fn a_node_without_a_directory_cannot_wait_for_its_disk() {
     let larry = ready(Cluster::builder().name("durable-none").bind("127.0.0.1").port(0)).await;
-    settings(&larry).insert("limit", &7).unwrap();
+    settings(&larry);
     assert_eq!((larry.wait_durable(TIMEOUT).await, larry.storage()), (Err(WaitError::NoDataDir), None));
 }

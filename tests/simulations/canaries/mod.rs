@@ -31,7 +31,7 @@ use crate::node_trials::Focus::{
     self, ColdStart, CopiedDisk, Entities, Failover, Growth, LongFreeze, MajorityColdStart, OldDisk, Outbox, Shutdown,
     Tables, Wake, WrongClocks,
 };
-use crate::node_trials::leave_ledger;
+use crate::node_trials::{leave_ledger, pause_ledger, restart_ledger};
 use crate::old_clusters::{self, resets};
 use crate::rules::{fault_free, placement, scenarios};
 use crate::schedule;
@@ -72,6 +72,11 @@ const fn canary(rule: Rule, workload: Workload, expected_message: &'static str) 
     Canary { rule, also_broken: &[], workload, expected_message }
 }
 
+/// The quorum that a restart needs would keep the random trials from most states in which this rule matters.
+const fn behind_restart_quorum(rule: Rule, workload: Workload, expected_message: &'static str) -> Canary {
+    Canary { rule, also_broken: &[Rule::RestartWithoutQuorum], workload, expected_message }
+}
+
 const DEPLOY: Workload = Workload::Engines(Plan::Deploy);
 const OLD_CLUSTERS: Workload = Workload::Trials(old_clusters::trial::run_trial);
 
@@ -95,6 +100,9 @@ const CANARIES: &[Canary] = &[
     Canary { also_broken: &[Rule::LastHolderGoes], ..canary(Rule::HastyFounding, DEPLOY, "no node holds") },
     Canary { also_broken: &[Rule::HastyFounding], ..canary(Rule::LastHolderGoes, DEPLOY, "no node holds") },
     canary(Rule::OnlyOwnRowsHandedOver, Workload::Trials(leave_ledger::run_trial), "no result counts"),
+    canary(Rule::RestartWithoutQuorum, Workload::Trials(restart_ledger::run_trial), "resume from old disks"),
+    canary(Rule::FounderClockDecides, Workload::Trials(restart_ledger::run_trial), "the time is wrong"),
+    canary(Rule::PausedServerGoesOn, Workload::Trials(pause_ledger::run_trial), "a passage is lost"),
     canary(Rule::UncalibratedClock, DEPLOY, "know the same and hold"),
     canary(Rule::CounterRepeats, Workload::Engines(Plan::Lossy), "with a counter that it had used"),
     canary(Rule::RemovedKeyStays, Workload::Engines(Plan::Lossy), "under a key that it does not hold"),
@@ -174,19 +182,31 @@ const CANARIES: &[Canary] = &[
     canary(Rule::RepeatedCallRunsAgain, Nodes(Entities, saved::host_dies_before_its_answer_has_left), "counts twice"),
     canary(Rule::NewWitnessConfirms, Nodes(Wake, saved::joiner_joins_the_replaced_host), "is lost"),
     canary(Rule::LowerTokensDropped, Nodes(Entities, saved::both_sides_answer), "is lost"),
-    canary(Rule::TakeoverBeforeDisks, Nodes(ColdStart, saved::oldest_disk_starts_first), "is lost"),
-    canary(Rule::ListsNotFetched, Nodes(ColdStart, starts::second_disk_names_a_third), "is lost"),
-    canary(Rule::MajorityBoundUsedUp, Nodes(MajorityColdStart, starts::last_disk_follows_the_majority), "is lost"),
+    behind_restart_quorum(Rule::TakeoverBeforeDisks, Nodes(ColdStart, saved::oldest_disk_starts_first), "is lost"),
+    behind_restart_quorum(Rule::ListsNotFetched, Nodes(ColdStart, starts::second_disk_names_a_third), "is lost"),
+    behind_restart_quorum(
+        Rule::MajorityBoundUsedUp,
+        Nodes(MajorityColdStart, starts::last_disk_follows_the_majority),
+        "is lost",
+    ),
     canary(Rule::NewcomerSavesUnlisted, Nodes(Growth, starts::power_fails_just_after_a_join), "is lost"),
-    canary(Rule::WaitingNodeUnlists, Nodes(ColdStart, starts::waiting_nodes_restart), "is lost"),
-    canary(
+    behind_restart_quorum(Rule::WaitingNodeUnlists, Nodes(ColdStart, starts::waiting_nodes_restart), "is lost"),
+    behind_restart_quorum(
         Rule::MajorityIgnoresDisks,
         Nodes(MajorityColdStart, starts::one_disk_returns_behind_a_cut),
         "the minority runs",
     ),
-    canary(Rule::MissingDisksNotCounted, Nodes(MajorityColdStart, starts::majority_saves_and_splits), "is lost"),
-    canary(Rule::LeftDiskVotes, Nodes(MajorityColdStart, starts::two_leave_together_and_return_first), "is lost"),
-    canary(Rule::EmptyDiskVotes, Nodes(MajorityColdStart, starts::old_disk_meets_empty_ones), "is lost"),
+    behind_restart_quorum(
+        Rule::MissingDisksNotCounted,
+        Nodes(MajorityColdStart, starts::majority_saves_and_splits),
+        "is lost",
+    ),
+    behind_restart_quorum(
+        Rule::LeftDiskVotes,
+        Nodes(MajorityColdStart, starts::two_leave_together_and_return_first),
+        "is lost",
+    ),
+    behind_restart_quorum(Rule::EmptyDiskVotes, Nodes(MajorityColdStart, starts::old_disk_meets_empty_ones), "is lost"),
     canary(Rule::FreshVersionWins, Nodes(Entities, starts::joiner_is_behind_a_firewall), "is lost"),
     canary(Rule::SurvivorIsFresh, Nodes(Failover, starts::two_of_three_fail_before_the_first_save), "is lost"),
     // As with versions that release 0.1.2 stored, whose survivors did not mark them.
@@ -198,8 +218,16 @@ const CANARIES: &[Canary] = &[
             "is lost",
         )
     },
-    canary(Rule::TakeoverBeforeIslandsCompared, Nodes(ColdStart, finished_jobs::old_disk_waits_behind_a_cut), "twice"),
-    canary(Rule::TakeoverBeforePastContext, Nodes(Shutdown, finished_jobs::old_disk_follows_the_last_one), "twice"),
+    behind_restart_quorum(
+        Rule::TakeoverBeforeIslandsCompared,
+        Nodes(ColdStart, finished_jobs::old_disk_waits_behind_a_cut),
+        "twice",
+    ),
+    behind_restart_quorum(
+        Rule::TakeoverBeforePastContext,
+        Nodes(Shutdown, finished_jobs::old_disk_follows_the_last_one),
+        "twice",
+    ),
     canary(Rule::OldGrantCounts, Nodes(LongFreeze, jobs::job_is_cancelled_while_its_host_is_evicted), "cancellation"),
     canary(Rule::StoredAddressesTriedOnce, Nodes(ColdStart, addresses::switch_is_up_after_the_hosts), "stay apart"),
     canary(Rule::AddressesStoredLate, Nodes(Growth, addresses::cluster_stops_just_after_a_join), "stay apart"),

@@ -10,6 +10,7 @@ use super::conditions::{Cart, try_provoke};
 use super::*;
 use crate::support::scratch::ScratchDir;
 use crate::web_nodes::join;
+use crate::workloads::durable::impatient;
 use crate::workloads::jobs::{Reminder, Wish, Work, reminder, reminder_spec};
 use crate::workloads::saved::site::Site;
 
@@ -21,6 +22,7 @@ const WARNINGS: &[(&str, &str)] = &[
     ("FoundedAfterEmptyLookup", "found no nodes"),
     ("CannotJoin", "cannot be joined"),
     ("Unanswered", "answers small datagrams only"),
+    ("RestartWaits", "waits for the disks of gary"),
     ("DisksAwaited", "wait for the disks of gary"),
     ("MajorityLost", "no majority without gary"),
     ("EvictedStillCount", "evicted nodes still count"),
@@ -79,10 +81,13 @@ async fn hang_in_cleanup(context: EntityContext<u8>) -> unisono::role::RoleResul
 }
 
 /// Returns `false` if the scenario of a finding provokes this event.
-async fn simulate(event: &str, site: Site) -> bool {
+async fn simulate(event: &str, mut site: Site) -> bool {
+    if event == "DisksAwaited" {
+        site.founding = impatient();
+    }
     let cluster = &site.cluster;
     match event {
-        "DisksAwaited" => {
+        "RestartWaits" | "DisksAwaited" => {
             site.open(&["larry", "gary"]).await;
             site.unplug(&["larry", "gary"]);
             site.start("larry").await;

@@ -16,7 +16,7 @@ use super::ledgers::Ledgers;
 use super::named_calls::NamedCalls;
 use super::setup::{Program, Setup};
 use super::starts::ColdStart;
-use super::table_history::Promises;
+use super::table_history::{DiskAge, Promises};
 use super::table_workload::{TableUser, TableWorkload};
 use super::topics_and_timers::TopicsAndTimers;
 use super::transfers::Payments;
@@ -262,6 +262,10 @@ impl World {
         self.repair_disk(host);
         self.set_clock(host, 25);
         self.note_start(host);
+        if !self.setup.has_disk(host) {
+            // What its former process knew of the age of the cluster has ended with it.
+            self.hosts[host].promises.age = DiskAge::Unknown;
+        }
         let mut options = NodeOptions::named(NAMES[host]).departed_authors(self.setup.departed_authors);
         if host == 0 && self.setup.has_released_node {
             options = options.last_release();

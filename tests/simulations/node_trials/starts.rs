@@ -1,7 +1,6 @@
 //! Stops of all nodes, and the starts after them.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use tokio::time::Instant;
 use unisono::testkit::{DiskFault, NetworkRule};
@@ -12,11 +11,8 @@ use super::setup::{EVICT_AFTER, Focus, Setup};
 use crate::known_anomalies;
 use crate::workloads::folds::UNTIL_FOLDED;
 use crate::workloads::jobs::holds_within;
-use crate::workloads::saved::site::FIVE_MINUTES;
+use crate::workloads::saved::site::{DEFAULT_WAIT, FIVE_MINUTES};
 use crate::workloads::{LONG, SECOND};
-
-/// The default of `wait_for_disks`.
-const SHORT_WAIT: Duration = Duration::from_secs(10);
 
 /// The starts after a stop of all.
 pub(super) struct ColdStart {
@@ -116,7 +112,7 @@ impl World {
         if self.setup.needs_majority {
             since = cold_start.may_have_majority_since.and_then(|majority| since.max(Some(majority)));
         }
-        let bound = if self.setup.is_patient { FIVE_MINUTES } else { SHORT_WAIT };
+        let bound = if self.setup.is_patient { FIVE_MINUTES } else { DEFAULT_WAIT };
         if !lacks_disk || since.is_none_or(|since| since.elapsed() + SECOND <= bound) {
             return;
         }

@@ -11,7 +11,7 @@ use unisono::testkit::{NetworkRule, NodeOptions};
 
 use super::*;
 use crate::seeds::{Seeds, run_all};
-use crate::workloads::durable::{settings, with_disk};
+use crate::workloads::durable::{settings, with_disk_alone};
 use crate::workloads::jobs::holds_within;
 use crate::workloads::prices::{INITIAL_PRICES, Prices, price_table, prices_on};
 use crate::workloads::steady_writes::{BUSY_TABLE, SteadyWrites};
@@ -62,7 +62,7 @@ impl Fleet {
         }
         let has_disk = self.has_disks;
         let setup = move |builder| {
-            let builder = if has_disk { with_disk(builder) } else { builder };
+            let builder = if has_disk { with_disk_alone(builder) } else { builder };
             with_roles(builder).timing(TimingConfig { evict_after: Some(EVICT_AFTER), ..TimingConfig::default() })
         };
         let pod = self.cluster.start(&name, setup).await.unwrap();

@@ -3,13 +3,14 @@
 use unisono::job::JobOptions;
 
 use super::site::{NAMES, Site};
-use super::starts::at_site;
+use super::starts::{at_site, without_restart_quorum};
 use crate::workloads::jobs::{Work, holds_within, queue, runs, successes};
 use crate::workloads::{LONG, MS, SECOND};
 
 /// The node that left last has finished the jobs, and has long removed their rows.
 pub fn old_disk_waits_behind_a_cut(seed: u64) -> Result<(), String> {
     const JOBS: u32 = 10;
+    let _no_quorum = without_restart_quorum();
     at_site(seed, Site::patient, async |site| {
         site.open(&["a", "b"]).await;
         for id in 0..JOBS {
@@ -45,6 +46,7 @@ async fn leave_one_by_one_during_jobs(site: &Site, jobs: u32) {
 /// The old disk is merged beside a contact node that may not have the context of the last disk yet.
 pub fn old_disk_joins_just_after_the_last_one(seed: u64) -> Result<(), String> {
     const JOBS: u32 = 10;
+    let _no_quorum = without_restart_quorum();
     at_site(seed, Site::patient, async |site| {
         leave_one_by_one_during_jobs(site, JOBS).await;
         site.start("a").await;
@@ -60,6 +62,7 @@ pub fn old_disk_joins_just_after_the_last_one(seed: u64) -> Result<(), String> {
 /// The old disk has founded a cluster of its own.
 pub fn old_disk_follows_the_last_one(seed: u64) -> Result<(), String> {
     const JOBS: u32 = 10;
+    let _no_quorum = without_restart_quorum();
     at_site(seed, Site::patient, async |site| {
         leave_one_by_one_during_jobs(site, JOBS).await;
         let cut = site.cluster.partition(&[&["b"]]);
@@ -76,6 +79,7 @@ pub fn old_disk_follows_the_last_one(seed: u64) -> Result<(), String> {
 /// The node that left last runs the jobs. The shards of the other one are older, or have the higher tokens.
 pub fn old_disk_arrives_during_jobs(seed: u64) -> Result<(), String> {
     const JOBS: u32 = 2;
+    let _no_quorum = without_restart_quorum();
     at_site(seed, Site::patient, async |site| {
         site.open(&["a", "b"]).await;
         site.cluster.node("a").leave().await.unwrap();

@@ -4,7 +4,7 @@ use unisono::table::Lww;
 use unisono::testkit::{Delay, NetworkRule};
 
 use super::site::Site;
-use super::starts::at_site;
+use super::starts::{at_site, without_restart_quorum};
 use crate::workloads::{LONG, SECOND};
 
 /// Runs a story from half a second into a pull, which has got a hundred rows each second.
@@ -46,6 +46,7 @@ pub fn joiner_freezes(seed: u64) -> Result<(), String> {
 
 /// The rows of the other island need longer than an agreement.
 pub fn island_arrives_from_afar(seed: u64) -> Result<(), String> {
+    let _no_quorum = without_restart_quorum();
     at_site(seed, Site::patient, async |site| {
         site.open(&["a", "b"]).await;
         site.cluster.node("b").leave().await.unwrap();

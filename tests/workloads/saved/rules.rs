@@ -8,6 +8,7 @@ use unisono::internal::testkit::Rng;
 use unisono::testkit::{NetworkRule, NodeIndex, TestCluster};
 use unisono::{Cluster, Lww};
 
+use super::starts::without_restart_quorum;
 use super::{Ledger, Order, kept_deposits, ledger, read, spec};
 use crate::workloads::{LONG, MS, SECOND};
 
@@ -308,6 +309,7 @@ pub fn both_sides_answer(seed: u64) -> Result<(), String> {
 }
 
 pub fn oldest_disk_starts_first(seed: u64) -> Result<(), String> {
+    let _no_quorum = without_restart_quorum();
     TestCluster::run(seed, |cluster| async move {
         let bank = Bank::open(cluster, spec().wait_for_disk(), true).await;
         bank.cluster.advance(2 * SECOND).await;

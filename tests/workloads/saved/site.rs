@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 use unisono::config::{FoundingConfig, TimingConfig};
 use unisono::entity::EntitySpec;
 use unisono::role::PartitionPolicy;
@@ -20,6 +21,10 @@ pub(super) const KEY: u32 = 7;
 pub const NAMES: [&str; 3] = ["a", "b", "c"];
 /// What the production checklist chooses.
 pub const FIVE_MINUTES: Duration = Duration::from_secs(300);
+/// How long saved entities and jobs wait for a missing disk by default.
+pub const DEFAULT_WAIT: Duration = Duration::from_secs(10);
+/// Within this time, a node that may found a cluster has done so.
+const FOUNDING_TIME: Duration = Duration::from_millis(3_500);
 
 /// Nodes with disks, a ledger, a queue, and a role that needs a majority.
 pub struct Site {
@@ -35,6 +40,17 @@ pub struct Site {
 /// Adds the role `gate`, which needs a majority.
 pub fn with_gate(builder: Builder) -> Builder {
     builder.role_kind("gate", idle).role(gate())
+}
+
+/// Returns when the node is ready, or has found no cluster for a while, and waits for other disks.
+pub async fn wait_ready_or_for_disks(node: &Cluster) {
+    let deadline = Instant::now() + LONG;
+    while let Err(error) = node.wait_ready(FOUNDING_TIME).await {
+        if error.to_string().contains("waits for the disks of") {
+            return;
+        }
+        assert!(Instant::now() < deadline, "{error}");
+    }
 }
 
 impl Site {
@@ -76,9 +92,10 @@ impl Site {
         with_gate(with_queue(builder, queue_spec().shards(3).concurrency(2)))
     }
 
+    /// Returns when the node is ready, or waits for other disks.
     pub async fn start(&self, name: &str) -> Cluster {
         let node = self.host(name).start().await.unwrap();
-        node.wait_ready(LONG).await.unwrap();
+        wait_ready_or_for_disks(&node).await;
         node
     }
 

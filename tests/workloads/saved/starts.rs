@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use unisono::internal::sabotage::{Broken, Rule, break_rules};
 use unisono::testkit::{DiskFault, TestCluster};
 
 use super::site::{KEY, NAMES, Site};
@@ -12,6 +13,12 @@ use crate::workloads::{LONG, MS, SECOND};
 pub(super) fn at_site(seed: u64, setup: fn(Site) -> Site, story: impl AsyncFnOnce(&Site)) -> Result<(), String> {
     TestCluster::run(seed, |cluster| async move { story(&setup(Site::new(cluster))).await });
     Ok(())
+}
+
+/// Lets a node found a cluster without a quorum of disks, as the last release does, and a node without a disk that is
+/// the first to start. Only the wait of saved entities and jobs then protects them.
+pub(super) fn without_restart_quorum() -> Broken {
+    break_rules(&[Rule::RestartWithoutQuorum])
 }
 
 /// The deposit of the stranger is no part of the long history.
@@ -80,6 +87,7 @@ pub fn old_disk_starts_long_before_the_others(seed: u64) -> Result<(), String> {
 
 /// Only the disk of the host has the last deposit: its witness has confirmed it from memory.
 pub fn last_disk_follows_the_majority(seed: u64) -> Result<(), String> {
+    let _no_quorum = without_restart_quorum();
     at_site(seed, Site::with_majority, async |site| {
         site.open(&NAMES).await;
         site.cluster.advance(15 * SECOND).await;
@@ -164,6 +172,7 @@ pub fn majority_saves_and_splits(seed: u64) -> Result<(), String> {
 
 /// The disk of a names only a and b. That of b also names c, which has the last deposit.
 pub fn second_disk_names_a_third(seed: u64) -> Result<(), String> {
+    let _no_quorum = without_restart_quorum();
     at_site(seed, Site::patient, async |site| {
         site.open(&["a", "b"]).await;
         site.unplug(&["a"]);

@@ -20,7 +20,7 @@ spec:
     {{- include "parking.pod" . | nindent 4 }}
   {{- if eq .Values.kind "StatefulSet" }}
   serviceName: {{ .Release.Name | quote }}
-  {{- /* This is only faster. `OrderedReady` works too, because /ready does not wait for the other disks. */}}
+  {{- /* After a full-cluster shutdown, /ready waits for a quorum of the disks. */}}
   podManagementPolicy: Parallel
   # The volumes outlast their pods, and the release.
   volumeClaimTemplates:

@@ -102,6 +102,11 @@ impl KeyReceiver {
             queue.until_ended = None;
             return Poll::Ready(None);
         }
+        let may_be_held = self.inbox.is_held_after_pause && !queue.calls.is_empty();
+        if may_be_held && !self.inbox.router.pause_gate().poll_open(Some(&self.inbox.role), *now, waker) {
+            queue.waker = Some(waker.clone());
+            return Poll::Pending;
+        }
         let Some(call) = queue.calls.pop_front() else {
             queue.shedder.on_empty();
             queue.calls.shrink_to_fit();

@@ -44,7 +44,12 @@ impl JoinState {
         cx.founding.since = cx.now.instant;
         self.earliest_founding_at = cx.now.instant + least;
         self.found_alone_at = cx.now.instant + wait;
-        self.forced_founding_at = cx.now.instant + most * FORCED_FOUNDING_WAIT_FACTOR;
+        self.postpone_forced_founding(cx);
+    }
+
+    /// Lets the time until a forced founding begin now.
+    pub(super) fn postpone_forced_founding(&mut self, cx: &Context) {
+        self.forced_founding_at = cx.now.instant + cx.config.timing.alone_after.1 * FORCED_FOUNDING_WAIT_FACTOR;
     }
 
     /// Sends the postponed pings once a request has brought no welcome, or this node might found a cluster. It founds

@@ -32,6 +32,8 @@ mod reconcile;
 mod report_throttle;
 mod view_change;
 
+pub(in crate::engine) use predecessors::role_handover_timeout;
+
 use std::collections::BTreeSet;
 
 use crate::agreement::FingerprintAgreement;

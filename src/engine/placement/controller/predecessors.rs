@@ -28,7 +28,7 @@ const ROLE_HANDOVER_TIMEOUT_FACTOR: u32 = 60;
 const UNKNOWN_LAST_WRITE_SEQ: u64 = u64::MAX;
 
 /// How long a start waits for the writes of the previous host.
-pub(super) fn role_handover_timeout(cx: &Context) -> Duration {
+pub(in crate::engine) fn role_handover_timeout(cx: &Context) -> Duration {
     cx.config.timing.gap_timeout.saturating_mul(ROLE_HANDOVER_TIMEOUT_FACTOR)
 }
 

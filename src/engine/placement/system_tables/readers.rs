@@ -32,6 +32,16 @@ impl SystemTables {
         self.protocol_features_of(member).contains(Features::IS_CORDONED)
     }
 
+    /// Whether a member has a data directory, or the list names one.
+    pub(in crate::engine) fn has_disk(&self) -> bool {
+        !self.directories().is_empty() || !self.listed_disks().is_empty()
+    }
+
+    /// Whether the cluster has a disk, or a member knows that it has had one.
+    pub(in crate::engine) fn has_met_disk(&self) -> bool {
+        self.has_disk() || self.members_with(Features::HAS_MET_DISK).next().is_some()
+    }
+
     pub(in crate::engine) fn has_met_non_voter(&self) -> bool {
         self.members_with(Features::HAS_MET_NON_VOTER).next().is_some()
     }

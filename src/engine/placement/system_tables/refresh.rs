@@ -62,6 +62,9 @@ impl SystemTables {
                 self.changed_roles = ChangedRoles::all();
             }
         }
+        if self.has_disk() {
+            store.note_known_disk();
+        }
         for member in declaring {
             if cx.may_features_be_late(member) {
                 self.decoded.members.remove(&member);

@@ -14,6 +14,7 @@ use crate::engine::placement::voters::Voters;
 use crate::engine::protocol::listed_disk::{DiskVoteStatus, ListedDisk};
 use crate::id::{NodeId, ReplicaId};
 use crate::sabotage::{Rule, is_broken};
+use crate::store::DownDisks;
 use crate::wire;
 
 impl Voters {
@@ -34,7 +35,8 @@ impl Voters {
             let is_obsolete = |entry: &InventoryEntry| match entry.presence {
                 DiskPresence::Present | DiskPresence::InRoster => false,
                 _ if entry.disk.vote_status == DiskVoteStatus::NonVoter => true,
-                DiskPresence::Replaced => has_quorum,
+                // A member that is about to be ready is to report it too.
+                DiskPresence::Replaced => has_quorum && members.live_roster_peers().iter().all(|it| view.contains(*it)),
                 DiskPresence::Away => {
                     let has_left = entry.disk.vote_status == DiskVoteStatus::Left
                         || members.leavers.contains_key(&entry.disk.writer);
@@ -85,6 +87,10 @@ impl Voters {
         if listed.is_some_and(|disk| has_copy(disk.writer) && view.contains(disk.writer)) {
             return false;
         }
+        // A member that leaves together with this one may keep rows on its disk that this node lacks.
+        if !cx.is_leaving() {
+            self.store_down_disks(cx, members);
+        }
         let has_quorum = self.disks.inventory.has_quorum();
         let vote_status = match listed.map(|disk| disk.vote_status) {
             Some(DiskVoteStatus::Voter) if has_quorum && cx.is_leaving() => DiskVoteStatus::Left,
@@ -107,6 +113,16 @@ impl Voters {
             self.disks.writes_until_listed = cx.store.contiguous_seq(cx.own_id);
         }
         true
+    }
+
+    /// Lets the disk have the listed disks whose nodes do not run beside this one. A restart does not wait for them.
+    fn store_down_disks(&self, cx: &Context, members: &Members) {
+        let is_down = |entry: &InventoryEntry| match entry.presence {
+            DiskPresence::Present => false,
+            DiskPresence::InRoster => !entry.name_holder.is_some_and(|holder| members.is_live_replica(holder)),
+            DiskPresence::Replaced | DiskPresence::Away => true,
+        };
+        cx.store.set_down_disks(DownDisks { writer: cx.own_id, directories: self.directories_where(is_down) });
     }
 
     /// One member removes rows, so that a leave costs one write.

@@ -1,6 +1,7 @@
 //! What this node knows of the disks of its cluster. It feeds the [wait](super::disk_wait), and reports it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use super::disk_inventory::{DiskInventory, DiskPresence};
 use super::disk_wait::{DiskWait, ListFetch, Observation, WaitStage};
@@ -23,6 +24,10 @@ pub(in crate::engine) struct Disks {
     pub(super) writes_until_listed: u64,
     pub(super) inventory: DiskInventory,
     pub(super) wait: DiskWait,
+    /// Whether this node has known a member with a data directory, or a member that has.
+    has_met_disk: bool,
+    /// Whether `wait_for_disks` has passed before this node was ready.
+    has_waited_before_ready: bool,
     /// On a non-voter: the stage of the voters that have returned from a stop of all. Its own wait does not begin anew.
     stage_of_voters: Option<WaitStage>,
     /// The awaited disks in whose place another one or none has come, and when.
@@ -34,6 +39,11 @@ impl Disks {
     pub(in crate::engine) fn set_directory(&mut self, cx: &Context, directory: Option<u64>) {
         self.own_directory = directory.filter(|_| !cx.config.founding.non_voting);
         self.announced_directory = directory;
+    }
+
+    /// `wait_for_disks` has passed without a quorum, so saved entities and jobs do not wait as long again.
+    pub(in crate::engine) fn on_restart_timed_out(&mut self) {
+        self.has_waited_before_ready = true;
     }
 
     pub(in crate::engine) fn is_own_disk_listable(&self) -> bool {
@@ -118,6 +128,7 @@ impl Voters {
         let has_stopped = self.has_outlived_last_voter(cx, system, view);
         self.disks.inventory = DiskInventory::take(system, &members.roster, view, &self.non_voters, has_stopped);
         self.note_replaced_disks(cx, system);
+        self.announce_former_disk(cx, system);
         let do_voters_wait = has_stopped && !self.is_voter(cx.own_id) && view.iter().any(|it| self.is_voter(*it));
         self.disks.stage_of_voters = do_voters_wait.then(|| self.disks.stage_of_others(members));
         let Some(progress) = self.disks.wait.progress_mut() else { return };
@@ -160,6 +171,16 @@ impl Voters {
         }
     }
 
+    /// Lets later members know that the cluster has had a disk, so that they write durable tables until it returns.
+    fn announce_former_disk(&mut self, cx: &mut Context, system: &mut SystemTables) {
+        self.disks.has_met_disk |= system.has_met_disk();
+        if self.disks.has_met_disk && !system.has_disk() && !cx.config.features.contains(Features::HAS_MET_DISK) {
+            cx.store.note_known_disk();
+            cx.config.features = cx.config.features.union(Features::HAS_MET_DISK);
+            system.publish_features(cx);
+        }
+    }
+
     fn advance_disk_wait(
         &mut self,
         cx: &mut Context,
@@ -170,8 +191,9 @@ impl Voters {
         if system.has_met_non_voter() && cx.inherit_non_voter_flag() {
             system.publish_features(cx);
         }
-        let bound = cx.config.founding.wait_for_disks;
         let disks = &mut self.disks;
+        let has_waited = std::mem::take(&mut disks.has_waited_before_ready);
+        let bound = if has_waited { Duration::ZERO } else { cx.config.founding.takeover_timeout() };
         let needs_answers = disks.own_directory.is_some() && cx.config.features.contains(Features::HAS_MET_NON_VOTER);
         let is_here_or_gone = |writer| view.contains(&writer) || members.proof_of_departure(cx, writer).is_some();
         let seen = Observation {

@@ -20,6 +20,7 @@ mod disks;
 mod evicted_voters;
 mod moved_directories;
 mod problems;
+pub(super) mod restart_quorum;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -52,7 +52,7 @@ impl Voters {
         } else if holds_majority && input.has_majority_roles() {
             Some(Event::DisksAwaited { nodes, within: None })
         } else if holds_saved && is_takeover_held() {
-            Some(Event::DisksAwaited { nodes, within: Some(cx.config.founding.wait_for_disks) })
+            Some(Event::DisksAwaited { nodes, within: Some(cx.config.founding.takeover_timeout()) })
         } else {
             None
         }
