@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use unisono::internal::sabotage::{Broken, Rule, break_rules};
+#[cfg(feature = "sabotage")]
+use unisono::internal::sabotage::{Rule, break_rules};
 use unisono::testkit::{DiskFault, TestCluster};
 
 use super::site::{KEY, NAMES, Site};
@@ -16,8 +17,10 @@ pub(super) fn at_site(seed: u64, setup: fn(Site) -> Site, story: impl AsyncFnOnc
 }
 
 /// Lets a node found a cluster without a quorum of disks, as the last release does, and a node without a disk that is
-/// the first to start. Only the wait of saved entities and jobs then protects them.
-pub(super) fn without_restart_quorum() -> Broken {
+/// the first to start. Only the wait of saved entities and jobs then protects them. This needs the feature
+/// `sabotage`; otherwise the scenario runs with the quorum.
+pub(super) fn without_restart_quorum() -> impl Sized {
+    #[cfg(feature = "sabotage")]
     break_rules(&[Rule::RestartWithoutQuorum])
 }
 
