@@ -339,6 +339,11 @@ impl World {
             }
         }
         let meets_island = self.faults.reunions.iter().any(|at| earlier.began <= *at + RETURN_TIME && ended >= *at);
+        // For the other members, the return of a frozen host is the end of a partition.
+        let returns_during_run = |hurt: &Hurt| {
+            hurt.kind == HurtKind::Pause && hurt.ended.is_some_and(|woke| (earlier.began..=ended).contains(&woke))
+        };
+        let has_healed = meets_island || (later.node != earlier.node && self.hurts_of(later).any(returns_during_run));
         // The answer of the shard owner was still on its way when the worker woke.
         let was_paused = self.hurts_of(later).any(|hurt| hurt.kind == HurtKind::Pause && is_during_run(hurt));
         let is_overtaken = was_paused && later.attempt < earlier.attempt;
@@ -355,7 +360,7 @@ impl World {
             self.known_anomaly_for_late_run(tracked, earlier),
             self.faults.risk(Harm::Repetition, earlier.began, ended),
             self.known_anomaly_for_old_version(tracked, tracked.cancelled.map_or(ended, |it| it.min(ended)), later),
-            (tracked.kind == Kind::Alarm && meets_island).then_some(known_anomalies::ISLANDS_MEET_DURING_ALARM),
+            (tracked.kind == Kind::Alarm && has_healed).then_some(known_anomalies::ISLANDS_MEET_DURING_ALARM),
         ];
         known_anomalies.into_iter().flatten().next()
     }
