@@ -21,8 +21,6 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 struct Sum;
 
 impl RoleProtocol for Sum {
-    const NAMED: bool = true;
-
     /// Asks for the sum, divided by this number.
     type Call = u64;
     type Reply = u64;
@@ -76,7 +74,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     // Does not wait at all. The message is lost if the mailbox is full, or if the connection breaks.
     sum.cast(1)?;
 
-    let greeting: String = gary.on_node(&NodeId::new("larry")?).named().call("greet", &"gary").await?;
+    let greeting: String = gary.on_node(&NodeId::new("larry")?).call("greet", &"gary").await?;
     println!("the handler on larry: {greeting}");
 
     gary.leave().await?;

@@ -20,8 +20,6 @@ const LINES: [&str; 4] = ["a car comes", "a car goes", "a gate opens", "a gate c
 struct Numbers;
 
 impl RoleProtocol for Numbers {
-    const NAMED: bool = true;
-
     type Call = ();
     type Reply = u64;
     type Cast = ();

@@ -65,7 +65,7 @@
 //! | How do I build something? | [`tutorial`] |
 //! | How do I elect a leader, cache or rate-limit? | [`recipes`] |
 //! | What about threads, logs and shutdown? | [`embedding`] |
-//! | How do I evolve my types? | [`versions`] |
+//! | How do I change my types? | [`versions`] |
 //! | How do I use OpenTelemetry? | [`traces`] |
 //! | What must I know before production? | [`guide`], [limits](operations::limits), [time](operations::time), [performance](operations::performance) |
 //! | How do I deploy and monitor? | [`operations`], [Kubernetes](operations::kubernetes), [services](operations::service) |

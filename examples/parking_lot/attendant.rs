@@ -36,8 +36,6 @@ const RELEASE_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) struct Attendant;
 
 impl RoleProtocol for Attendant {
-    const NAMED: bool = true;
-
     /// A car in front of a gate.
     type Call = (String, Car);
     type Reply = Result<(), Refusal>;

@@ -60,8 +60,6 @@ pub(crate) enum Answer {
 }
 
 impl RoleProtocol for Gate {
-    const NAMED: bool = true;
-
     type Call = Call;
     type Reply = Answer;
     type Cast = ();

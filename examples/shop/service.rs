@@ -88,11 +88,11 @@ impl Shop {
     fn open(cluster: &Cluster) -> Result<Self> {
         Ok(Self {
             cluster: cluster.clone(),
-            online: cluster.presence("online")?.named(),
+            online: cluster.presence("online")?,
             changes: cluster.table("changes")?.readable(),
             settings: cluster.table(TableConfig::new("settings").durable())?.readable(),
             reports: cluster.table(TableConfig::new("reports").durable().ttl(900 * SECOND))?.readable(),
-            directory: cluster.presence("directory")?.named(),
+            directory: cluster.presence("directory")?,
         })
     }
 
@@ -122,7 +122,7 @@ async fn open_chat(State(shop): State<Shop>, Query(visit): Query<Visit>, upgrade
 }
 
 async fn chat(shop: Shop, Visit { room, user }: Visit, socket: WebSocket) -> Result {
-    let topic = shop.cluster.topic::<Line>(&format!("room:{}", room.0))?.named(); // `Line` may get new fields
+    let topic = shop.cluster.topic::<Line>(&format!("room:{}", room.0))?;
     let topic = topic.span_template("room:{id}"); // one name in the traces of all rooms
     let mut lines = topic.subscribe()?;
     lines.ready(TIMEOUT).await?; // from here on, each line arrives or is reported as missed

@@ -7,9 +7,7 @@ use std::sync::Arc;
 use super::format::{BackupSummary, BackupWriter};
 use crate::store::{Record, Row, RowsSnapshot, Store, TableName};
 use crate::time::{Now, Stamp, Timeline, WallTime};
-use crate::values::shares::backup_shares::{
-    application_name, are_shares_of_one_key, has_lineage, without_obsolete_shares,
-};
+use crate::values::shares::backup_shares::{are_shares_of_one_key, has_lineage, without_obsolete_shares};
 
 /// Tables at one instant, which are not written yet.
 pub(crate) struct Export {
@@ -27,7 +25,7 @@ impl Export {
     pub(crate) fn new<'a>(store: &Store, now: Now, cluster: String, names: &[&'a str]) -> Result<Self, &'a str> {
         let at = store.time_of_day(now);
         let mut tables = store.snapshot_for_backup();
-        let is_named = |table: &TableName, name: &str| application_name(table) == name;
+        let is_named = |table: &TableName, name: &str| table.application_name() == name;
         let knows = |name: &str| {
             tables.iter().any(|(table, rows)| match table.is_reserved() {
                 true => rows.get(name.as_bytes()).is_some(),

@@ -79,7 +79,7 @@ impl BackupProgress {
             self.tables.insert(table.to_vec());
             self.summary.tables += 1;
         }
-        self.summary.rows += u64::from(!row.table.is_reserved());
+        self.summary.rows += u64::from(row.table.has_application_rows());
         Some(())
     }
 }

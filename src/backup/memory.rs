@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::store::{Row, Store, StoredTable, TableName};
-use crate::values::shares::backup_shares::{application_name, has_elements, has_lineage};
+use crate::values::shares::backup_shares::{has_elements, has_lineage};
 
 /// What a new row takes beside its key and its value: its header, and its place in a map that grows.
 const ROW_OVERHEAD_BYTES: u64 = 128;
@@ -56,7 +56,7 @@ impl MemoryEstimate {
     /// Adds tombstones for those rows of these tables that the backup lacks.
     pub(super) fn add_removals(&mut self, tables: &BTreeSet<Vec<u8>>) {
         for (name, (_, other_rows)) in &self.held {
-            if tables.contains(application_name(name).as_bytes()) {
+            if tables.contains(name.application_name().as_bytes()) {
                 self.bytes += other_rows * (HELD_ROW_BYTES + TIME_INDEX_BYTES);
             }
         }

@@ -14,7 +14,7 @@ use super::restore_table::{RestoreTarget, TableRestore};
 use super::source::BackupSource;
 use crate::store::{Row, Store, TableName};
 use crate::time::Now;
-use crate::values::shares::backup_shares::{application_name, are_shares_of_one_key};
+use crate::values::shares::backup_shares::are_shares_of_one_key;
 use crate::values::shares::restored_shares::RestoreWriteError;
 
 /// A restore or a preview that is under way.
@@ -35,7 +35,9 @@ impl<R: Read + Seek> BackupRestore<R> {
         source.memory.add_removals(&source.tables);
         let mut tables = BTreeMap::new();
         for table in store.all_tables() {
-            if !table.name().is_reserved() && source.has_table(application_name(table.name())) {
+            // A backup of release 0.1.6 has no records. Those of the table may still explain its rows.
+            let is_replaced = table.name().has_application_rows() || source.shapes.contains_key(table.name());
+            if is_replaced && source.has_table(table.name().application_name()) {
                 tables.insert(table.name().clone(), TableRestore::new(HeldRows::new(&store, &table)));
             }
         }
@@ -59,7 +61,9 @@ impl<R: Read + Seek> BackupRestore<R> {
             let target = RestoreTarget { store: &self.store, now, is_preview: self.is_preview };
             if first.get_mut().remove_some_others(target).map_err(write_error)? {
                 let (name, table) = first.remove_entry();
-                self.counts.entry(application_name(&name).to_owned()).or_default().add_counts(table.counts);
+                if name.has_application_rows() {
+                    self.counts.entry(name.application_name().to_owned()).or_default().add_counts(table.counts);
+                }
             }
             return Ok(Some(Vec::new()));
         }

@@ -1,13 +1,14 @@
 //! The rows of a backup as an import and a restore get them: the whole file is checked, and then read again.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Seek, SeekFrom};
 
 use super::error::BackupError;
 use super::format::{BackupReader, BackupSummary};
 use super::memory::MemoryEstimate;
-use crate::store::{Row, Store};
+use crate::store::{Row, Store, TableName};
 use crate::time::{Now, Stamp, is_clock_set};
+use crate::values::shape::ShapeRecord;
 use crate::values::shares::backup_shares::are_shares_of_one_key;
 
 /// The chosen tables of a backup that has passed the check.
@@ -17,6 +18,8 @@ pub(crate) struct BackupSource<R> {
     pub(crate) memory: MemoryEstimate,
     /// The names that the application gave to those chosen tables that the backup holds.
     pub(super) tables: BTreeSet<Vec<u8>>,
+    /// The records of the chosen tables, by their table of shapes.
+    pub(crate) shapes: BTreeMap<TableName, Vec<ShapeRecord>>,
     /// `None` after the last block.
     reader: Option<BackupReader<R>>,
     /// Rows that wait for the next call. The next block may have more shares of the last key.
@@ -30,6 +33,7 @@ impl<R: Read + Seek> BackupSource<R> {
         let mut check = BackupReader::open(&mut reader)?;
         let mut memory = MemoryEstimate::new(store);
         let mut tables = BTreeSet::new();
+        let mut shapes = BTreeMap::<_, Vec<_>>::new();
         while let Some(rows) = check.next_rows()? {
             for row in &rows {
                 let Some(table) = row.backed_up_table() else { continue };
@@ -40,11 +44,15 @@ impl<R: Read + Seek> BackupSource<R> {
                     tables.insert(table.to_vec());
                 }
                 memory.add(row);
+                if row.table.is_shape_table() {
+                    let record = row.entry.value.as_deref().and_then(ShapeRecord::decode);
+                    shapes.entry(row.table.clone()).or_default().extend(record);
+                }
             }
         }
         let summary = check.into_summary();
         reader.seek(SeekFrom::Start(start))?;
-        Ok(Self { summary, memory, tables, reader: Some(BackupReader::open(reader)?), unfinished: Vec::new() })
+        Ok(Self { summary, memory, tables, shapes, reader: Some(BackupReader::open(reader)?), unfinished: Vec::new() })
     }
 
     pub(crate) fn has_table(&self, name: &str) -> bool {

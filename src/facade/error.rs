@@ -75,5 +75,5 @@ pub use crate::roles::{RoleSpecError, WhatIfError};
 pub use crate::signals::{SampleError, SignalsError};
 pub use crate::start::{EntropyError, StartError, StartupProblem, StartupProblems};
 pub use crate::store::StoreWriteError;
-pub use crate::values::RowError;
+pub use crate::values::{RowError, TypeMismatch};
 pub use crate::{backup::BackupError, cluster::ExportError, cluster::ImportError};

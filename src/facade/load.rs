@@ -10,7 +10,7 @@
 //! /// Sends a request to the node with the fewest requests from this one, which may be this node itself.
 //! async fn invoice(cluster: &Cluster, plate: &str) -> Result<String, Box<dyn Error>> {
 //!     let chosen = cluster.allocate_least_requests().ok_or("this node is not ready")?; // counts until it is dropped
-//!     let answer = cluster.on_node(&chosen.node).named().call("invoice", plate).await;
+//!     let answer = cluster.on_node(&chosen.node).call("invoice", plate).await;
 //!     if answer.is_err() {
 //!         chosen.fail(); // a node that fails quickly must not look idle
 //!     }

@@ -7,7 +7,7 @@
 //! use unisono::presence::Presence;
 //!
 //! cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
-//! let online: Presence<String, String> = cluster.presence("online")?.named(); // room and user
+//! let online: Presence<String, String> = cluster.presence("online")?; // room and user
 //! let entry = online.track("lobby", &"ada".to_owned())?; // keep this guard with the connection
 //!
 //! let (present, mut changes) = online.watch("lobby"); // on any node

@@ -40,7 +40,6 @@
 //! struct Gate;
 //!
 //! impl RoleProtocol for Gate {
-//!     const NAMED: bool = true; // the types may change in an upgrade: see `versions`
 //!     type Call = String; // a plate
 //!     type Reply = bool; // whether the gate opens
 //!     type Cast = ();

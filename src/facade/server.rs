@@ -95,7 +95,6 @@
 //! struct Prices;
 //!
 //! impl DistrServer for Prices {
-//!     const NAMED: bool = true; // lets the message types change in a rolling upgrade: see `versions`
 //!     type Call = String; type Reply = (); type Cast = (); type Key = String; type Value = Lww<u32>;
 //!
 //!     fn config(&self) -> ServerConfig { ServerConfig::new("prices") }

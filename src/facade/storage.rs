@@ -146,46 +146,6 @@
 //! Restore and import verify the whole backup first, so a corrupt backup changes nothing. Rerun an interrupted restore
 //! or import.
 //!
-//! # Changing types
-//!
-//! Stored rows are never migrated automatically. If a node opens a table whose type names or
-//! [`schema`](TableConfig::schema) differ from those stored on its disk, the node emits [`Event::StoredTypesDiffer`].
-//! The table opens despite the mismatch, so check [`Table::former_types`] if your program should abort instead.
-//!
-//! | Change | Existing rows | Is the change reported? |
-//! |---|---|---|
-//! | a different type, such as `u32` to `i64` | may deserialize to wrong values | yes |
-//! | a different encoding: `Lww<V>` to `Lww<V, Named>` | become invisible; migrate them to a new table | yes |
-//! | a new field | usually fail to deserialize | by the [doctor](crate::doctor), if rows fail to deserialize |
-//! | reordered fields or variants, or a changed field type | may deserialize to wrong values | **only if `schema` changes too** |
-//! | a different table name or scope | become invisible | no |
-//!
-//! For safe schema evolution, set a `schema`, and change it whenever the serialized format or its meaning changes. If
-//! you have only renamed a type, use [`TableConfig::accept_stored_types`]. For any other change, keep the old type
-//! under its original name, and migrate the rows to a new table:
-//!
-//! ```no_run
-//! mod v1 { #[derive(serde::Serialize, serde::Deserialize)] pub struct Order { pub cents: u32 } }
-//! mod v2 { #[derive(serde::Serialize, serde::Deserialize)] pub struct Order { pub cents: u32, pub note: String } }
-//!
-//! # async fn f(cluster: unisono::Cluster, timeout: std::time::Duration) -> Result<(), Box<dyn std::error::Error>> {
-//! # use unisono::{Lww, TableConfig};
-//! let old = cluster.table::<u32, Lww<v1::Order>>(TableConfig::new("orders").durable())?;
-//! let new = cluster.table::<u32, Lww<v2::Order>>(TableConfig::new("orders-2").durable())?;
-//! for (key, v1::Order { cents }) in old.iter() {
-//!     if !new.contains_key(&key) {
-//!         new.insert(&key, &v2::Order { cents, note: String::new() })?;
-//!     }
-//!     old.remove(&key)?;
-//! }
-//! cluster.wait_durable(timeout).await?;
-//! # Ok(())
-//! # }
-//! ```
-//!
-//! Take a backup first. Run the migration on one node, after all nodes with disks have joined, while nothing else
-//! writes to either table. The migration is safe to rerun after a crash, but does not preserve expiry times.
-//!
 //! # Operate the disks
 //!
 //! Keep free disk space of at least the size of the data file `rows.redb`. The data file shrinks automatically after

@@ -129,10 +129,8 @@
 //!   other's nodes. A row that only one of two merging clusters still holds is kept. Durable tables record removals, to
 //!   keep removed rows from reappearing. For non-durable tables, each process remembers removed rows for ten days after
 //!   a member's eviction, so that the member cannot resurrect them by rejoining.
-//! - **All nodes must use the same key and value types for a table.** If two nodes use different types, both emit
-//!   [`Event::SchemaDiffers`], and no data is corrupted. For schema evolution, use `Lww<V, Named>`: the [`Named`]
-//!   encoding stores field names. **Changing the encoding requires a [new table](crate::storage#changing-types)**,
-//!   because `Lww<V>` rows are invisible to `Lww<V, Named>`.
+//! - **A table refuses key and value types that would misread its rows.** You can append variants and fields; see
+//!   [changing types](crate::versions). `Lww<V>` rows are invisible to `Lww<V, Named>`.
 //! - **Keys, and the elements of a [`Set`] or a [`Bag`], are compared by their serialized bytes.** In keys and
 //!   elements, use `BTreeSet` or `BTreeMap`: a `HashSet` or `HashMap` serializes in no fixed order, so lookups miss,
 //!   and writes log a warning.

@@ -7,7 +7,7 @@
 //! # let cluster = unisono::Cluster::builder().name("doc-topics").port(0).start().await?;
 //! # let timeout = Duration::from_secs(10);
 //! cluster.wait_ready(timeout).await?;
-//! let room = cluster.topic::<String>("room:7")?.named(); // the type may change in an upgrade: see `versions`
+//! let room = cluster.topic::<String>("room:7")?;
 //! let mut lines = room.subscribe()?;
 //! lines.ready(timeout).await?; // all nodes know the subscription
 //!

@@ -50,7 +50,6 @@
 //! # use unisono::{RoleContext, role::{Message, RoleProtocol, RoleResult}};
 //! # struct Gate;
 //! # impl RoleProtocol for Gate {
-//! #     const NAMED: bool = true;
 //! #     type Call = String;
 //! #     type Reply = bool;
 //! #     type Cast = ();

@@ -109,8 +109,9 @@
 //! | A role removed from the configuration still runs, or ignores a configuration rollback (`RolesUndeclared`). | Run `unisono reset-role NAME`. Set `declarative_roles` on all nodes. | `role_undeclared` |
 //! | Nodes disagree on an entity type's shard count (`EntityShardsDiffer`). | Correct this node's setting. Changing the count requires a full-cluster shutdown. | `setting_differs` |
 //! | Nodes use different types for a table (`SchemaDiffers`). | Finish or roll back the upgrade. | `schema_differs` |
-//! | Messages or presence entries fail to deserialize (`NotUnderstood`). | Finish or roll back the upgrade. In future, use the [self-describing encoding](crate::versions). | `undecodable_messages` |
-//! | A table's schema on disk differs from the program's (`StoredTypesDiffer`). | Roll back the upgrade promptly, then [migrate](crate::storage) the rows. | `stored_types_differ` |
+//! | Messages or presence entries fail to deserialize (`NotUnderstood`). | Finish or roll back the upgrade, and make only [safe changes](crate::versions). | `undecodable_messages` |
+//! | A field of a message or a job does not arrive. | Finish the upgrade, or give the renamed field an alias. | `dropped_fields` |
+//! | The types of a table have changed (`TypesDiffer`, `StoredTypesDiffer`). | Roll back the upgrade, then accept the change or [migrate](crate::versions) the rows. | `stored_types_differ` |
 //! | Stored rows fail to deserialize (`Table::skipped`). | Migrate or remove them. | `undecodable_rows` |
 //!
 //! ## Settings and the host

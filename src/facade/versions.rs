@@ -1,48 +1,92 @@
-//! Schema evolution: changing message and value types in a rolling upgrade.
-//!
-//! During a rolling upgrade, two versions of your program share the cluster. The default encoding is positional, so
-//! adding one field makes a message unreadable for the other version. **For every type that may change, use the
-//! self-describing named encoding:**
-//!
-//! | For | Enable the named encoding with |
-//! |---|---|
-//! | messages to a role, server or entity | [`const NAMED: bool = true;`](RoleProtocol::NAMED) in its protocol |
-//! | a topic | [`cluster.topic::<T>(name)?.named()`](Topic::named) |
-//! | presence entries | [`cluster.presence::<G, V>(name)?.named()`](Presence::named) |
-//! | calls to a handler | [`cluster.on_node(node).named()`](NodeRef::named) or [`cluster.on_all_nodes().named()`](AllNodes::named) |
-//! | a role's handover state | [`hand_over_named`](RoleContext::hand_over_named) and [`handed_over_as`](RoleContext::handed_over_as) |
-//! | table rows | [`Lww<T, Named>`](Named), **in a [new table](crate::storage#changing-types)**, because existing positional rows would become invisible |
-//! | saved entities and jobs | nothing: they always use it |
-//!
-//! Keys and presence groups always use the positional encoding. The named encoding is MessagePack with field names, and
-//! is larger. Use `Bytes` for binary data, because a `Vec<u8>` can double in size.
+//! Changing types: what you can change in rows, messages, saved states and jobs while the cluster runs.
 //!
 //! # Safe changes
 //!
-//! | Change | First deployment | Second deployment |
+//! These changes need no preparation, and can be rolled back:
+//!
+//! | Change | Table rows | Messages, presence entries, saved states, jobs, [`Named`] rows |
 //! |---|---|---|
-//! | add a field | add it as an `Option`, or with `#[serde(default)]` | |
-//! | reorder fields or variants; rename a Rust type | make the change directly | |
-//! | widen an integer | change the type | start sending larger numbers |
-//! | remove a field | give it `#[serde(default)]` | remove it |
+//! | rename a type | yes | yes |
+//! | add a variant, and use it once all nodes know it | at the end of the enum | anywhere |
+//! | add a field as an `Option`, or with `#[serde(default)]` | at the end of the outermost struct of an `Lww` value | anywhere |
+//! | reorder fields or variants | refused | yes |
+//! | widen an integer, and use larger numbers once all nodes can | from 16 bits, with the same sign | yes |
+//!
+//! These take two deployments:
+//!
+//! | Change | First | Then |
+//! |---|---|---|
 //! | rename a field or variant | add the new name as a serde `alias` | rename it, with the old name as `alias` |
-//! | add a variant | add the variant | start sending it |
+//! | remove a field, except from table rows | give it `#[serde(default)]` | remove it |
 //!
-//! Do not rename a field in a single deployment. If you roll back a single-deployment rename, the old program may store
-//! a value with both the old and new field names, which the new program cannot deserialize.
+//! A node ignores fields that it does not know, and its [doctor](crate::doctor) names them under `dropped_fields`.
+//! [`Table::update`] and saved entities keep such fields in what is stored; `insert` replaces the whole row. **A call to
+//! a saved entity fails with [`MessageError::NotUnderstood`] if its host would drop a value**: an unknown field that is
+//! not `None`, zero, `false` or empty. So fill a new field of a call only once all hosts know it, and stop filling one
+//! before you remove it.
 //!
-//! You cannot add a field to a tuple, to a type with `deny_unknown_fields`, or to an enum variant without braces. To
-//! keep a variant extensible, write `Ping {}` instead of `Ping`.
+//! You cannot add a field to a tuple, to a type with `deny_unknown_fields`, or to a variant without braces: write
+//! `Ping {}` instead of `Ping`. Do not rename a field in one deployment: after a rollback, a value with names may hold
+//! both names, and fail to deserialize. A flattened map of `serde_json::Value` cannot take new `Uuid`, `Bytes` or
+//! 128-bit fields, so serialize those as strings.
 //!
-//! If the old type collects unknown fields in a flattened map of `serde_json::Value`, it fails to deserialize new
-//! fields that JSON cannot represent, so serialize new `Uuid`, `Bytes` and 128-bit integer fields as strings.
+//! # Refused changes
 //!
-//! # Switch from positional to named encoding
+//! Rows and keys hold no names. Instead, each table records the *shape* of its key and value: the names and order of
+//! fields and variants, and the primitive types. So do the keys of entities and the groups of presences. A type that
+//! would misread the data gets a [`TypeMismatch`], which names the first difference:
 //!
-//! Enable the named encoding in one deployment, and change fields in a later deployment. No message fails during the
-//! switch, because receivers accept both encodings. **Table rows cannot switch encoding in place:
-//! [migrate them to a new table](crate::storage#changing-types).** Before switching, check that your values still fit
-//! the size limits and quotas, and contain no `Some(None)` or `Some(())`.
+//! ```text
+//! the types of the table "orders" have changed: in the value, field 1 was `cents: u32`, and is `items: u32`; …
+//! ```
+//!
+//! Opening the table fails, and so does an import. If the table was already open, its writes fail, its rows are hidden,
+//! and [`wait_ready`](Cluster::wait_ready) and the readiness probe fail on the nodes that came later. You have three
+//! remedies:
+//!
+//! - Undo the change.
+//! - If the stored bytes still mean the same, as after renaming a field, pass the text in the error to
+//!   [`TableConfig::accept_stored_types`]. Nodes with the former type keep running.
+//! - Copy the rows to a new table. That is also the way to change the encoding to [`Named`], or the scope:
+//!
+//! ```no_run
+//! mod v1 { #[derive(serde::Serialize, serde::Deserialize)] pub struct Order { pub cents: u32 } }
+//! mod v2 { #[derive(serde::Serialize, serde::Deserialize)] pub struct Order { pub cents: i64 } }
+//!
+//! # async fn f(cluster: unisono::Cluster, timeout: std::time::Duration) -> Result<(), Box<dyn std::error::Error>> {
+//! # use unisono::{Lww, TableConfig};
+//! let old = cluster.table::<u32, Lww<v1::Order>>(TableConfig::new("orders").durable())?;
+//! let new = cluster.table::<u32, Lww<v2::Order>>(TableConfig::new("orders-2").durable())?;
+//! for (key, v1::Order { cents }) in old.iter() {
+//!     if !new.contains_key(&key) {
+//!         new.insert(&key, &v2::Order { cents: cents.into() })?;
+//!     }
+//!     old.remove(&key)?;
+//! }
+//! cluster.wait_durable(timeout).await?;
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! Take a backup first. Run the migration on one node, after all nodes with disks have joined, while nothing else
+//! writes to either table. It is safe to rerun after a crash, but does not preserve expiry times.
+//!
+//! ## What a shape does not show
+//!
+//! - A change of meaning, such as cents to euros, or two swapped newtypes of `u32` in a tuple. Set a
+//!   [`schema`](TableConfig::schema), and change it with the meaning. Another schema or type name is reported by
+//!   [`Event::SchemaDiffers`], [`Event::StoredTypesDiffer`] and [`Table::former_types`].
+//! - What follows a validated value in a tuple or a tuple variant, such as the `u32` in `(Sku, u32)` if `Sku` has a
+//!   `try_from`. The fields of a struct have no such gap.
+//! - Parts of a type beyond 28 KiB of names, or nested more than 64 levels deep.
+//! - Rows and backups that only release 0.1.6 has handled.
+//!
+//! # Messages by position
+//!
+//! Messages are MessagePack with names. For less size and more speed, choose postcard's positional encoding with
+//! [`RoleProtocol::NAMED`], [`NodeRef::positional`], [`Topic::positional`] or [`Presence::positional`]. Receivers accept
+//! both. **A positional message has no guard: a node with another version of its type may misread it.** A message that
+//! fits its size limit or round-trips only by position is sent that way, with one warning for each type.
 //!
 //! # Values that do not round-trip
 //!
@@ -54,8 +98,8 @@
 //! | a `u128` or `i128` under `tag`, `untagged` or `flatten` | rejected | rejected |
 //! | structs, enums, lists, maps and options nested more than 256 levels deep | rejected | rejected |
 //! | a value that its own `Deserialize` rejects | rejected | rejected |
-//! | `Some(None)`, `Some(())` | round-trips | rejected in a message; becomes `None`, with a warning, in a row, saved entity or job |
-//! | `Some(Value::Null)` | rejected | becomes `None`, with a warning |
+//! | `Some(None)`, `Some(())` | round-trips | round-trips; becomes `None`, with a warning, in a `Named` row |
+//! | `Some(Value::Null)` | rejected | the same as `Some(None)` |
 //! | ambiguous variants of an untagged enum, such as `Name(String)` before `Ip(IpAddr)` | rejected | becomes the first matching variant, or is rejected |
 //! | the scope id of a `SocketAddrV6` | is dropped | may be dropped |
 //! | a field with `#[serde(skip)]` | becomes its default | becomes its default |
@@ -64,16 +108,13 @@
 //! "Rejected" means that the write or send fails with an error that names the offending field and the remedy. A
 //! rejected write leaves the stored value unchanged.
 //!
-//! Senders do not verify that handler calls and replies, or positionally encoded topic messages, can be deserialized;
-//! bad values fail at the receiver instead. **In positionally encoded handler and topic messages, a variant declared
-//! after a `#[serde(skip)]` variant silently arrives as the next variant.** Declare `#[serde(skip)]` variants last, or
-//! use the named encoding.
-//!
-//! # Deserialization failures
+//! Senders do not verify that handler calls and replies, or topic messages without [`Topic::named`], can be
+//! deserialized. **By position, a variant declared after a `#[serde(skip)]` variant silently arrives there as the next
+//! variant**, so declare such variants last.
 //!
 //! If a node cannot deserialize a message, a caller gets [`MessageError::NotUnderstood`], and a subscriber gets
-//! [`Missed::Undecodable`]. Undeserializable casts (one-way messages) are dropped, and undeserializable presence
-//! entries are omitted. The receiving node's [doctor](crate::doctor) reports `undecodable_messages`.
+//! [`Missed::Undecodable`]. Such casts are dropped, and such presence entries are omitted. The receiving node's doctor
+//! reports `undecodable_messages`.
 //!
 //! # Test a rolling upgrade
 //!
@@ -102,14 +143,14 @@
 //! TestCluster::run(1, |cluster| async move {
 //!     let [old, replaced] = cluster.start_all(["larry", "gary"], |builder| builder).await.unwrap();
 //!     cluster.settle().await.unwrap();
-//!     let old_users = old.presence::<(), v1::User>("online").unwrap().named();
+//!     let old_users = old.presence::<(), v1::User>("online").unwrap();
 //!     let _ann = old_users.track(&(), &v1::User { name: "Ann".into() }).unwrap();
 //!
 //!     // Upgrade the first node. Pass the new version's builder setup, with its roles and handlers.
 //!     replaced.leave().await.unwrap();
 //!     let new = cluster.start("gary", |builder| builder).await.unwrap();
 //!     cluster.settle().await.unwrap();
-//!     let new_users = new.presence::<(), v2::User>("online").unwrap().named();
+//!     let new_users = new.presence::<(), v2::User>("online").unwrap();
 //!     let _bob = new_users.track(&(), &v2::User { name: "Bob".into(), away: Some(5) }).unwrap();
 //!     cluster.settle().await.unwrap();
 //!
@@ -124,10 +165,10 @@
 
 #[cfg(doc)]
 use crate::{
-    RoleContext,
-    error::MessageError,
+    Cluster, Event, Table, TableConfig,
+    error::{MessageError, TypeMismatch},
     presence::Presence,
-    role::{AllNodes, NodeRef, RoleProtocol},
+    role::{NodeRef, RoleProtocol},
     table::Named,
     topic::{Missed, Topic},
 };

@@ -28,6 +28,7 @@ mod reads;
 mod repair;
 mod rows;
 mod schemas;
+mod shape_tables;
 mod state;
 mod writes;
 
@@ -53,6 +54,7 @@ pub use rows::row::{MAX_KEY, MAX_VALUE, Row, TableName, TableNameError, encode_o
 pub use rows::row_iter::{ChunkedRows, CpuPrefetch, RowIter, prefetch_rows};
 pub(crate) use rows::sweep::SweepSchedule;
 pub use rows::table::{ConflictSink, RowConflict, RowsSnapshot, StoredTable};
+pub(crate) use schemas::SCHEMAS_TABLE;
 pub(crate) use state::buckets::Bucket;
 pub use state::buckets::{BucketHashes, Digest};
 pub(crate) use state::creations::{LoneCreation, TableCreationRecord};
@@ -156,6 +158,7 @@ pub struct Store {
     /// While set, only the system writes.
     holds_application: AtomicBool,
     has_known_disk: AtomicBool,
+    are_members_upgraded: Arc<AtomicBool>,
     pause_fence: Arc<PauseFence>,
     timeline: state::clock_jump_table::SharedTimeline,
     tables: RwLock<BTreeMap<TableName, Arc<StoredTable>>>,
@@ -204,6 +207,7 @@ impl Store {
             acked_writes: AtomicU64::new(0),
             holds_application: AtomicBool::new(false),
             has_known_disk: AtomicBool::new(false),
+            are_members_upgraded: Arc::default(),
             pause_fence: Arc::default(),
             timeline: Arc::clone(&core.gaps.shared),
             tables: RwLock::default(),
@@ -407,7 +411,7 @@ impl Store {
 
     /// Whether there is any row of an application.
     pub fn holds_rows(&self) -> bool {
-        self.all_tables().iter().any(|table| !table.name().is_reserved() && !table.is_empty())
+        self.all_tables().iter().any(|table| table.name().has_application_rows() && !table.is_empty())
     }
 
     /// The number of own writes up to the last one that changed a row of an application.

@@ -1,10 +1,14 @@
 //! The schemas that the application declares for its tables. The engine sends them to the other members.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 
-use super::Store;
+use super::{Store, TableName, split_owner_key};
+use crate::id::ReplicaId;
 use crate::util::sync::IgnorePoison as _;
+
+/// The owner table in which each member lists its open tables, with their schemas.
+pub(crate) const SCHEMAS_TABLE: &str = "@tables";
 
 /// The longest schema that is sent in full, in bytes. A longer one is truncated, and ends with a hash.
 const MAX_SCHEMA_BYTES: usize = 256;
@@ -28,6 +32,14 @@ impl Store {
         let mut schemas = self.schemas.0.lock().ignore_poison();
         schemas.0.insert(table.to_owned(), schema);
         schemas.1 = true;
+    }
+
+    /// The tables that the chosen members have announced as open. This takes no lock that writers hold.
+    pub(crate) fn tables_declared_by(&self, is_chosen: impl Fn(ReplicaId) -> bool) -> BTreeSet<String> {
+        let rows = self.table(&TableName::system(SCHEMAS_TABLE)).snapshot().iter();
+        let chosen = rows.filter(|(key, _)| split_owner_key(key).is_some_and(|(owner, _)| is_chosen(owner)));
+        let declarations = chosen.filter_map(|(_, row)| postcard::from_bytes::<BTreeMap<String, String>>(&row).ok());
+        declarations.flat_map(BTreeMap::into_keys).collect()
     }
 
     /// Removes the declaration of a table.

@@ -16,6 +16,7 @@ mod elements;
 pub(crate) mod entity_state;
 mod key;
 mod schema;
+pub(crate) mod shape;
 pub(crate) mod shares;
 mod sorted_view;
 mod value;
@@ -23,7 +24,7 @@ mod value;
 pub(crate) use codec::bounded_decode::is_always_decodable;
 pub use codec::encoded_bytes::EncodedBytes;
 pub use codec::encoding::{Compact, Encoding, Named, encode_compact_checked};
-pub(crate) use codec::encoding::{check_key_round_trip, encode_element, update_state};
+pub(crate) use codec::encoding::{check_key_round_trip, decode_named, encode_element, encode_state, update_state};
 pub(crate) use codec::json_codec::{EncodedParts, EncodedValue, KeyCodec, ValueCodec, group_shares};
 pub(crate) use codec::round_trip::ValueUsage;
 pub use codec::row_codec::{
@@ -36,6 +37,8 @@ pub(crate) use elements::element_log::ElementsVersion;
 pub(crate) use entity_state::job_edit::keep_unchanged_job_parts;
 pub use key::BorrowKey;
 pub use schema::describe_schema;
+pub(crate) use schema::strip_module_paths;
+pub use shape::{AppendedFields, Shape, TypeMismatch};
 pub use shares::lineage::ReplicaSharesOfKey;
 pub(crate) use shares::share::part_of_row_key;
 pub use shares::share::{

@@ -9,7 +9,7 @@ pub fn describe_schema<K, T: TableValue>() -> String {
 }
 
 /// The name of a type without paths: of names joined by `::`, only the last one remains.
-fn strip_module_paths(name: &str) -> String {
+pub(crate) fn strip_module_paths(name: &str) -> String {
     let is_name = |c: char| c.is_alphanumeric() || c == '_' || c == ':';
     let mut out = String::with_capacity(name.len());
     let mut rest = name;

@@ -20,6 +20,7 @@ use crate::values::codec::encoding::{Compact, Encoding, encode_compact_checked};
 use crate::values::codec::from_json::parse_value;
 use crate::values::codec::row_codec::{RowError, decode_value};
 use crate::values::codec::to_json::to_json;
+use crate::values::shape::{AppendedFields, Shape, read_resized};
 use crate::values::shares::share::{DecodedReplicaShare, ReplicaShareLayout};
 
 /// A last-writer-wins register: a table value type with one value per key.
@@ -29,7 +30,8 @@ use crate::values::shares::share::{DecodedReplicaShare, ReplicaShareLayout};
 /// value concurrently, additions are lost; use [`Counter`] or [`Set`] instead.
 ///
 /// `Lww` is a marker type that is never instantiated, as in `Table<String, Lww<u32>>`. Use `Lww<Car, Named>` if the
-/// value type changes while the cluster runs, or if its serde attributes need field names; see [`Named`](super::Named).
+/// value type [changes](crate::versions) by more than appended fields and variants, or if its serde attributes need
+/// field names; see [`Named`](super::Named).
 ///
 /// # Examples
 ///
@@ -194,6 +196,20 @@ pub trait TableValue: sealed::SealedValue + 'static {
         Err(RowError::Decode { what: "value", why: "the value is stored as per-node CRDT shares".to_owned() })
     }
 
+    /// The shape of its positional bytes; unknown if it has none that the application decides.
+    #[doc(hidden)]
+    fn shape() -> Shape {
+        Shape::default()
+    }
+
+    /// Decodes a row with fewer or more fields, and returns the surplus ones too. The error is the index of an appended
+    /// field without a default, if that is the cause.
+    #[doc(hidden)]
+    fn read_resized_row(row: &[u8], appended: AppendedFields) -> Result<(Self::Value, &[u8]), Option<usize>> {
+        let _ = (row, appended);
+        Err(None)
+    }
+
     /// Combines the shares of a key into its value. There is at least one share.
     #[doc(hidden)]
     fn fold(shares: &[DecodedReplicaShare<'_>]) -> Result<Self::Value, RowError> {
@@ -244,12 +260,24 @@ impl<V: Serialize + DeserializeOwned + 'static, E: Encoding> TableValue for Lww<
     fn read_row(row: &[u8]) -> Result<V, RowError> {
         E::value(row)
     }
+
+    fn shape() -> Shape {
+        if E::SUFFIX.is_none() { Shape::of::<V>() } else { Shape::default() }
+    }
+
+    fn read_resized_row(row: &[u8], appended: AppendedFields) -> Result<(V, &[u8]), Option<usize>> {
+        if E::SUFFIX.is_none() { read_resized(row, appended) } else { Err(None) }
+    }
 }
 
 impl<T: Serialize + DeserializeOwned + Ord + 'static> TableValue for Set<T> {
     type Value = BTreeSet<T>;
     const SHARES: Option<ReplicaShareLayout> =
         Some(ReplicaShareLayout { table_suffix: "set", has_lineage: false, extra_key_bytes: 0 });
+
+    fn shape() -> Shape {
+        Shape::of::<T>()
+    }
 
     fn value_to_json(value: &BTreeSet<T>) -> Result<serde_json::Value, String> {
         to_json(value)
@@ -272,6 +300,10 @@ impl<V: Serialize + DeserializeOwned + 'static> TableValue for Bag<V> {
     type Value = Vec<V>;
     const SHARES: Option<ReplicaShareLayout> =
         Some(ReplicaShareLayout { table_suffix: "bag", has_lineage: false, extra_key_bytes: 16 });
+
+    fn shape() -> Shape {
+        Shape::of::<V>()
+    }
 
     fn value_to_json(value: &Vec<V>) -> Result<serde_json::Value, String> {
         to_json(value)
@@ -317,6 +349,10 @@ impl<V: Serialize + DeserializeOwned + 'static> TableValue for MultiValue<V> {
     const SHARES: Option<ReplicaShareLayout> =
         Some(ReplicaShareLayout { table_suffix: "multi", has_lineage: true, extra_key_bytes: 0 });
 
+    fn shape() -> Shape {
+        Shape::of::<V>()
+    }
+
     fn value_to_json(value: &Vec<V>) -> Result<serde_json::Value, String> {
         to_json(value)
     }
@@ -341,6 +377,10 @@ pub(super) const MERGE_LAYOUT: ReplicaShareLayout =
 impl<C: CvRDT + Serialize + DeserializeOwned + 'static> TableValue for Merge<C> {
     type Value = C;
     const SHARES: Option<ReplicaShareLayout> = Some(MERGE_LAYOUT);
+
+    fn shape() -> Shape {
+        Shape::of::<C>()
+    }
 
     fn value_to_json(value: &C) -> Result<serde_json::Value, String> {
         to_json(value)

@@ -179,7 +179,7 @@ pub fn disk_meets_another_type(seed: u64) -> Result<(), String> {
         settings(&start(&cluster, "n1").await).insert(&0, &100).unwrap();
         flush_and_unplug(&cluster, &["n1"]).await;
         let node = start(&cluster, "n1").await;
-        let table = node.table::<u32, Lww<i64>>(TableConfig::new("settings").durable()).unwrap();
+        let table = node.table::<u32, Lww<u64>>(TableConfig::new("settings").durable()).unwrap();
         assert_ne!(table.former_types(), None, "the change is not reported");
     })
 }

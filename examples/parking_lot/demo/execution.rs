@@ -127,7 +127,7 @@ async fn query_car_count(lot: &Lot, node: String) -> Line {
         Ok(name) => name,
         Err(why) => return Line::Refused { why: why.to_string() },
     };
-    match lot.cluster().on_node(&name).named().call::<_, Option<usize>>(gate::CAR_COUNT_HANDLER, &()).await {
+    match lot.cluster().on_node(&name).call::<_, Option<usize>>(gate::CAR_COUNT_HANDLER, &()).await {
         Ok(Some(cars)) => Line::CarsAt { node, cars },
         Ok(None) => Line::Refused { why: format!("{node} is still starting; try again") },
         Err(why) => Line::Refused { why: why.to_string() },

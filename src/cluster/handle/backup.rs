@@ -15,8 +15,8 @@ use crate::engine::{Command, Denial, ImportBatch, Reply};
 use crate::roles::QUEUE_PREFIX;
 use crate::store::{ImportCounts, Record, Row, TableCreationRecord, TableName};
 use crate::values::entity_state::kept_row::{KeptKey, kept_table_name};
-use crate::values::shares::backup_shares::{SkippedState, application_name};
-use crate::values::{Encoding as _, Named, encode_key};
+use crate::values::shares::backup_shares::SkippedState;
+use crate::values::{Encoding as _, Named, TypeMismatch, encode_key};
 use crate::wire;
 
 /// The error returned when [`Cluster::export`] fails to write a complete backup.
@@ -50,6 +50,9 @@ pub enum ImportError {
     /// This node has stopped or is shutting down.
     #[error("this node has stopped or is shutting down: {0}; try again on another node")]
     Gone(Ended),
+    /// The types of a table have changed since the backup, and would misread its rows. Nothing was imported.
+    #[error(transparent)]
+    TypesDiffer(#[from] Box<TypeMismatch>),
     /// The backup does not contain a requested table. No row was written.
     #[error(
         "the backup has no table {0:?}; check the name (a backup includes an empty table only if the table is durable)"
@@ -197,6 +200,9 @@ impl Cluster {
     /// ```
     pub async fn import<R: Read + Seek + Send + 'static>(&self, reader: R) -> Result<ImportCounts, ImportError> {
         let source = self.open_backup(reader, &[]).await?;
+        for (table, records) in &source.shapes {
+            self.node.context.tables.check_import(table, records)?;
+        }
         self.check_free_memory(source.memory.bytes()).await?;
         let log = &self.node.event_log;
         log.push_entry(&format!("this node was asked to import {}", source.summary), None);
@@ -260,7 +266,7 @@ impl Cluster {
 
     /// `None` for a job: the one that has its id stays, as after an enqueue.
     fn kept_row(&self, SkippedState { row, key, version }: &SkippedState) -> Option<Row> {
-        let entity = application_name(&row.table).strip_prefix("entity:").filter(|it| !it.starts_with(QUEUE_PREFIX))?;
+        let entity = row.table.application_name().strip_prefix("entity:").filter(|it| !it.starts_with(QUEUE_PREFIX))?;
         let named_key = self.node.extensions.entity_key_with_names(entity, key);
         let (id, value) =
             named_key.as_deref().map_or(KeptKey::ByPosition(key), KeptKey::WithNames).row(version).ok()?;

@@ -7,6 +7,8 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use serde::de::DeserializeOwned;
+
 use super::events::Events;
 use super::stop_on_drop::StopNodeOnDrop;
 use crate::cluster::node::Node;
@@ -97,8 +99,8 @@ pub struct Cluster {
 impl Cluster {
     /// Opens the table with this name. The table is empty if no node has written to it yet.
     ///
-    /// Pass a [`TableConfig`] instead of a name to set more options. Every node must use the same key and value types
-    /// for a table; see [`Table`].
+    /// Pass a [`TableConfig`] instead of a name to set more options. The key and value types can change only in
+    /// [safe ways](crate::versions).
     ///
     /// On average, the cost of this call does not depend on the number of tables, with two exceptions. At the limit of
     /// 1,024 open tables, opening a new table scans them for an unused one to close. And in each second in which tables
@@ -106,8 +108,8 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// Returns a [`TableError`] if the name is invalid, or if the table is in use on this node with different types or
-    /// settings.
+    /// Returns a [`TableError`] if the name is invalid, if the types would misread the table's rows, or if the table is
+    /// in use on this node with different types or settings.
     ///
     /// # Examples
     ///
@@ -119,7 +121,10 @@ impl Cluster {
     /// assert!(cluster.table::<u32, unisono::Counter>("visits").is_err());
     /// # Ok(()) }).unwrap();
     /// ```
-    pub fn table<K, T: TableValue>(&self, config: impl Into<TableConfig>) -> Result<Table<K, T>, TableError> {
+    pub fn table<K: DeserializeOwned, T: TableValue>(
+        &self,
+        config: impl Into<TableConfig>,
+    ) -> Result<Table<K, T>, TableError> {
         Table::new(Arc::clone(&self.node.context), config.into())
     }
 }

@@ -46,6 +46,7 @@ impl Cluster {
         matches!(status.phase, Phase::Standalone | Phase::Clustered)
             && !status.unconfirmed
             && !self.node.is_leaving.get()
+            && self.node.context.tables.refused_types().is_none()
     }
 
     /// The measurements of the engine; `None` if it does not answer.

@@ -21,7 +21,6 @@ impl Cluster {
     /// struct Gate;
     ///
     /// impl RoleProtocol for Gate {
-    ///     const NAMED: bool = true;
     ///     type Call = String; // a plate
     ///     type Reply = bool; // whether the gate opens
     ///     type Cast = ();
@@ -54,7 +53,7 @@ impl Cluster {
     /// ```
     /// # unisono::internal::example::with_node(async |cluster| {
     /// cluster.add_handler("free spaces", |deck: u32, _| async move { 100 - deck })?;
-    /// let free: u32 = cluster.on_node(cluster.node()).named().call("free spaces", &7_u32).await?;
+    /// let free: u32 = cluster.on_node(cluster.node()).call("free spaces", &7_u32).await?;
     /// assert_eq!(free, 93);
     /// # Ok(()) }).unwrap();
     /// ```
@@ -69,7 +68,7 @@ impl Cluster {
     /// ```
     /// # unisono::internal::example::with_node(async |cluster| {
     /// cluster.add_handler("free spaces", |deck: u32, _| async move { 100 - deck })?;
-    /// let free = cluster.on_all_nodes().named().call::<_, u32>("free spaces", &7_u32).await;
+    /// let free = cluster.on_all_nodes().call::<_, u32>("free spaces", &7_u32).await;
     /// assert_eq!(free[cluster.node()], Ok(93));
     /// # Ok(()) }).unwrap();
     /// ```

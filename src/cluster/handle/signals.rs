@@ -110,7 +110,7 @@ impl Cluster {
     /// cluster.add_handler("double", |number: u32, _| async move { 2 * number })?;
     ///
     /// let chosen = cluster.allocate_least_requests().ok_or("this node is not ready")?;
-    /// let reply = cluster.on_node(&chosen.node).named().call::<_, u32>("double", &21_u32).await;
+    /// let reply = cluster.on_node(&chosen.node).call::<_, u32>("double", &21_u32).await;
     /// if reply.is_err() {
     ///     chosen.fail();
     /// }

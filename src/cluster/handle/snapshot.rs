@@ -200,7 +200,8 @@ impl ClusterSnapshot {
 fn readable_rows(context: &Arc<TableContext>, status: &Arc<Status>) -> BTreeMap<String, Vec<ReadableRow>> {
     let mut tables = Vec::new();
     for store in [&context.store, context.store.unsent()] {
-        let all = store.all_tables().into_iter().filter(|table| !table.name().is_reserved() && !table.is_empty());
+        let all =
+            store.all_tables().into_iter().filter(|table| table.name().has_application_rows() && !table.is_empty());
         tables.extend(all.map(|table| JsonTable::new(context, store, table, Arc::clone(status))));
     }
     tables.sort_by_key(JsonTable::has_types);
@@ -229,7 +230,7 @@ impl StoreCounters {
 
 impl TableSummary {
     fn all_from_store(store: &Store, with_rows: bool) -> Vec<Self> {
-        let digests = store.table_digests().into_iter().filter(|(name, _)| !name.is_reserved());
+        let digests = store.table_digests().into_iter().filter(|(name, _)| name.has_application_rows());
         let mut tables: Vec<_> =
             digests.map(|(name, digest)| Self::from_store(store, &name, digest, with_rows)).collect();
         tables.sort_by(|one, other| (&one.name, &one.form).cmp(&(&other.name, &other.form)));

@@ -28,6 +28,8 @@ impl Cluster {
     /// - [`WaitError::NameTaken`] as soon as a member reports that a live node has this node's name, which takes less
     ///   than two seconds.
     /// - [`WaitError::MemberTooOld`] if a live member runs a release older than 0.1.6.
+    /// - [`WaitError::TypesDiffer`] if a table, entity type or presence that is already open would misread the data
+    ///   that this node got from its disk or from the cluster.
     /// - [`WaitError::Timeout`] if the timeout expires, or [`WaitError::Stopped`] if this node has stopped.
     ///
     /// # Cancel safety
@@ -44,6 +46,14 @@ impl Cluster {
     /// # Ok(()) }).unwrap();
     /// ```
     pub async fn wait_ready(&self, timeout: Duration) -> Result<(), WaitError> {
+        self.wait_joined(timeout).await?;
+        let context = &self.node.context;
+        context.tables.tend_shapes(context.now());
+        context.tables.refused_types().map_or(Ok(()), |mismatch| Err(WaitError::TypesDiffer(mismatch)))
+    }
+
+    /// As [`wait_ready`](Self::wait_ready), whatever types the application uses.
+    async fn wait_joined(&self, timeout: Duration) -> Result<(), WaitError> {
         let ready = |status: &Status| matches!(status.phase, Phase::Standalone | Phase::Clustered);
         match self.wait_until(|status| ready(status) || status.name_taken_by.is_some(), timeout).await {
             Ok(status) if ready(&status) => Ok(()),

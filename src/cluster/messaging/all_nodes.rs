@@ -13,7 +13,6 @@ use tokio::task::JoinSet;
 use super::router::MessageRouter;
 use super::{MessageError, NodeRef};
 use crate::id::NodeId;
-use crate::values::codec::message::MessageEncoding;
 
 /// A handle for calling a handler on every node of the cluster. Created by
 /// [`Cluster::on_all_nodes`](crate::Cluster::on_all_nodes).
@@ -25,11 +24,16 @@ pub struct AllNodes {
 
 impl AllNodes {
     pub(crate) fn new(router: Arc<MessageRouter>) -> Self {
-        Self { router, is_named: false }
+        Self { router, is_named: true }
     }
 
-    /// Switches requests and replies to the self-describing encoding, so that their types can change in a rolling
-    /// upgrade; see [`NodeRef::named`].
+    /// Sends requests and replies by position; see [`NodeRef::positional`].
+    #[must_use]
+    pub fn positional(self) -> Self {
+        Self { is_named: false, ..self }
+    }
+
+    /// Sends requests and replies with names, which is the default.
     #[must_use]
     pub fn named(self) -> Self {
         Self { is_named: true, ..self }
@@ -39,8 +43,6 @@ impl AllNodes {
     ///
     /// Waits up to [`NodeRef::CALL_TIMEOUT`] for the replies. The map is empty before this node is ready, and after it
     /// has stopped.
-    ///
-    /// Give an integer literal the type that the handler expects, as in `&7_u32`. A bare `&7` is sent as an `i32`.
     ///
     /// # Errors
     ///
@@ -91,7 +93,7 @@ impl AllNodes {
     {
         let status = self.router.local_node.status();
         let members = status.iter().flat_map(|status| &status.members).filter(|member| member.in_view);
-        let request = MessageEncoding::names_if(self.is_named).encode_unchecked(request).map(Bytes::from);
+        let request = self.router.encoder(self.is_named, None).encode_unchecked(request).map(Bytes::from);
         let mut calls = JoinSet::new();
         for name in members.map(|member| member.node.clone()) {
             let node = NodeRef::new(Arc::clone(&self.router), name.clone());

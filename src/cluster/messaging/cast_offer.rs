@@ -12,7 +12,8 @@ use super::inbox::{Inbox, InboxItem};
 use super::packet::{MessageTarget, UndeliveredReason};
 use crate::crdt::codec;
 use crate::id::ReplicaId;
-use crate::values::codec::message::{MessageEncoding, encode_by_position};
+use crate::values::codec::message::MessageEncoding;
+use crate::values::codec::message_encoder::encode_by_position;
 
 /// The target of the call that carries a [`CastHandoverBatch`].
 pub(super) const CAST_HANDOVER_CALL_TARGET: MessageTarget<'static> = MessageTarget::Role("");

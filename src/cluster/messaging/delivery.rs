@@ -21,7 +21,7 @@ use super::timed_call::TimedCall;
 use crate::engine::Status;
 use crate::id::ReplicaId;
 use crate::values::EncodedBytes;
-use crate::values::codec::message::MessageEncoding;
+use crate::values::codec::message_encoder::MessageEncoder;
 
 /// How often an urgent task tells the entity that it waits for.
 const HURRY_INTERVAL: Duration = Duration::from_millis(50);
@@ -39,7 +39,7 @@ pub(super) struct Delivery<'a> {
 }
 
 enum DeliveryKind<'a> {
-    Call { value: &'a mut dyn CallValue, encoding: MessageEncoding },
+    Call { value: &'a mut dyn CallValue, encoder: MessageEncoder },
     Cast { body: Option<MessageBody>, encoded: Bytes },
 }
 
@@ -52,12 +52,12 @@ pub(super) struct Delivered {
 impl<'a> Delivery<'a> {
     pub(super) fn call(
         value: &'a mut dyn CallValue,
-        encoding: MessageEncoding,
+        encoder: MessageEncoder,
         began: Instant,
         timeout: Duration,
         span: &'a MessageSpan,
     ) -> Self {
-        Self::new(DeliveryKind::Call { value, encoding }, began, timeout, span)
+        Self::new(DeliveryKind::Call { value, encoder }, began, timeout, span)
     }
 
     pub(super) fn cast<P: RoleProtocol>(
@@ -66,7 +66,8 @@ impl<'a> Delivery<'a> {
         timeout: Duration,
         span: &'a MessageSpan,
     ) -> Result<Self, MessageError> {
-        let encoded = encode_cast::<P>(&cast, span).map_err(|why| MessageError::NotUnderstood { why })?;
+        let encoded = encode_cast::<P>(&cast, route.encoder(P::NAMED), span)
+            .map_err(|why| MessageError::NotUnderstood { why })?;
         let body = Some(MessageBody::Value(Box::new(cast)));
         let kind = DeliveryKind::Cast { body, encoded: route.with_key(encoded) };
         Ok(Self::new(kind, Instant::now(), timeout, span))
@@ -187,8 +188,8 @@ impl<'a> Delivery<'a> {
         from: ReplicaId,
     ) -> Result<Option<CallOutcome>, MessageError> {
         let (item, answer) = match &mut self.kind {
-            DeliveryKind::Call { value, encoding } => {
-                let body = value.take_checked(*encoding).map_err(|why| MessageError::NotUnderstood { why })?;
+            DeliveryKind::Call { value, encoder } => {
+                let body = value.take_checked(*encoder).map_err(|why| MessageError::NotUnderstood { why })?;
                 let (caller, answer) = CallReplyGuard::for_local_caller();
                 let call = TimedCall::local_until(self.until);
                 (InboxItem::call(body, caller, from, Some(call)), Some((call, answer)))
@@ -213,8 +214,8 @@ impl<'a> Delivery<'a> {
         let router = &route.router;
         self.is_sent = true;
         let sent = match &self.kind {
-            DeliveryKind::Call { value, encoding } => {
-                match send_call(route, peer, value.encode(*encoding), self.span, self.until)? {
+            DeliveryKind::Call { value, encoder } => {
+                match send_call(route, peer, value.encode(*encoder), self.span, self.until)? {
                     Ok(mut pending) => Ok(pending.outcome().await),
                     Err(why) => Err(why),
                 }

@@ -94,8 +94,8 @@ pub enum MessageError {
     /// The message failed to serialize or deserialize: the receiver expects a different type, or the value exceeds the
     /// [limits of the encoding](super::RoleProtocol#limits). The message was not processed.
     #[error(
-        "failed to serialize or deserialize the message: {why}; use the same types on both ends, or the \
-         self-describing encoding (`.named()`), within the limits documented on `RoleProtocol`",
+        "failed to serialize or deserialize the message: {why}; use types on both ends that differ only as \
+         `unisono::versions` allows",
         why = Escaped(.why)
     )]
     NotUnderstood {

@@ -19,15 +19,21 @@ use super::span::MessageSpan;
 use crate::configuration::MAX_HANDLER_NAME;
 use crate::driver::panic_guard::catch_future_panic;
 use crate::id::ReplicaId;
-use crate::values::codec::message::{DecodeError, MessageParts};
+use crate::values::codec::dropped_fields::DroppedFields;
+use crate::values::codec::message::{DecodeError, MessageEncoding, MessageParts};
+use crate::values::codec::message_encoder::MessageEncoder;
 
 /// Maximum number of concurrent calls of one handler. Further calls wait.
 const MAX_CONCURRENT_HANDLER_CALLS: usize = 256;
 
 type HandlerFuture = Pin<Box<dyn Future<Output = Result<Bytes, String>> + Send>>;
 
-/// A handler of the application, with its types erased. It gets a request and its sender.
-pub(crate) type ErasedHandler = Arc<dyn Fn(Bytes, ReplicaId) -> Result<HandlerFuture, DecodeError> + Send + Sync>;
+/// A handler of the application, with its types erased. It gets a request, its sender and the reply's encoder.
+pub(crate) type ErasedHandler = Arc<
+    dyn Fn(MessageParts<'_>, ReplicaId, MessageEncoder, &mut DroppedFields) -> Result<HandlerFuture, DecodeError>
+        + Send
+        + Sync,
+>;
 
 /// Erases the types of a handler.
 pub(crate) fn erase_handler_types<Q, R, F, Fut>(handler: F) -> ErasedHandler
@@ -37,10 +43,9 @@ where
     F: Fn(Q, ReplicaId) -> Fut + Send + Sync + 'static,
     Fut: Future<Output = R> + Send + 'static,
 {
-    Arc::new(move |request: Bytes, from| {
-        let MessageParts { encoding, value, .. } = MessageParts::split(&request);
-        let answer = handler(encoding.decode_unmarked(value)?, from);
-        Ok(Box::pin(async move { encoding.encode_unchecked(&answer.await).map(Bytes::from) }))
+    Arc::new(move |request, from, encoder, dropped| {
+        let answer = handler(request.decode(dropped)?, from);
+        Ok(Box::pin(async move { encoder.encode_unchecked(&answer.await).map(Bytes::from) }))
     })
 }
 
@@ -112,10 +117,10 @@ async fn handle_call(item: InboxItem, handler: Arc<NamedHandler>) {
     let span = trace.map(|trace| MessageSpan::receive(&trace, true, endpoint)).unwrap_or_default();
     // The handler is called within the guard, so that its panic affects only this call.
     let handled = catch_future_panic(async {
-        match (handler.function)(request, from) {
-            Ok(answer) => Ok(answer.await),
-            Err(error) => Err(error),
-        }
+        let request = MessageParts::split(&request);
+        let encoder = handler.router.encoder(request.encoding != MessageEncoding::Positions, None);
+        let begin = |dropped: &mut _| (handler.function)(request, from, encoder, dropped);
+        Ok(handler.router.receive("calls to", || (endpoint, from), begin)?.await)
     });
     match span.instrument(handled).await {
         Ok(Ok(Ok(reply))) => caller.reply_encoded(reply),
@@ -124,9 +129,8 @@ async fn handle_call(item: InboxItem, handler: Arc<NamedHandler>) {
             span.fail("Refused");
             caller.refuse(&why);
         }
-        Ok(Err(error)) => {
+        Ok(Err(why)) => {
             span.fail("NotUnderstood");
-            let why = handler.router.report_undecoded("calls to", endpoint, from, error);
             caller.reply_undelivered(UndeliveredReason::NotUnderstood(why), None);
         }
     }

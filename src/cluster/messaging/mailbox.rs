@@ -19,7 +19,7 @@ use crate::driver::RoleTaskControl;
 use crate::driver::panic_guard::catch_panic;
 use crate::engine::{CastDropReason, PendingReply};
 use crate::id::ReplicaId;
-use crate::values::codec::message::MessageEncoding;
+use crate::values::codec::message_encoder::MessageEncoder;
 use crate::values::{EncodedBytes, ValueUsage};
 
 /// The queue of calls and casts sent to a role instance. Created by
@@ -60,9 +60,9 @@ pub enum Message<P: RoleProtocol> {
 pub struct Responder<R> {
     caller: CallReplyGuard,
     receipt: Receipt,
-    encoding: MessageEncoding,
+    encoder: MessageEncoder,
     /// The bounds of [`Responder::reply`] do not let it decode a reply.
-    encode: fn(MessageEncoding, &R, ValueUsage) -> Result<EncodedBytes, String>,
+    encode: fn(MessageEncoder, &R, ValueUsage) -> Result<EncodedBytes, String>,
 }
 
 /// What is known of a message besides its value.
@@ -88,7 +88,8 @@ impl<P: RoleProtocol> Mailbox<P> {
     pub(crate) fn forward_to_successor(&self, cast: &P::Cast) {
         let mut encoded = None;
         if self.control.is_stop_requested() {
-            encoded = catch_panic(|| encode_cast::<P>(cast, &MessageSpan::default()).ok()).ok().flatten();
+            let encoder = self.router.encoder(P::NAMED, None);
+            encoded = catch_panic(|| encode_cast::<P>(cast, encoder, &MessageSpan::default()).ok()).ok().flatten();
         }
         self.router.queue_cast_for_successor(&self.role, encoded);
     }
@@ -204,25 +205,20 @@ impl<P: RoleProtocol> Message<P> {
         let InboxItem { body, caller, from, trace, .. } = item;
         let span = trace.map(|trace| MessageSpan::receive(&trace, caller.is_some(), Endpoint::of_role(role)));
         let receipt = Receipt { from, span: span.unwrap_or_default() };
-        let encoding = body.reply_encoding();
+        let encoder = router.encoder(body.has_names(), None);
+        let source = || (Endpoint::of_role(role), from);
         match caller {
-            Some(caller) => match body.into_value() {
+            Some(caller) => match router.receive("calls to", source, |dropped| body.decode(dropped)) {
                 Ok(call) => {
                     let responder =
-                        Responder { caller, receipt: receipt.clone(), encoding, encode: MessageEncoding::encode };
+                        Responder { caller, receipt: receipt.clone(), encoder, encode: MessageEncoder::encode };
                     return Some((Self::Call(call, responder), receipt));
                 }
-                Err(error) => {
-                    let why = router.report_undecoded("calls to", Endpoint::of_role(role), from, error);
-                    caller.reply_undelivered(UndeliveredReason::NotUnderstood(why), None);
-                }
+                Err(why) => caller.reply_undelivered(UndeliveredReason::NotUnderstood(why), None),
             },
-            None => match body.into_value() {
+            None => match router.receive("casts to", source, |dropped| body.decode(dropped)) {
                 Ok(cast) => return Some((Self::Cast(cast), receipt)),
-                Err(error) => {
-                    router.report_undecoded("casts to", Endpoint::of_role(role), from, error);
-                    router.count_dropped_casts(role, CastDropReason::NotUnderstood, 1);
-                }
+                Err(_) => router.count_dropped_casts(role, CastDropReason::NotUnderstood, 1),
             },
         }
         receipt.span.fail("NotUnderstood");
@@ -233,7 +229,7 @@ impl<P: RoleProtocol> Message<P> {
 impl<R: Serialize + Send + 'static> Responder<R> {
     /// Sends the reply to the caller.
     pub fn reply(self, reply: R) {
-        self.caller.reply(reply, |reply| (self.encode)(self.encoding, reply, ValueUsage::Message));
+        self.caller.reply(reply, |reply| (self.encode)(self.encoder, reply, ValueUsage::Message));
     }
 
     /// Rejects the call. The caller receives the reason `why` in
@@ -249,7 +245,7 @@ impl<R> Responder<R> {
     /// [`reply`](Self::reply) would fail.
     pub(crate) fn prepare_reply(&self, reply: &R) -> Option<PendingReply> {
         let (to, call) = self.caller.remote_call()?;
-        let body = (self.encode)(self.encoding, reply, ValueUsage::Message).ok()?;
+        let body = (self.encode)(self.encoder, reply, ValueUsage::Message).ok()?;
         check_body_size(&body).ok()?;
         Some(PendingReply { to, bytes: encode_app_message(&AppMessageHeader::Reply { call }, &body) })
     }
@@ -287,7 +283,7 @@ impl<R> fmt::Debug for Responder<R> {
 mod tests {
     use super::*;
     use crate::cluster::messaging::body::MessageBody;
-    use crate::values::codec::message::MessageParts;
+    use crate::values::codec::message::{MessageEncoding, MessageParts};
 
     #[test]
     fn a_call_with_a_malformed_trace_context_keeps_its_value() {

@@ -14,7 +14,7 @@ use crate::driver::panic_guard::catch_panic;
 use crate::roles::shard_of_hash;
 use crate::util::text::excerpt;
 use crate::values::codec::message::MessageEncoding::Positions;
-use crate::values::codec::message::encode_by_position;
+use crate::values::codec::message_encoder::encode_by_position;
 use crate::values::to_json;
 
 /// Maximum length of an encoded key, in bytes.
@@ -75,6 +75,11 @@ impl MessageKey {
     pub(super) fn prepend_to(&self, value: &[u8]) -> Bytes {
         let length = u16::try_from(self.bytes.len()).unwrap_or(u16::MAX);
         [&length.to_le_bytes()[..], &self.bytes[..], value].concat().into()
+    }
+
+    /// What [`prepend_to`](Self::prepend_to) adds.
+    pub(super) fn prefix_len(&self) -> usize {
+        2 + self.bytes.len()
     }
 
     /// Takes the key from the beginning of a body.

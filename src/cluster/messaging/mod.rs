@@ -78,6 +78,6 @@ pub(crate) use shedding::{Shedder, delay_before_full, is_shedding_enabled};
 pub(crate) use span::MessageSpan;
 pub(crate) use timed_call::{CancelGuard, TimedCall};
 pub(crate) use topic_transport::TopicTransport;
-pub(crate) use undecoded::{DecodeCause, DecodeFailure};
+pub(crate) use undecoded::{DecodeCause, DecodeFailure, DroppedFields};
 #[cfg(feature = "internals")]
 pub use {cast_offer::recode_offer, packet::recode_packet};

@@ -23,7 +23,6 @@ use super::timed_call::TimedCall;
 use crate::configuration::MAX_HANDLER_NAME;
 use crate::engine::{Liveness, Member, Status};
 use crate::id::{NodeId, ReplicaId};
-use crate::values::codec::message::MessageEncoding;
 
 /// A handle for calling the handlers of one node. Created by [`Cluster::on_node`](crate::Cluster::on_node).
 ///
@@ -35,7 +34,7 @@ use crate::values::codec::message::MessageEncoding;
 pub struct NodeRef {
     router: Arc<MessageRouter>,
     node: NodeId,
-    encoding: MessageEncoding,
+    is_named: bool,
 }
 
 /// A call that is ready to be sent.
@@ -47,14 +46,21 @@ pub(super) struct HandlerCall {
 
 impl NodeRef {
     pub(crate) fn new(router: Arc<MessageRouter>, node: NodeId) -> Self {
-        Self { router, node, encoding: MessageEncoding::Positions }
+        Self { router, node, is_named: true }
     }
 
-    /// Switches requests and replies to the self-describing encoding, which includes field and variant names, so that
-    /// their types can [change in a rolling upgrade](crate::versions). The handler needs no change.
+    /// Sends requests and replies by position, without the names of fields and variants. That is smaller and faster,
+    /// but **a node with another version of the types may misread them**. The handler needs no change.
+    #[must_use]
+    pub fn positional(self) -> Self {
+        Self { is_named: false, ..self }
+    }
+
+    /// Sends requests and replies with names, which is the default. Their types can then [change in a rolling
+    /// upgrade](crate::versions).
     #[must_use]
     pub fn named(self) -> Self {
-        Self { encoding: MessageEncoding::Names, ..self }
+        Self { is_named: true, ..self }
     }
 
     /// How long [`NodeRef::call`] waits for a reply: 5 seconds.
@@ -62,8 +68,8 @@ impl NodeRef {
 
     /// Calls a handler on the node, and waits up to [`NodeRef::CALL_TIMEOUT`] for its reply.
     ///
-    /// The call is sent once, without retries. The request and reply types must match those of the handler. Give an
-    /// integer literal the type that the handler expects, as in `&7_u32`. A bare `&7` is sent as an `i32`.
+    /// The call is sent once, without retries. The request and reply must have the field and variant names that the
+    /// handler's types have.
     ///
     /// # Errors
     ///
@@ -110,7 +116,8 @@ impl NodeRef {
         Q: Serialize + ?Sized,
         R: DeserializeOwned + Send + 'static,
     {
-        let call = self.prepare(handler, self.encoding.encode_unchecked(request).map(Bytes::from));
+        let request = self.router.encoder(self.is_named, None).encode_unchecked(request);
+        let call = self.prepare(handler, request.map(Bytes::from));
         self.send(handler, call, timeout).await
     }
 
@@ -184,10 +191,11 @@ impl NodeRef {
             .map_err(|_| MessageError::Timeout { after: timeout })?
             .ok_or_else(|| self.router.local_node.node_stopped_error())?
         {
-            CallOutcome::Reply(body) => body.into_value().map_err(|error| {
-                let endpoint = EndpointKind::Handler.named(handler);
-                answer_not_understood(&self.router.report_undecoded("replies of", endpoint, peer, error))
-            }),
+            CallOutcome::Reply(body) => {
+                let source = || (EndpointKind::Handler.named(handler), peer);
+                let reply = self.router.receive("replies of", source, |dropped| body.decode(dropped));
+                reply.map_err(|why| answer_not_understood(&why))
+            }
             CallOutcome::Refused(why) => Err(MessageError::Refused { why }),
             CallOutcome::Interrupted => Err(MessageError::Interrupted { node: self.node.to_string() }),
             CallOutcome::NotBegun(why, _) => {

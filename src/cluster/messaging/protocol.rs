@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 use super::packet::MAX_TRACED_BODY_BYTES;
 use super::span::MessageSpan;
 use crate::values::ValueUsage;
-use crate::values::codec::message::MessageEncoding;
+use crate::values::codec::message_encoder::MessageEncoder;
 
 /// Defines the types of a role's messages: calls, their replies, and casts (fire-and-forget messages).
 ///
@@ -17,8 +17,8 @@ use crate::values::codec::message::MessageEncoding;
 ///
 /// # Limits
 ///
-/// Unless [`NAMED`](Self::NAMED) is `true`, messages use postcard's positional encoding, so all nodes must use the same
-/// types. A reply uses the encoding of its call.
+/// Messages carry the names of their fields and variants, so their types can [change in a rolling
+/// upgrade](crate::versions). A reply uses the encoding of its call.
 ///
 /// If a call or cast [does not round-trip through serialization](crate::versions#values-that-do-not-round-trip), its
 /// sender receives [`MessageError::NotUnderstood`](super::MessageError::NotUnderstood). If a reply does not, the caller
@@ -26,13 +26,15 @@ use crate::values::codec::message::MessageEncoding;
 /// node, so that a program does not start failing when the role moves. For this check, the sender serializes and
 /// deserializes every cast once, and also every call and reply that stays on its node.
 ///
-/// Other calls and replies, and the messages of a topic with the self-describing encoding, are checked only the first
-/// time that a thread sends each combination of enum variants and `Option`s. A value that uses `#[serde(flatten)]`, or
-/// has an address or a time inside a `tag` or `untagged` enum, is checked every time.
+/// Other calls and replies, and the messages of a [checked topic](crate::topic::Topic::named), are checked only the
+/// first time that a thread sends each combination of enum variants and `Option`s. A value that uses
+/// `#[serde(flatten)]`, or has an address or a time inside a `tag` or `untagged` enum, is checked every time.
 pub trait RoleProtocol: 'static {
-    /// Whether messages use the self-describing encoding, which includes field and variant names, so that their types
-    /// can [change in a rolling upgrade](crate::versions).
-    const NAMED: bool = false;
+    /// Whether messages carry the names of their fields and variants.
+    ///
+    /// With `false`, they use postcard's positional encoding, which is smaller and faster. **A node with another version
+    /// of the types may then misread them**, for example as another variant.
+    const NAMED: bool = true;
 
     /// The request type of a call. Use an enum if the role accepts several kinds of calls.
     type Call: Serialize + DeserializeOwned + Send + 'static;
@@ -43,7 +45,11 @@ pub trait RoleProtocol: 'static {
 }
 
 /// Encodes a cast, and checks that it can be decoded.
-pub(super) fn encode_cast<P: RoleProtocol>(cast: &P::Cast, span: &MessageSpan) -> Result<Bytes, String> {
-    let bytes = MessageEncoding::names_if(P::NAMED).encode(cast, ValueUsage::DecodedMessage)?;
+pub(super) fn encode_cast<P: RoleProtocol>(
+    cast: &P::Cast,
+    encoder: MessageEncoder,
+    span: &MessageSpan,
+) -> Result<Bytes, String> {
+    let bytes = encoder.encode(cast, ValueUsage::DecodedMessage)?;
     Ok(span.inject(bytes.into_vec(), MAX_TRACED_BODY_BYTES).into())
 }

@@ -21,9 +21,11 @@ use super::route::{Destination, Route};
 use super::router::{MessageRouter, check_body_size};
 use super::span::MessageSpan;
 use super::{MessageError, RoleProtocol};
+use crate::cluster::table::ShapeGuard;
 use crate::engine::CastDropReason;
 use crate::id::ReplicaId;
-use crate::values::codec::message::{DecodeError, MessageEncoding};
+use crate::values::codec::dropped_fields::DroppedFields;
+use crate::values::codec::message::DecodeError;
 
 /// A handle for sending messages to a role, wherever it runs. Created by [`Cluster::role`](crate::Cluster::role).
 ///
@@ -48,8 +50,13 @@ impl<P: RoleProtocol> RoleRef<P> {
     }
 
     /// The shard of a key. Each message has this key.
-    pub(crate) fn for_key(router: Arc<MessageRouter>, entity: &str, key: MessageKey) -> Self {
-        Self { route: Route::to_key(router, entity, Arc::new(key)), protocol: PhantomData }
+    pub(crate) fn for_key(
+        router: Arc<MessageRouter>,
+        entity: &str,
+        key: MessageKey,
+        guard: Option<Arc<ShapeGuard>>,
+    ) -> Self {
+        Self { route: Route::to_key(router, entity, Arc::new(key), guard), protocol: PhantomData }
     }
 
     /// `false` if the entity type was not known when the shard was chosen.
@@ -68,25 +75,30 @@ impl<P: RoleProtocol> RoleRef<P> {
         timeout: Duration,
         span: &MessageSpan,
     ) -> Result<(P::Reply, ReplicaId), MessageError> {
-        let encoding = MessageEncoding::names_if(P::NAMED);
+        let encoder = self.route.encoder(P::NAMED);
         let began = Instant::now();
         let mut call = Some(call);
-        let delivered = Delivery::call(&mut call, encoding, began, timeout, span).run(&self.route).await;
+        let delivered = Delivery::call(&mut call, encoder, began, timeout, span).run(&self.route).await;
         let result = delivered.and_then(|Delivered { answer, by }| {
-            answer.check_encodable::<P::Reply>(encoding).map_err(|why| answer_not_understood(&why))?;
-            let reply = answer.into_value().map_err(|error| self.report_undecoded_reply(by, error))?;
-            Ok((reply, by))
+            answer.check_encodable::<P::Reply>(encoder).map_err(|why| answer_not_understood(&why))?;
+            Ok((self.receive_reply(by, |dropped| answer.decode(dropped))?, by))
         });
         count_call(&self.route.router.call_metrics, || self.endpoint(), began, result.as_ref().err());
         result
     }
 
-    pub(crate) fn report_undecoded_reply(&self, from: ReplicaId, error: DecodeError) -> MessageError {
-        answer_not_understood(&self.route.router.report_undecoded("replies of", self.endpoint(), from, error))
+    /// Decodes a reply, and tells the doctor if it does not fit.
+    pub(crate) fn receive_reply<R>(
+        &self,
+        from: ReplicaId,
+        decode: impl FnOnce(&mut DroppedFields) -> Result<R, DecodeError>,
+    ) -> Result<R, MessageError> {
+        let reply = self.route.router.receive("replies of", || (self.endpoint(), from), decode);
+        reply.map_err(|why| answer_not_understood(&why))
     }
 
     fn encode_cast(&self, cast: &P::Cast, span: &MessageSpan) -> Result<Bytes, MessageError> {
-        encode_cast::<P>(cast, span).map_err(|why| MessageError::NotUnderstood { why })
+        encode_cast::<P>(cast, self.route.encoder(P::NAMED), span).map_err(|why| MessageError::NotUnderstood { why })
     }
 }
 

@@ -12,8 +12,10 @@ use super::inbox::Inbox;
 use super::message_key::MessageKey;
 use super::packet::{AppMessageHeader, MessageTarget, UndeliveredReason};
 use super::router::MessageRouter;
+use crate::cluster::table::ShapeGuard;
 use crate::engine::{Phase, RoleHost, Status};
 use crate::roles::{ClaimState, PartitionPolicy, ShardName, first_shard_role_name, shard_role_name};
+use crate::values::codec::message_encoder::MessageEncoder;
 
 /// For this long after its start, a node waits for other nodes to declare an entity type.
 const DECLARATION_WAIT: Duration = Duration::from_secs(10);
@@ -31,7 +33,7 @@ enum RouteRule {
     /// The instance on this node, or else the others in turn.
     InTurn(Arc<AtomicUsize>),
     /// The role is the shard of this key. If the entity type was not known, it is the first shard.
-    ByKey { key: Arc<MessageKey>, is_located: bool },
+    ByKey { key: Arc<MessageKey>, is_located: bool, guard: Option<Arc<ShapeGuard>> },
 }
 
 /// An instance that takes messages.
@@ -48,13 +50,18 @@ impl Route {
         Self { router, role: role.into(), rule: RouteRule::InTurn(turn) }
     }
 
-    pub(super) fn to_key(router: Arc<MessageRouter>, entity: &str, key: Arc<MessageKey>) -> Self {
+    pub(super) fn to_key(
+        router: Arc<MessageRouter>,
+        entity: &str,
+        key: Arc<MessageKey>,
+        guard: Option<Arc<ShapeGuard>>,
+    ) -> Self {
         let shards = router.local_node.statuses.get().shard_count(entity);
         let role = match shards {
             Some(shards) => shard_role_name(entity, key.shard(shards)),
             None => first_shard_role_name(entity),
         };
-        Self { router, role: role.into(), rule: RouteRule::ByKey { key, is_located: shards.is_some() } }
+        Self { router, role: role.into(), rule: RouteRule::ByKey { key, is_located: shards.is_some(), guard } }
     }
 
     pub(super) fn key(&self) -> Option<&MessageKey> {
@@ -64,14 +71,19 @@ impl Route {
         }
     }
 
+    pub(super) fn encoder(&self, is_named: bool) -> MessageEncoder {
+        self.router.encoder(is_named, self.key())
+    }
+
     pub(super) fn is_located(&self) -> bool {
         !matches!(self.rule, RouteRule::ByKey { is_located: false, .. })
     }
 
     /// Looks up the shard of the key again; `None` if there is no key.
     pub(super) fn relocated(&self) -> Option<Self> {
-        let RouteRule::ByKey { key, .. } = &self.rule else { return None };
-        Some(Self::to_key(Arc::clone(&self.router), ShardName::parse(&self.role)?.entity, Arc::clone(key)))
+        let RouteRule::ByKey { key, guard, .. } = &self.rule else { return None };
+        let entity = ShardName::parse(&self.role)?.entity;
+        Some(Self::to_key(Arc::clone(&self.router), entity, Arc::clone(key), guard.clone()))
     }
 
     /// The body of a message between nodes.
@@ -79,9 +91,13 @@ impl Route {
         self.key().map(|key| key.prepend_to(&value)).unwrap_or(value)
     }
 
-    /// The status of this node; an error if the node is gone, or is ready and knows no such role.
+    /// The status of this node; an error if the node is gone, is ready and knows no such role, or has keys of
+    /// another shape than the hosts.
     pub(super) fn status_if_role_known(&self) -> Result<Arc<Status>, MessageError> {
         let status = self.router.local_node.status().ok_or_else(|| self.router.local_node.node_stopped_error())?;
+        if let RouteRule::ByKey { guard: Some(guard), .. } = &self.rule {
+            guard.check().map_err(|why| MessageError::NotUnderstood { why: why.to_string() })?;
+        }
         let is_unknown = match self.rule {
             RouteRule::InTurn(_) => status.role(&self.role).is_none(),
             RouteRule::ByKey { is_located, .. } => {

@@ -1,9 +1,11 @@
 //! [`MessageRouter`]: the calls that a node has sent, and the inboxes of its roles and handlers.
 
+mod coding;
 mod incoming;
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, OnceLock, RwLock, Weak};
 use std::time::Duration;
 
@@ -13,7 +15,6 @@ use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::call_metrics::CallMetrics;
-use super::endpoint::Endpoint;
 use super::error::{HandlerError, MessageError};
 use super::failures::FailureLog;
 use super::inbox::{CallOutcome, Inbox, RemoteReplySender};
@@ -22,14 +23,14 @@ use super::overload_log::OverloadLog;
 use super::packet::{self, AppMessageHeader, MAX_BODY_BYTES, MessageTarget, UndeliveredReason};
 use super::pending_casts::PendingCasts;
 use super::topic_transport::TopicTransport;
-use super::undecoded::{DecodeFailure, UndecodedMessages};
+use super::undecoded::RecentByWriter;
 use crate::cluster::pause_gate::PauseGate;
 use crate::driver::channels::end_state::NodeShutdownState;
 use crate::driver::{AppMessages, Clock, Ended, EnqueueError, RoleTaskControl, WatchReceiver};
 use crate::engine::{AppMessage, CastDropReason, REPLY_SEND_TIMEOUT, Status};
 use crate::id::{NodeId, ReplicaId};
-use crate::util::log::log;
 use crate::util::sync::IgnorePoison as _;
+use crate::values::codec::dropped_fields::DroppedFields;
 use crate::values::codec::message::DecodeError;
 
 /// Maximum timeout of a call. `Instant` cannot count much further.
@@ -43,6 +44,7 @@ pub(crate) struct LocalNodeView {
     pub(crate) gone: WatchReceiver<bool>,
     pub(crate) end: NodeShutdownState,
     pub(crate) pause_gate: PauseGate,
+    pub(crate) are_members_upgraded: Arc<AtomicBool>,
 }
 
 impl LocalNodeView {
@@ -79,7 +81,8 @@ pub(crate) struct MessageRouter {
     pub(crate) call_metrics: Mutex<CallMetrics>,
     pub(crate) overloads: OverloadLog,
     pub(crate) failures: FailureLog,
-    pub(crate) undecoded: UndecodedMessages,
+    pub(crate) undecoded: RecentByWriter<DecodeError>,
+    pub(crate) dropped_fields: RecentByWriter<DroppedFields>,
     roles: RwLock<BTreeMap<String, Arc<Inbox>>>,
     pub(super) pending_casts: Mutex<PendingCasts>,
     /// `None` once the node is gone.
@@ -155,7 +158,8 @@ impl MessageRouter {
             call_metrics: Mutex::default(),
             overloads: OverloadLog::default(),
             failures: FailureLog::default(),
-            undecoded: UndecodedMessages::default(),
+            undecoded: RecentByWriter::default(),
+            dropped_fields: RecentByWriter::default(),
             roles: RwLock::default(),
             pending_casts: Mutex::default(),
             handlers: Mutex::new(Some(BTreeMap::new())),
@@ -277,23 +281,6 @@ impl MessageRouter {
     /// Counts casts for this role or server that had returned `Ok`, and that were dropped.
     pub(crate) fn count_dropped_casts(&self, to: &str, why: CastDropReason, count: u64) {
         self.messaging.count_dropped_casts(to, why, count);
-    }
-
-    /// Notes for the doctor that a value did not decode, and returns the text of the error. `what` is the start of a
-    /// phrase that ends with the endpoint, such as `calls to`.
-    pub(crate) fn report_undecoded(&self, what: &str, at: Endpoint<'_>, from: ReplicaId, error: DecodeError) -> String {
-        let why = error.to_string();
-        let subject = format!("{what} {at}");
-        let writer = self.local_node.statuses.get().name_of(from);
-        if self.undecoded.add(DecodeFailure { subject: subject.clone(), writer: writer.clone(), error, count: 1 }) {
-            // The text may quote the value, which must not get into the span of a trace.
-            let node = self.local_node.node.as_str();
-            log!(warn,
-                parent: None, node, subject, writer, why,
-                "failed to deserialize a message; run the doctor for details"
-            );
-        }
-        why
     }
 
     /// Sends a message that is not repeated or reported if it is lost.

@@ -16,7 +16,8 @@ use crate::driver::{RoleNotReadyGuard, RoleTaskControl};
 use crate::roles::{FencingToken, InstanceId, RoleSpec};
 use crate::util::text::Escaped;
 use crate::values::ValueUsage;
-use crate::values::codec::message::{MessageEncoding, decode_message};
+use crate::values::codec::message::decode_message;
+use crate::values::codec::message_encoder::MessageEncoder;
 
 /// The error type of a role's task. Any error or string converts to it with `?` or `.into()`.
 pub type RoleError = Box<dyn Error + Send + Sync>;
@@ -332,7 +333,7 @@ impl RoleContext {
     /// Returns [`MessageError::TooLarge`] if the encoded value is larger than [`RoleContext::MAX_HANDED_OVER`], or
     /// [`MessageError::NotUnderstood`] if the value cannot be serialized.
     pub fn hand_over_named<T: Serialize + DeserializeOwned>(&self, state: &T) -> Result<(), MessageError> {
-        let state = MessageEncoding::Names
+        let state = MessageEncoder::new(true, self.cluster().node.router.are_members_upgraded(), Self::MAX_HANDED_OVER)
             .encode(state, ValueUsage::DecodedMessage)
             .map_err(|why| MessageError::NotUnderstood { why })?;
         self.hand_over(state.into_vec())

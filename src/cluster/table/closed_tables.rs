@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::config::TableConfig;
 use super::error::MAX_TABLES;
 use super::row_checks::RowChecker;
+use super::shape_source::ShapeSource;
 use crate::store::TableName;
 use crate::values::{KeyCodec, ReplicaShareLayout, ValueCodec};
 
@@ -20,6 +21,23 @@ pub(super) struct TableDeclaration {
     pub(super) types: Option<TableTypes>,
     pub(super) type_names: fn() -> String,
     pub(super) check_rows: RowChecker,
+    pub(super) shapes: ShapeSource,
+}
+
+impl TableDeclaration {
+    /// Takes what an earlier call with the same names of types has set.
+    pub(super) fn inherit_settings(&mut self, first: &Self) {
+        self.config = first.config.clone();
+        self.types = first.types.filter(|_| first.shapes.type_names == self.shapes.type_names);
+    }
+
+    /// The names of the types, as a disk records them.
+    pub(super) fn types_text(&self) -> String {
+        match &self.config.schema {
+            Some(schema) => format!("{}, schema {schema}", (self.type_names)()),
+            None => self.schema.clone(),
+        }
+    }
 }
 
 /// What `Table::readable` hands over.

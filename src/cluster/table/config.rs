@@ -37,7 +37,8 @@ impl fmt::Display for Scope {
 ///
 /// - It does not count towards the limit of 1,024 tables. The node closes unused tables while opening others, at the
 ///   latest when it reaches the limit.
-/// - Opening it with different settings or types succeeds, and replaces the settings.
+/// - Opening it with different settings or types succeeds, and replaces the settings. A type with [another
+///   shape](crate::versions) is refused while another member has the table open.
 /// - Opening it by name alone restores its settings: the node remembers them for the last 1,024 closed tables that had
 ///   custom settings. Older tables get the defaults. If your program uses more than 1,024 tables with custom settings,
 ///   pass the settings in every call, or keep a handle.
@@ -166,21 +167,22 @@ impl TableConfig {
     /// the Rust names of the key and value types.
     ///
     /// Change the identifier when the meaning of the encoded bytes changes. Set it if two programs use different names
-    /// for the same type. A data directory stores the identifier, and [reports a
-    /// change](crate::storage#changing-types).
+    /// for the same type. A data directory stores the identifier, and [reports a change](crate::versions).
     pub fn schema(mut self, schema: impl Into<String>) -> Self {
         self.schema = Some(schema.into());
         self
     }
 
-    /// Declares that the table's current types can read the rows on disk that were written with the former types that
-    /// `stored` names, for example after renaming a type.
+    /// Declares that the table's current types can read the rows that were written with the former types that `stored`
+    /// names, for example after renaming a field. Rows are not converted, and nodes with the former types keep running.
     ///
-    /// The data directory then records the current types, and no type change is reported. Rows are not converted.
+    /// For a changed shape, `stored` is the text that [`TableError::TypesDiffer`](super::TableError::TypesDiffer)
+    /// shows, such as `u32 -> Lww<Order>, shape 5c1e0f2a9b7d3e46`. It accepts only that shape, so the call can stay in
+    /// the program. For a renamed type or a new [`schema`](Self::schema), which are only reported, `stored` is the text
+    /// that [`Table::former_types`](crate::Table::former_types) returns, such as `u32 -> Lww<Order>, schema v1`.
     ///
-    /// `stored` is the text that [`Table::former_types`](crate::Table::former_types) returns, such as
-    /// `u32 -> Lww<Order>` or `u32 -> Lww<Order>, schema v1`. Call this method once for each such text, on the
-    /// configuration with which the node first opens the table. See [changing types](crate::storage#changing-types).
+    /// Call this method once for each such text, on the configuration with which the node first opens the table. See
+    /// [changing types](crate::versions).
     pub fn accept_stored_types(mut self, stored: impl Into<String>) -> Self {
         self.accepted_types.push(stored.into());
         self

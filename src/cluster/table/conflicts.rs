@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 use super::Table;
 use super::lagged::Lagged;
 use super::queue::{LossyReceiver, LossySender, lossy_channel};
-use super::skipped_rows::SkippedRowCounters;
+use super::row_reader::RowReader;
 use crate::id::ReplicaId;
 use crate::store::{self, ConflictSink, StoredTable};
 use crate::values::{Encoding, Lww, RowError, decode_key};
@@ -42,8 +42,8 @@ pub struct Conflicts<K, V> {
     conflicts: LossyReceiver<store::RowConflict>,
     /// The table that holds the sink.
     table: Weak<StoredTable>,
-    skipped: SkippedRowCounters,
-    decode: fn(&[u8]) -> Result<V, RowError>,
+    reader: RowReader,
+    decode: fn(&RowReader, &[u8]) -> Result<V, RowError>,
     types: std::marker::PhantomData<fn() -> K>,
 }
 
@@ -64,9 +64,15 @@ where
     pub fn conflicts(&self) -> Conflicts<K, V> {
         let (inlet, conflicts) = lossy_channel(MAX_UNREAD_CONFLICTS, self.context.membership_end_signal());
         self.stored_table().watch_conflicts(Arc::new(QueueingConflictSink(inlet)));
-        let skipped = self.skipped.clone();
+        let reader = self.reader.clone();
         let table = Arc::downgrade(&self.shared.stored);
-        Conflicts { conflicts, table, skipped, decode: E::value, types: std::marker::PhantomData }
+        Conflicts {
+            conflicts,
+            table,
+            reader,
+            decode: RowReader::read_row::<Lww<V, E>>,
+            types: std::marker::PhantomData,
+        }
     }
 }
 
@@ -91,9 +97,9 @@ impl<K: DeserializeOwned, V: DeserializeOwned> Stream for Conflicts<K, V> {
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         loop {
             let Some(raw) = ready!(self.conflicts.poll_next(context)?) else { return Poll::Ready(None) };
-            let Some(key) = self.skipped.ok_or_count_decode_error(decode_key(&raw.key)) else { continue };
-            let winner = raw.winner.as_ref().and_then(|row| (self.decode)(row).ok());
-            let loser = raw.loser.as_ref().and_then(|row| (self.decode)(row).ok());
+            let Some(key) = self.reader.ok_or_skip(decode_key(&raw.key)) else { continue };
+            let winner = raw.winner.as_ref().and_then(|row| (self.decode)(&self.reader, row).ok());
+            let loser = raw.loser.as_ref().and_then(|row| (self.decode)(&self.reader, row).ok());
             return Poll::Ready(Some(Ok(Conflict { key, winner, loser, loser_by: raw.loser_by })));
         }
     }
@@ -139,10 +145,15 @@ mod tests {
     fn conflicts_are_a_stream() {
         let gone = WatchSender::new(false);
         let (inlet, conflicts) = lossy_channel(MAX_UNREAD_CONFLICTS, gone.subscribe());
-        let (sink, skipped) = (QueueingConflictSink(inlet), SkippedRowCounters::new("vehicles", Default::default()));
+        let (sink, reader) = (QueueingConflictSink(inlet), RowReader::new("vehicles", Default::default()));
         let types = std::marker::PhantomData;
-        let mut conflicts =
-            Conflicts::<String, u32> { conflicts, table: Weak::new(), skipped, decode: decode_value, types };
+        let mut conflicts = Conflicts::<String, u32> {
+            conflicts,
+            table: Weak::new(),
+            reader,
+            decode: |_, row| decode_value(row),
+            types,
+        };
         let mut context = Context::from_waker(Waker::noop());
         let mut poll = || Pin::new(&mut conflicts).poll_next(&mut context);
         assert_eq!(poll(), Poll::Pending);

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::row_reader::RowReader;
 use super::watch::{Change, UndecodedTableChange, Watch, WatchDetail};
 use super::{Rows, Table, WriteError};
 use crate::store::{RowChange, StoreTransaction};
@@ -47,17 +48,18 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
             self.remove_element_rows(writer, key, None)?;
             Ok(present)
         })?;
-        Ok(removed.and_then(|elements| self.skipped.decode_removed_value(|| elements.decode::<T>())))
+        Ok(removed.and_then(|elements| self.reader.decode_removed_value(|| elements.decode::<T>())))
     }
 
     fn contains_element(&self, key: &(impl Serialize + ?Sized), element: &impl Serialize) -> bool {
         let (Ok(key), Ok(element)) = (encode_key_inline(key), encode_value_inline(element)) else { return false };
         self.shared.elements.as_ref().is_some_and(|elements| elements.contains(&key, &element))
+            && self.reader.check_types().is_ok()
     }
 
     fn watch_all_elements<E: DeserializeOwned>(&self) -> (Rows<K, T::Value>, Watch<K, E>) {
         let (watch, mut sink) =
-            Watch::new(self.context.membership_end_signal(), self.skipped.clone(), None, decode_element_change);
+            Watch::new(self.context.membership_end_signal(), self.reader.clone(), None, decode_element_change);
         sink.detail = WatchDetail::Elements;
         let (snapshot, watch) = self.attach_watch(watch, sink);
         (snapshot.into_rows(), watch)
@@ -67,6 +69,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
 /// Decodes the key, and the element that was added or removed.
 fn decode_element_change<K: DeserializeOwned, E: DeserializeOwned>(
     raw: &UndecodedTableChange,
+    _: &RowReader,
 ) -> Result<Change<K, E>, RowError> {
     let UndecodedTableChange::Elements(RowChange { key, old, new, origin }) = raw else {
         return Err(RowError::Decode {

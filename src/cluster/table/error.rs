@@ -9,7 +9,7 @@ use crate::engine::Blocker;
 use crate::id::NodeId;
 use crate::store;
 use crate::util::text::Escaped;
-use crate::values::RowError;
+use crate::values::{RowError, TypeMismatch};
 
 /// Maximum number of tables on a node. Each table takes memory, and nodes whose copies differ compare it separately.
 pub(super) const MAX_TABLES: usize = 1_024;
@@ -60,6 +60,9 @@ pub enum TableError {
         /// The name of the table.
         name: String,
     },
+    /// The key or value type would misread the rows of the table.
+    #[error(transparent)]
+    TypesDiffer(#[from] Box<TypeMismatch>),
     /// The table is already open on this node with different types or settings.
     #[error(
         "the table {name:?} is already open on this node with a different {what}: {first}, not {second}; use the same \
@@ -162,6 +165,10 @@ pub enum WaitError {
         /// The member that needs an upgrade.
         node: NodeId,
     },
+    /// This node has joined, but the types of one of its tables, entity types or presences would misread the cluster's
+    /// data. The node keeps running, and its readiness probe fails.
+    #[error(transparent)]
+    TypesDiffer(Box<TypeMismatch>),
     /// Some members went Down or left before they acknowledged the writes. All other members have the writes.
     #[error(
         "{} went Down or left before they confirmed the writes; all other members hold the writes",

@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::row_reader::RowReader;
 use super::{Table, WriteError};
 use crate::crdt::Value;
 use crate::store::RowUpdate;
@@ -207,7 +208,7 @@ where
         } else {
             self.shared.store.remove_from_table(self.now_if_writable()?, &self.shared.stored, &key)?
         };
-        Ok(old.and_then(|bytes| self.skipped.decode_removed_value(|| E::value(&bytes))))
+        Ok(old.and_then(|bytes| self.reader.decode_removed_value(|| self.reader.read_row::<Lww<V, E>>(&bytes))))
     }
 
     /// Removes several keys in one batch, and returns how many of them had a value.
@@ -245,7 +246,7 @@ where
     /// Replaces the value of a key with the result of `change`, and returns the new value.
     ///
     /// `change` receives the current value. It returns `Some` to store a value, or `None` to remove the row. An
-    /// unchanged value is not written.
+    /// unchanged value is not written. Fields that a [newer version](crate::versions) of the type has added are kept.
     ///
     /// The read-modify-write is atomic on this node only. If two nodes update a row concurrently, neither sees the
     /// other's update, and only one result survives. For a number that several nodes increment, use a
@@ -346,6 +347,7 @@ where
     {
         let timeline = self.shared.store.timeline();
         let end = self.stored_table().expiry_of(&encode_key_inline(key).ok()?, &timeline)?;
+        self.reader.check_types().ok()?;
         Some(timeline.time_of_day(end).into())
     }
 
@@ -360,6 +362,7 @@ where
         Q: Serialize + ?Sized,
     {
         let end = self.stored_table().expiry_of(&encode_key_inline(key).ok()?, &self.shared.store.timeline())?;
+        self.reader.check_types().ok()?;
         let now = self.shared.store.estimated(self.context.now());
         Some(Duration::from_millis(end.as_millis().saturating_sub(now.as_millis())))
     }
@@ -377,7 +380,9 @@ where
         self.transact(|writer| {
             // A row that has expired is not renewed, even if it is still present for a moment.
             let old: Option<Value> = writer.get(stored, &key).filter(|_| !(renews && writer.is_expired(stored, &key)));
-            let (mut update, new) = compute_row_update::<V, E>(old.as_deref(), change)?;
+            // A record may have arrived since the write was admitted.
+            self.reader.check_types()?;
+            let (mut update, new) = compute_row_update::<V, E>(&self.reader, old.as_deref(), change)?;
             if let (true, RowUpdate::Keep, Some(old)) = (renews, &update, &old) {
                 update = RowUpdate::Put(old.to_vec());
             }
@@ -388,16 +393,26 @@ where
 }
 
 /// The result of an update: what to do with the row, and its new value.
-pub(super) fn compute_row_update<V: Serialize + DeserializeOwned, E: Encoding>(
+pub(super) fn compute_row_update<V: Serialize + DeserializeOwned + 'static, E: Encoding>(
+    reader: &RowReader,
     old: Option<&[u8]>,
     change: impl FnOnce(Option<V>) -> Option<V>,
 ) -> Result<(RowUpdate, Option<V>), RowError> {
-    let new = change(old.map(E::value).transpose()?);
+    let (value, unknown_fields) = match old.map(|row| (row, E::value(row))) {
+        None => (None, &[][..]),
+        Some((_, Ok(value))) => (Some(value), &[][..]),
+        Some((row, Err(error))) => {
+            let (value, unknown_fields) = reader.read_resized_row::<Lww<V, E>>(row, error)?;
+            (Some(value), unknown_fields)
+        }
+    };
+    let new = change(value);
     let update = match &new {
-        Some(value) => match old.map_or_else(|| Ok(E::bytes(value, true)?.to_vec()), |old| E::update(old, value))? {
-            bytes if Some(&*bytes) == old => RowUpdate::Keep,
-            bytes => RowUpdate::Put(bytes),
-        },
+        Some(value) => {
+            let mut bytes = old.map_or_else(|| Ok(E::bytes(value, true)?.to_vec()), |old| E::update(old, value))?;
+            bytes.extend_from_slice(unknown_fields);
+            if Some(&*bytes) == old { RowUpdate::Keep } else { RowUpdate::Put(bytes) }
+        }
         None if old.is_none() => RowUpdate::Keep,
         None => RowUpdate::Remove,
     };

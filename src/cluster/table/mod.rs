@@ -41,9 +41,12 @@ pub(crate) mod pending_effects_index;
 mod queue;
 mod readable;
 mod row_checks;
+mod row_reader;
 mod rows;
 mod saved;
-mod skipped_rows;
+mod shape_guard;
+mod shape_guards;
+mod shape_source;
 mod snapshot;
 mod type_check;
 mod watch;
@@ -68,9 +71,11 @@ pub(crate) use readable::JsonTable;
 pub use readable::ReadableRow;
 #[cfg(feature = "inspector")]
 pub(crate) use readable::{JsonEditError, PageCursor, QueuedChange, escape_bytes};
+pub(crate) use row_reader::RowReader;
 pub use rows::Rows;
 pub(crate) use saved::SavedTable;
-pub(crate) use skipped_rows::SkippedRowCounters;
+pub(crate) use shape_guard::ShapeGuard;
+pub(crate) use shape_source::KeyOwner;
 pub use snapshot::TableSnapshot;
 pub use sorted::{Index, Ordered};
 pub(crate) use type_check::{DecodedSample, HiddenRows};
@@ -82,6 +87,7 @@ use self::open_tables::OpenTable;
 use crate::cluster::pause_gate::WriteFence;
 use crate::store::{LoneCreation, StoreTransaction};
 use crate::time::Now;
+pub(crate) use crate::values::TypeMismatch;
 use crate::values::{KeyCodec, RowError, TableValue, ValueCodec, check_key_round_trip, is_always_decodable};
 
 /// A replicated, eventually consistent map, with a full copy on every node of the cluster.
@@ -161,23 +167,24 @@ use crate::values::{KeyCodec, RowError, TableValue, ValueCodec, check_key_round_
 ///
 /// # Types
 ///
-/// All nodes must use the same types for a table name. If two nodes use different types, both emit
-/// [`Event::SchemaDiffers`](crate::Event::SchemaDiffers), and no data is corrupted. Tables of different CRDT types,
-/// such as `Lww` and `Counter`, are stored separately even if they share a name. Rows that fail to deserialize are
-/// still stored and replicated, but reads and watches skip and count them; see [`Table::skipped`]. A node stores and
-/// replicates the rows of a table even if it has never opened that table.
+/// A table records the shape of its key and value types, and [refuses a type](crate::versions) that would misread its
+/// rows. You can rename a type, append a variant, and append a field with a default to an `Lww` value.
 ///
-/// The default encoding, [`Compact`](crate::table::Compact), is positional: it stores no field names. A type therefore
-/// cannot gain a field while the cluster runs, and a write is rejected if its value needs `#[serde(tag)]`, `untagged`,
-/// `flatten` or `skip_serializing_if`, or is a `serde_json::Value`. The self-describing encoding,
-/// [`Named`](crate::table::Named), has none of these limits.
+/// If two nodes use types with different names, both emit [`Event::SchemaDiffers`](crate::Event::SchemaDiffers). Tables
+/// of different CRDT types, such as `Lww` and `Counter`, are stored separately even if they share a name. Rows that
+/// fail to deserialize are still stored and replicated, but reads and watches skip and count them; see
+/// [`Table::skipped`]. A node stores and replicates the rows of a table even if it has never opened that table.
+///
+/// The default encoding, [`Compact`](crate::table::Compact), is positional: it stores no field names. So a write is
+/// rejected if its value needs `#[serde(tag)]`, `untagged`, `flatten` or `skip_serializing_if`, or is a
+/// `serde_json::Value`. The self-describing encoding, [`Named`](crate::table::Named), has none of these limits.
 ///
 /// Only the values of an [`Lww`](crate::Lww) table can use `Named`. Keys, and the values of all other CRDT types,
 /// always use the compact encoding.
 pub struct Table<K, T> {
     context: Arc<TableContext>,
     shared: Arc<OpenTable>,
-    skipped: SkippedRowCounters,
+    reader: RowReader,
     /// Whether `K` may have values that cannot be decoded.
     checks_keys: bool,
     /// The same for the values of plain rows.
@@ -190,15 +197,20 @@ pub struct Table<K, T> {
 }
 
 impl<K, T: TableValue> Table<K, T> {
-    pub(crate) fn new(local: Arc<TableContext>, config: TableConfig) -> Result<Self, TableError> {
+    pub(crate) fn new(local: Arc<TableContext>, config: TableConfig) -> Result<Self, TableError>
+    where
+        K: DeserializeOwned,
+    {
         let is_durable = config.is_durable;
-        let opened = local.tables.open::<K, T>(config)?;
-        if is_durable {
-            opened.store.declare_durable(local.now(), &opened.name);
+        let now = local.now();
+        let (opened, guard) = local.tables.open::<K, T>(config, now)?;
+        if is_durable && !opened.store.is_durable(&opened.name) {
+            opened.store.declare_durable(now, &opened.name);
+            guard.tend(&opened.store, now);
         }
         let (checks_keys, checks_values) = (!is_always_decodable::<K>(), !T::is_always_decodable());
         Ok(Self {
-            skipped: opened.skipped.clone(),
+            reader: opened.reader.clone().with_guard(guard),
             context: local,
             shared: opened,
             checks_keys,
@@ -232,7 +244,13 @@ impl<K, T: TableValue> Table<K, T> {
         if self.fence.as_ref().is_some_and(|fence| fence.refuses_write()) {
             return Err(WriteError::Paused);
         }
+        self.admit_write(now)?;
         Ok(now)
+    }
+
+    #[inline]
+    fn admit_write(&self, now: Now) -> Result<(), WriteError> {
+        self.reader.shapes.as_ref().map_or(Ok(()), |guard| guard.admit_write(&self.shared.store, now, &self.creation))
     }
 
     fn transact<R>(
@@ -304,7 +322,7 @@ impl<K, T> Clone for Table<K, T> {
         Self {
             context: Arc::clone(&self.context),
             shared: Arc::clone(&self.shared),
-            skipped: self.skipped.clone(),
+            reader: self.reader.clone(),
             checks_keys: self.checks_keys,
             checks_values: self.checks_values,
             creation: Weak::clone(&self.creation),

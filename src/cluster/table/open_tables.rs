@@ -4,17 +4,23 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
+use serde::de::DeserializeOwned;
+
 use super::closed_tables::{ClosedTables, TableDeclaration, TableTypes};
 use super::config::{Scope, TableConfig};
 use super::error::{MAX_TABLES, TableError};
 use super::key_watchers::KeyWatchers;
 use super::pending_effects_index::PendingEffectsIndex;
 use super::row_checks::{KeyCheck, RowChecker, check_rows};
-use super::skipped_rows::SkippedRowCounters;
+use super::row_reader::RowReader;
+use super::shape_guard::ShapeGuard;
+use super::shape_source::{GuardedTypes, KeyOwner, ShapeSource};
 use crate::driver::NodeSpawner;
 use crate::store::{ChangeSink, RowTypes, Store, StoredTable, SweepSchedule, TableName, thread_holds_store_lock};
+use crate::time::Now;
 use crate::util::sync::IgnorePoison as _;
 use crate::values::entity_state::saved::SAVED_LAYOUT;
+use crate::values::shape::split_stored_types;
 use crate::values::{
     ElementIndex, ReplicaShareIndex, ReplicaShareLayout, ReplicaShareRows, TableValue, WatchedElements, describe_schema,
 };
@@ -50,8 +56,11 @@ pub(crate) struct OpenTable {
     pub(super) elements: Option<Arc<ElementIndex>>,
     /// The watchers of single keys; set when the first one is added.
     key_watchers: OnceLock<Arc<KeyWatchers>>,
-    /// The rows that readers left out.
-    pub(super) skipped: SkippedRowCounters,
+    /// It has the guard of the first types.
+    pub(super) reader: RowReader,
+    shapes: ShapeSource,
+    /// One for each pair of types. Two modules may have different types with one name.
+    pub(super) guards: Mutex<Vec<Arc<ShapeGuard>>>,
     /// How many rows were encoded for a write.
     encoded_rows: AtomicU64,
 }
@@ -61,7 +70,19 @@ pub(crate) struct OpenTables {
     pub(super) store: Arc<Store>,
     spawner: NodeSpawner,
     slots: Mutex<TableSlots>,
+    /// By the name of the entity type or the presence.
+    pub(super) key_guards: Mutex<BTreeMap<String, Vec<KeyGuard>>>,
 }
+
+pub(super) struct KeyGuard {
+    pub(super) owner: KeyOwner,
+    pub(super) guard: Arc<ShapeGuard>,
+    /// Whether a mismatch withholds readiness. That of a caller only fails its calls.
+    pub(super) is_required: bool,
+}
+
+/// A table, and the guard of the types with which it was opened.
+type GuardedTable = (Arc<OpenTable>, Arc<ShapeGuard>);
 
 #[derive(Default)]
 struct TableSlots {
@@ -88,11 +109,15 @@ impl TableSlots {
 
 impl OpenTables {
     pub(crate) fn new(store: Arc<Store>, spawner: NodeSpawner) -> Self {
-        Self { store, spawner, slots: Mutex::default() }
+        Self { store, spawner, slots: Mutex::default(), key_guards: Mutex::default() }
     }
 
     /// The table of that name; set up if it is not in use yet.
-    pub(super) fn open<K, T: TableValue>(&self, config: TableConfig) -> Result<Arc<OpenTable>, TableError> {
+    pub(super) fn open<K: DeserializeOwned, T: TableValue>(
+        &self,
+        config: TableConfig,
+        now: Now,
+    ) -> Result<GuardedTable, TableError> {
         let in_store = table_name_in_store::<T>(&config)?;
         // This thread may hold the lock of the store that the table would be attached to.
         if thread_holds_store_lock() {
@@ -100,7 +125,7 @@ impl OpenTables {
         }
         let schema = config.schema.clone().unwrap_or_else(describe_schema::<K, T>);
         let key_type = std::any::type_name::<K>();
-        let mut wanted = TableDeclaration {
+        let wanted = TableDeclaration {
             config,
             schema,
             in_store,
@@ -109,28 +134,35 @@ impl OpenTables {
             types: None,
             type_names: describe_schema::<K, T>,
             check_rows: check_rows::<T>,
+            shapes: ShapeSource::of::<K, T>(),
         };
+        self.open_declared(wanted, now)
+    }
+
+    fn open_declared(&self, mut wanted: TableDeclaration, now: Now) -> Result<GuardedTable, TableError> {
         let mut slots = self.slots.lock().ignore_poison();
         let name = wanted.config.name.clone();
         if let Some(opened) = slots.open.get(&name) {
             let same = check_same_config(&opened.config, &opened.schema, opened.stored.name(), &wanted);
-            if same.is_ok() || !opened.is_unused() {
-                return same.map(|()| Arc::clone(opened));
+            if !opened.is_unused() || (same.is_ok() && opened.shapes.type_names == wanted.shapes.type_names) {
+                same?;
+                return Ok((Arc::clone(opened), opened.guard_of(&wanted, now)?));
             }
-            opened.close();
+            let former = opened.close();
+            if same.is_ok() {
+                wanted.inherit_settings(&former);
+            }
             slots.open.remove(&name);
         } else if let Some(first) = slots.closed.get(&name) {
             match check_same_config(&first.config, &first.schema, &first.in_store, &wanted) {
-                Ok(()) => {
-                    wanted.config = first.config.clone();
-                    wanted.types = first.types;
-                }
+                Ok(()) => wanted.inherit_settings(first),
                 // Rows of other nodes have arrived since the table was closed, so it is in use again.
                 Err(error) if !self.store_of(&first.config).table(&first.in_store).is_empty() => return Err(error),
                 Err(_) => {}
             }
         }
-        self.open_in_free_slot(&mut slots, wanted)
+        let guard = checked_guard(self.store_of(&wanted.config), &wanted, now)?;
+        Ok((self.open_in_free_slot(&mut slots, wanted, Arc::clone(&guard))?, guard))
     }
 
     /// The table of that name, if it is in use. A readable table that was closed while it was empty is opened again.
@@ -143,7 +175,8 @@ impl OpenTables {
             return Some(Arc::clone(opened));
         }
         let closed = slots.closed.get(name).filter(|closed| closed.types.is_some())?.clone();
-        self.open_in_free_slot(&mut slots, closed).ok()
+        let guard = new_guard(self.store_of(&closed.config), &closed);
+        self.open_in_free_slot(&mut slots, closed, guard).ok()
     }
 
     /// The tables in use.
@@ -155,11 +188,12 @@ impl OpenTables {
         &self,
         slots: &mut TableSlots,
         wanted: TableDeclaration,
+        guard: Arc<ShapeGuard>,
     ) -> Result<Arc<OpenTable>, TableError> {
         let name = wanted.config.name.clone();
         slots.make_room()?;
         slots.closed.forget(&name);
-        let opened = self.attach(wanted);
+        let opened = self.attach(wanted, guard);
         slots.open.insert(name, Arc::clone(&opened));
         Ok(opened)
     }
@@ -172,8 +206,9 @@ impl OpenTables {
     }
 
     /// Sets a table up in its store.
-    fn attach(&self, declaration: TableDeclaration) -> Arc<OpenTable> {
-        let TableDeclaration { config, schema, in_store, layout, key_type, types, type_names, check_rows } =
+    fn attach(&self, declaration: TableDeclaration, guard: Arc<ShapeGuard>) -> Arc<OpenTable> {
+        let text = declaration.types_text();
+        let TableDeclaration { config, schema, in_store, layout, key_type, types, type_names, check_rows, shapes } =
             declaration;
         let store = self.store_of(&config);
         let stored = store.table(&in_store);
@@ -191,11 +226,9 @@ impl OpenTables {
         if config.scope.unwrap_or_default() == Scope::Replicated {
             store.declare(&config.name, &schema);
         }
-        let text = match &config.schema {
-            Some(schema) => format!("{}, schema {schema}", type_names()),
-            None => schema.clone(),
-        };
-        store.declare_types(&config.name, RowTypes { in_store, text }, &config.accepted_types);
+        let accepted: Vec<_> = config.accepted_types.iter().map(|it| split_stored_types(it).0.to_owned()).collect();
+        store.declare_types(&config.name, RowTypes { in_store, text }, &accepted);
+        store.register_compactor(Arc::clone(&stored), Arc::clone(&guard) as _);
         let name = config.name.as_str().into();
         Arc::new(OpenTable {
             name,
@@ -210,7 +243,9 @@ impl OpenTables {
             stored,
             groups,
             elements,
-            skipped: SkippedRowCounters::new(&config.name, self.spawner.clone()),
+            reader: RowReader::new(&config.name, self.spawner.clone()).with_guard(Arc::clone(&guard)),
+            shapes,
+            guards: Mutex::new(vec![guard]),
             config,
             key_watchers: OnceLock::new(),
             encoded_rows: AtomicU64::new(0),
@@ -241,7 +276,38 @@ pub(crate) fn table_name_in_store<T: TableValue>(config: &TableConfig) -> Result
     }
 }
 
+fn new_guard(store: &Arc<Store>, table: &TableDeclaration) -> Arc<ShapeGuard> {
+    let (name, form) = split_table_name_and_crdt_suffix(table.in_store.as_str());
+    let types = GuardedTypes::of_table(table.shapes, name, form, &table.types_text(), &table.config.accepted_types);
+    let records = TableName::of_shapes(name).expect("`TableConfig::MAX_NAME` leaves room for the suffix");
+    let rows = (store.table(&table.in_store), table.shapes.check_defaults);
+    Arc::new(ShapeGuard::new(types, store, &records, Some(rows)))
+}
+
+fn checked_guard(store: &Arc<Store>, table: &TableDeclaration, now: Now) -> Result<Arc<ShapeGuard>, TableError> {
+    let guard = new_guard(store, table);
+    guard.tend(store, now);
+    guard.check_with_defaults()?;
+    Ok(guard)
+}
+
 impl OpenTable {
+    fn guard_of(&self, wanted: &TableDeclaration, now: Now) -> Result<Arc<ShapeGuard>, TableError> {
+        let is_wanted = |guard: &&Arc<ShapeGuard>| guard.types.type_names == wanted.shapes.type_names;
+        let known = self.guards.lock().ignore_poison().iter().find(is_wanted).cloned();
+        if let Some(guard) = known {
+            if guard.check().is_err() {
+                guard.tend(&self.store, now);
+            }
+            guard.check()?;
+            return Ok(guard);
+        }
+        let guard = checked_guard(&self.store, wanted, now)?;
+        self.store.register_compactor(Arc::clone(&self.stored), Arc::clone(&guard) as _);
+        self.guards.lock().ignore_poison().push(Arc::clone(&guard));
+        Ok(guard)
+    }
+
     /// Whether the table has no rows, no handle and no watch.
     fn is_unused(self: &Arc<Self>) -> bool {
         let keyed = self.key_watchers.get();
@@ -270,6 +336,7 @@ impl OpenTable {
             types: self.types.get().copied(),
             type_names: self.type_names,
             check_rows: self.check_rows,
+            shapes: self.shapes,
         }
     }
 

@@ -2,7 +2,7 @@
 //! an index, or the test of a range. Such a panic must reach neither the writer, which may be the node itself, nor the
 //! other watchers of the table.
 
-use super::skipped_rows::SkippedRowCounters;
+use super::row_reader::RowReader;
 use crate::driver::panic_guard::catch_panic;
 use crate::store::{ChangeSink, RowChange};
 
@@ -10,12 +10,12 @@ use crate::store::{ChangeSink, RowChange};
 pub(super) struct PanicGuardSink<S> {
     /// Taken when this is dropped.
     sink: Option<S>,
-    skipped: SkippedRowCounters,
+    reader: RowReader,
 }
 
 impl<S> PanicGuardSink<S> {
-    pub(super) fn new(sink: S, skipped: SkippedRowCounters) -> Self {
-        Self { sink: Some(sink), skipped }
+    pub(super) fn new(sink: S, reader: RowReader) -> Self {
+        Self { sink: Some(sink), reader }
     }
 }
 
@@ -23,7 +23,7 @@ impl<V, S: ChangeSink<V>> ChangeSink<V> for PanicGuardSink<S> {
     fn on_change(&self, change: &RowChange<V>) -> bool {
         let Some(sink) = &self.sink else { return false };
         catch_panic(|| sink.on_change(change)).unwrap_or_else(|why| {
-            self.skipped.record_panic(&why);
+            self.reader.record_panic(&why);
             true
         })
     }
@@ -37,7 +37,7 @@ impl<S> Drop for PanicGuardSink<S> {
     fn drop(&mut self) {
         let sink = self.sink.take();
         if let Err(why) = catch_panic(|| drop(sink)) {
-            self.skipped.record_panic(&why);
+            self.reader.record_panic(&why);
         }
     }
 }

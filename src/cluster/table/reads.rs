@@ -37,7 +37,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
         Q: Serialize + ?Sized,
     {
         // A key that cannot be encoded was never written.
-        self.skipped.ok_or_count_decode_error(self.read(&encode_key_inline(key).ok()?))?
+        self.reader.ok_or_skip(self.read(&encode_key_inline(key).ok()?))?
     }
 
     /// Returns the value of a key, like [`Table::get`], but reports an invalid key or value as an error instead of
@@ -46,13 +46,14 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     /// # Errors
     ///
     /// Returns a [`RowError`] if the key cannot be encoded or is too long, or if the stored value fails to deserialize
-    /// as this table's type.
+    /// as this table's type, or would be [misread](crate::versions) by it.
     pub fn try_get<Q>(&self, key: &Q) -> Result<Option<T::Value>, RowError>
     where
         K: BorrowKey<Q>,
         Q: Serialize + ?Sized,
     {
-        self.read(&encode_key_for_layout(key, T::SHARES)?)
+        let value = self.read(&encode_key_for_layout(key, T::SHARES)?);
+        self.reader.check_types().and(value)
     }
 
     /// Returns `true` if the key has a value, even one that fails to deserialize as this table's type.
@@ -65,14 +66,14 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
             (Some(groups), _) => groups.contains(&key),
             (_, Some(elements)) => elements.get(&key).is_some(),
             _ => self.stored_table().contains(&key),
-        })
+        }) && self.reader.check_types().is_ok()
     }
 
     fn read(&self, key: &[u8]) -> Result<Option<T::Value>, RowError> {
         match (&self.shared.groups, &self.shared.elements) {
             (Some(groups), _) => merge_replica_shares::<T>(&groups.live_crdt_shares_of_key(key)),
             (_, Some(elements)) => elements.get(key).map(|elements| elements.decode::<T>()).transpose(),
-            _ => self.stored_table().read(key, T::read_row).transpose(),
+            _ => self.stored_table().read(key, |row| self.reader.read_row::<T>(row)).transpose(),
         }
     }
 
@@ -95,7 +96,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     /// ```
     pub fn snapshot(&self) -> TableSnapshot<K, T> {
         self.shared.check_key.get_or_init(|| |key| decode_key::<K>(key).map(drop));
-        TableSnapshot::capture(&self.shared, self.skipped.clone())
+        TableSnapshot::capture(&self.shared, self.reader.clone())
     }
 
     /// Returns an iterator over all keys and values, in arbitrary order.
@@ -157,8 +158,8 @@ impl<K, T: TableValue> Table<K, T> {
     /// Returns the key and value types recorded in this node's data directory, if they differ from the table's current
     /// types.
     ///
-    /// If the result is `Some`, the stored rows may fail to deserialize, or deserialize to wrong values; see [changing
-    /// types](crate::storage#changing-types).
+    /// This method compares the names of the types and the [`schema`](super::TableConfig::schema), so it also sees a
+    /// change of meaning that the [shapes](crate::versions) do not show.
     pub fn former_types(&self) -> Option<String> {
         Some(self.shared.store.type_change(&self.shared.name)?.stored)
     }
@@ -194,7 +195,7 @@ impl<K, T: TableValue> Table<K, T> {
     /// own table.
     #[doc(alias = "undecodable_rows")]
     pub fn skipped(&self) -> u64 {
-        self.skipped.undecodable_row_count()
+        self.reader.undecodable_row_count()
     }
 
     /// Returns how many times a row was omitted from an ordered view, an index or a watch because application code
@@ -203,7 +204,7 @@ impl<K, T: TableValue> Table<K, T> {
     /// The first panic is logged.
     #[doc(alias = "panicked_rows")]
     pub fn left_out(&self) -> u64 {
-        self.skipped.panic_count()
+        self.reader.panic_count()
     }
 
     pub(super) fn stored_table(&self) -> &StoredTable {

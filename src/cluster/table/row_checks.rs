@@ -1,5 +1,6 @@
 //! Decodes the rows of a table without returning them, for callers that do not know its types.
 
+use super::row_reader::RowReader;
 use crate::store::{Record, StoredTable};
 use crate::values::{ElementIndex, ReplicaShareIndex, RowError, TableValue, merge_replica_shares};
 
@@ -10,13 +11,15 @@ pub(super) type KeyCheck = fn(&[u8]) -> Result<(), RowError>;
 type RowChecks = Box<dyn Iterator<Item = Result<(), RowError>> + Send>;
 
 /// [`check_rows`] for the type of a table.
-pub(super) type RowChecker = fn(&StoredTable, Option<&ReplicaShareIndex>, Option<&ElementIndex>, KeyCheck) -> RowChecks;
+pub(super) type RowChecker =
+    fn(&StoredTable, Option<&ReplicaShareIndex>, Option<&ElementIndex>, RowReader, KeyCheck) -> RowChecks;
 
 /// Decodes the present rows on demand.
 pub(super) fn check_rows<T: TableValue>(
     stored: &StoredTable,
     groups: Option<&ReplicaShareIndex>,
     elements: Option<&ElementIndex>,
+    reader: RowReader,
     check_key: KeyCheck,
 ) -> RowChecks {
     if let Some(groups) = groups {
@@ -29,6 +32,6 @@ pub(super) fn check_rows<T: TableValue>(
         let entries = elements.snapshot().entries();
         return Box::new(entries.map(move |(key, elements)| elements.decode::<T>().and(check_key(&key))));
     }
-    let check = move |row: &Record| Some(T::read_row(row.value()?).and(check_key(row.key())));
+    let check = move |row: &Record| Some(reader.read_row::<T>(row.value()?).and(check_key(row.key())));
     Box::new(stored.snapshot().into_filter_map(check))
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::skipped_rows::SkippedRowCounters;
+use super::row_reader::RowReader;
 use crate::values::RowError;
 
 type BoxedRows<K, V> = Box<dyn DoubleEndedIterator<Item = Result<(K, V), RowError>> + Send>;
@@ -13,15 +13,15 @@ type BoxedRows<K, V> = Box<dyn DoubleEndedIterator<Item = Result<(K, V), RowErro
 /// copy-on-write: while the iterator exists, the first write to each part of the table copies that part.
 pub struct Rows<K, V> {
     rows: BoxedRows<K, V>,
-    skipped: SkippedRowCounters,
+    reader: RowReader,
 }
 
 impl<K, V> Rows<K, V> {
     pub(super) fn new(
         rows: impl DoubleEndedIterator<Item = Result<(K, V), RowError>> + Send + 'static,
-        skipped: SkippedRowCounters,
+        reader: RowReader,
     ) -> Self {
-        Self { rows: Box::new(rows), skipped }
+        Self { rows: Box::new(rows), reader }
     }
 }
 
@@ -29,8 +29,8 @@ impl<K, V> Iterator for Rows<K, V> {
     type Item = (K, V);
 
     fn next(&mut self) -> Option<Self::Item> {
-        let skipped = &self.skipped;
-        self.rows.find_map(|row| skipped.ok_or_count_decode_error(row))
+        let reader = &self.reader;
+        self.rows.find_map(|row| reader.ok_or_skip(row))
     }
 }
 
@@ -38,7 +38,7 @@ impl<K, V> DoubleEndedIterator for Rows<K, V> {
     fn next_back(&mut self) -> Option<Self::Item> {
         loop {
             let row = self.rows.next_back()?;
-            if let Some(row) = self.skipped.ok_or_count_decode_error(row) {
+            if let Some(row) = self.reader.ok_or_skip(row) {
                 return Some(row);
             }
         }

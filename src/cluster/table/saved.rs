@@ -17,11 +17,11 @@ pub(crate) struct SavedTable(Table<(), Saved<()>>);
 
 impl<K, V> From<Table<K, Saved<V>>> for SavedTable {
     fn from(table: Table<K, Saved<V>>) -> Self {
-        let Table { context, shared, skipped, .. } = table;
+        let Table { context, shared, reader, .. } = table;
         Self(Table {
             context,
             shared,
-            skipped,
+            reader,
             checks_keys: false,
             checks_values: false,
             creation: Weak::new(),
@@ -58,7 +58,14 @@ impl SavedTable {
 
     /// Logs the first state that does not decode. The doctor then looks at all states, and not only at some.
     pub(crate) fn note_undecodable(&self, why: &str) {
-        self.0.skipped.ok_or_count_decode_error::<()>(Err(RowError::Decode { what: "value", why: why.to_owned() }));
+        self.0.reader.ok_or_count_decode_error::<()>(Err(RowError::Decode { what: "value", why: why.to_owned() }));
+    }
+
+    /// Records the shape of the keys, so that callers can compare theirs. Fails if it would misread the saved ones.
+    pub(crate) fn admit_host(&self) -> Result<(), RowError> {
+        // Any other error is that of a node which is leaving.
+        let _ = self.0.admit_write(self.0.context.now());
+        self.0.reader.check_types()
     }
 
     /// The winning version of a key.
@@ -138,7 +145,9 @@ impl SavedTable {
         read: &ReplicaShareRows,
         write: impl FnOnce(&mut StoreTransaction<'_>, &ReplicaSharesOfKey) -> Result<R, WriteError>,
     ) -> Result<Option<R>, WriteError> {
-        self.0.shared.store.transact(self.0.context.now_if_running()?, |writer| {
+        let now = self.0.context.now_if_running()?;
+        self.0.admit_write(now)?;
+        self.0.shared.store.transact(now, |writer| {
             let shares = self.0.replica_shares_of_key(key);
             if shares.live != *read && !is_broken(Rule::SaveReplacesUnread) {
                 return Ok(None);

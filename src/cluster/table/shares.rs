@@ -117,7 +117,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     ) -> Result<Option<T::Value>, WriteError> {
         self.update_replica_shares(key, |key, writer, shares| {
             self.remove_live_replica_shares(writer, key, shares)?;
-            Ok(self.skipped.decode_removed_value(|| merge_replica_shares::<T>(&shares.live)).flatten())
+            Ok(self.reader.decode_removed_value(|| merge_replica_shares::<T>(&shares.live)).flatten())
         })
     }
 

@@ -7,8 +7,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::open_tables::OpenTable;
+use super::row_reader::RowReader;
 use super::rows::Rows;
-use super::skipped_rows::SkippedRowCounters;
 use crate::store::{Record, RowsSnapshot};
 use crate::values::{
     BorrowKey, ElementSnapshot, ReplicaShareSnapshot, TableValue, decode_key, encode_key, merge_replica_shares,
@@ -17,7 +17,7 @@ use crate::values::{
 /// An immutable, point-in-time view of a table, returned by [`Table::snapshot`](super::Table::snapshot).
 pub struct TableSnapshot<K, T> {
     state: SnapshotRows,
-    skipped: SkippedRowCounters,
+    reader: RowReader,
     types: PhantomData<fn() -> (K, T)>,
 }
 
@@ -28,22 +28,18 @@ enum SnapshotRows {
 }
 
 impl<K, T> TableSnapshot<K, T> {
-    pub(super) fn capture(opened: &OpenTable, skipped: SkippedRowCounters) -> Self {
-        Self::capture_with(opened, skipped, || opened.store.consistent_snapshot(&opened.stored))
+    pub(super) fn capture(opened: &OpenTable, reader: RowReader) -> Self {
+        Self::capture_with(opened, reader, || opened.store.consistent_snapshot(&opened.stored))
     }
 
     /// As [`capture`](Self::capture). Calls `rows` for the snapshot if each value is a single row.
-    pub(super) fn capture_with(
-        opened: &OpenTable,
-        skipped: SkippedRowCounters,
-        rows: impl FnOnce() -> RowsSnapshot,
-    ) -> Self {
+    pub(super) fn capture_with(opened: &OpenTable, reader: RowReader, rows: impl FnOnce() -> RowsSnapshot) -> Self {
         let state = match (&opened.groups, &opened.elements) {
             (Some(groups), _) => SnapshotRows::Shares(groups.snapshot()),
             (_, Some(elements)) => SnapshotRows::Elements(elements.snapshot()),
             _ => SnapshotRows::Rows(rows()),
         };
-        Self { state, skipped, types: PhantomData }
+        Self { state, reader, types: PhantomData }
     }
 
     /// Returns the number of keys in the snapshot, including those whose values fail to deserialize.
@@ -69,8 +65,8 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> TableSnapshot<K, T> {
         Q: Serialize + ?Sized,
     {
         let key = encode_key(key).ok()?;
-        self.skipped.ok_or_count_decode_error(match &self.state {
-            SnapshotRows::Rows(snapshot) => snapshot.get(&key).map(|row| T::read_row(&row)).transpose(),
+        self.reader.ok_or_skip(match &self.state {
+            SnapshotRows::Rows(snapshot) => snapshot.get(&key).map(|row| self.reader.read_row::<T>(&row)).transpose(),
             SnapshotRows::Shares(groups) => merge_replica_shares::<T>(&groups.live_crdt_shares_of_key(&key)),
             SnapshotRows::Elements(elements) => elements.get(&key).map(|elements| elements.decode::<T>()).transpose(),
         })?
@@ -79,28 +75,29 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> TableSnapshot<K, T> {
     /// Returns an iterator over the snapshot's keys and values, in arbitrary order; see
     /// [`Table::iter`](super::Table::iter).
     pub fn iter(&self) -> Rows<K, T::Value> {
-        Self { state: self.state.shallow_clone(), skipped: self.skipped.clone(), types: PhantomData }.into_rows()
+        Self { state: self.state.shallow_clone(), reader: self.reader.clone(), types: PhantomData }.into_rows()
     }
 
     pub(super) fn into_rows(self) -> Rows<K, T::Value> {
         match self.state {
             SnapshotRows::Rows(snapshot) => {
-                let decoded = |row: &Record| {
+                let reader = self.reader.clone();
+                let decoded = move |row: &Record| {
                     let value = row.value()?;
-                    Some(decode_key(row.key()).and_then(|key| Ok((key, T::read_row(value)?))))
+                    Some(decode_key(row.key()).and_then(|key| Ok((key, reader.read_row::<T>(value)?))))
                 };
-                Rows::new(snapshot.into_filter_map(decoded), self.skipped)
+                Rows::new(snapshot.into_filter_map(decoded), self.reader)
             }
             SnapshotRows::Shares(groups) => {
                 let rows = groups.live_entries().filter_map(|(key, shares)| {
                     let value = merge_replica_shares::<T>(&shares.live).transpose()?;
                     Some(value.and_then(|value| Ok((decode_key(&key)?, value))))
                 });
-                Rows::new(rows, self.skipped)
+                Rows::new(rows, self.reader)
             }
             SnapshotRows::Elements(elements) => {
                 let rows = elements.entries().map(|(key, elements)| Ok((decode_key(&key)?, elements.decode::<T>()?)));
-                Rows::new(rows, self.skipped)
+                Rows::new(rows, self.reader)
             }
         }
     }

@@ -10,8 +10,8 @@ use serde::de::DeserializeOwned;
 
 use super::Table;
 use super::panic_guard::PanicGuardSink;
+use super::row_reader::RowReader;
 use super::rows::Rows;
-use super::skipped_rows::SkippedRowCounters;
 use crate::crdt::Value;
 use crate::store::{self, ChangeSink, RowKey};
 use crate::values::{Compact, Encoding, Lww, RowError, SortedView, SortedViewRow, decode_key};
@@ -52,8 +52,8 @@ where
     where
         K: Ord + Clone + Send + Sync + 'static,
     {
-        let skipped = self.skipped.clone();
-        let view = self.attach_sorted_view(move |key, _| skipped.ok_or_count_decode_error(decode_key::<K>(key)));
+        let reader = self.reader.clone();
+        let view = self.attach_sorted_view(move |key, _| reader.ok_or_count_decode_error(decode_key::<K>(key)));
         Ordered { table: self.clone(), view }
     }
 
@@ -89,15 +89,15 @@ where
     where
         I: Ord + Clone + Send + Sync + 'static,
     {
-        let skipped = self.skipped.clone();
+        let reader = self.reader.clone();
         let view = self.attach_sorted_view(move |key, value| {
             let (key, value) = (
-                skipped.ok_or_count_decode_error(decode_key(key))?,
-                skipped.ok_or_count_decode_error(E::value(value))?,
+                reader.ok_or_count_decode_error(decode_key(key))?,
+                reader.ok_or_count_decode_error(reader.read_row::<Lww<V, E>>(value))?,
             );
             Some(of(&key, &value))
         });
-        Index { view, skipped: self.skipped.clone(), decode: E::value, types: PhantomData }
+        Index { view, reader: self.reader.clone(), decode: RowReader::read_row::<Lww<V, E>>, types: PhantomData }
     }
 
     fn attach_sorted_view<I>(
@@ -108,7 +108,7 @@ where
         I: Ord + Clone + Send + Sync + 'static,
     {
         let view = Arc::new(SortedView::new(self.stored_table().batch_lock(), sort));
-        let sink = PanicGuardSink::new(WeakSortedViewSink(Arc::downgrade(&view)), self.skipped.clone());
+        let sink = PanicGuardSink::new(WeakSortedViewSink(Arc::downgrade(&view)), self.reader.clone());
         self.shared.store.watch_with_existing_rows(self.stored_table(), Arc::new(sink));
         view
     }
@@ -166,7 +166,8 @@ where
     /// # Ok(()) }).unwrap();
     /// ```
     pub fn range(&self, range: impl RangeBounds<K>) -> Rows<K, V> {
-        Rows::new(self.view.range(range, row_decoder(E::value)), self.table.skipped.clone())
+        let decoder = row_decoder(self.table.reader.clone(), RowReader::read_row::<Lww<V, E>>);
+        Rows::new(self.view.range(range, decoder), self.table.reader.clone())
     }
 
     /// Returns an iterator over a point-in-time snapshot of all rows, in ascending key order.
@@ -239,8 +240,8 @@ impl<K, V, E: Encoding> fmt::Debug for Ordered<K, V, E> {
 /// The index is kept up to date until it and all its clones are dropped.
 pub struct Index<K, V, I> {
     view: Arc<SortedView<I>>,
-    skipped: SkippedRowCounters,
-    decode: fn(&[u8]) -> Result<V, RowError>,
+    reader: RowReader,
+    decode: fn(&RowReader, &[u8]) -> Result<V, RowError>,
     types: PhantomData<fn() -> K>,
 }
 
@@ -275,14 +276,15 @@ where
     {
         let owned = |bound: Bound<&&'a I>| bound.map(|of| (*of).clone());
         let range = (owned(range.start_bound()), owned(range.end_bound()));
-        Rows::new(self.view.range(range, row_decoder(self.decode)), self.skipped.clone())
+        Rows::new(self.view.range(range, row_decoder(self.reader.clone(), self.decode)), self.reader.clone())
     }
 
     /// Returns the distinct index keys, in ascending order.
     ///
     /// Takes O(k log n) time for k distinct index keys among n rows.
     pub fn keys(&self) -> Vec<I> {
-        self.view.distinct_sort_keys()
+        let keys = self.view.distinct_sort_keys();
+        if self.reader.check_types().is_ok() { keys } else { Vec::new() }
     }
 
     /// Returns the number of rows in the index.
@@ -305,7 +307,7 @@ where
 
 impl<K, V, I> Clone for Index<K, V, I> {
     fn clone(&self) -> Self {
-        Self { view: Arc::clone(&self.view), skipped: self.skipped.clone(), decode: self.decode, types: PhantomData }
+        Self { view: Arc::clone(&self.view), reader: self.reader.clone(), decode: self.decode, types: PhantomData }
     }
 }
 
@@ -317,7 +319,8 @@ impl<K, V, I> fmt::Debug for Index<K, V, I> {
 
 /// Decodes a row of a view.
 fn row_decoder<I, K: DeserializeOwned, V>(
-    value: fn(&[u8]) -> Result<V, RowError>,
+    reader: RowReader,
+    value: fn(&RowReader, &[u8]) -> Result<V, RowError>,
 ) -> impl Fn(&SortedViewRow<I>) -> Option<Result<(K, V), RowError>> + Send {
-    move |((_, key), row)| Some(decode_key(key).and_then(|key| Ok((key, value(row)?))))
+    move |((_, key), row)| Some(decode_key(key).and_then(|key| Ok((key, value(&reader, row)?))))
 }

@@ -177,24 +177,27 @@ fn encode_u32(value: u32) -> Vec<u8> {
 fn an_update_puts_removes_or_keeps() {
     let up = |value: Option<u32>| Some(value.unwrap_or(0) + 1);
     assert!(
-        matches!(compute_row_update::<_, Compact>(None, up), Ok((RowUpdate::Put(new), Some(1))) if new == encode_u32(1))
+        matches!(compute_row_update::<_, Compact>(&row_reader(), None, up), Ok((RowUpdate::Put(new), Some(1))) if new == encode_u32(1))
     );
     assert!(
-        matches!(compute_row_update::<_, Compact>(Some(&encode_u32(1)), up), Ok((RowUpdate::Put(new), Some(2))) if new == encode_u32(2))
+        matches!(compute_row_update::<_, Compact>(&row_reader(), Some(&encode_u32(1)), up), Ok((RowUpdate::Put(new), Some(2))) if new == encode_u32(2))
     );
     assert!(matches!(
-        compute_row_update::<_, Compact>(Some(&encode_u32(1)), |_| None::<u32>),
+        compute_row_update::<_, Compact>(&row_reader(), Some(&encode_u32(1)), |_| None::<u32>),
         Ok((RowUpdate::Remove, None))
     ));
-    assert!(matches!(compute_row_update::<_, Compact>(None, |_| None::<u32>), Ok((RowUpdate::Keep, None))));
-    let same = compute_row_update::<_, Compact>(Some(&encode_u32(1)), |value: Option<u32>| value);
+    assert!(matches!(
+        compute_row_update::<_, Compact>(&row_reader(), None, |_| None::<u32>),
+        Ok((RowUpdate::Keep, None))
+    ));
+    let same = compute_row_update::<_, Compact>(&row_reader(), Some(&encode_u32(1)), |value: Option<u32>| value);
     assert!(matches!(same, Ok((RowUpdate::Keep, Some(1)))), "the same value again is no write");
 }
 
 #[test]
 fn an_update_of_a_row_of_another_type_leaves_it_alone() {
     let foreign = encode_value("no number").unwrap();
-    let outcome = compute_row_update::<_, Compact>(Some(&foreign), |_| -> Option<u32> {
+    let outcome = compute_row_update::<_, Compact>(&row_reader(), Some(&foreign), |_| -> Option<u32> {
         panic!("there is nothing to be changed")
     });
     assert!(matches!(outcome, Err(RowError::Decode { what: "value", .. })));
@@ -202,7 +205,7 @@ fn an_update_of_a_row_of_another_type_leaves_it_alone() {
 
 #[test]
 fn an_update_to_a_value_that_does_not_fit_is_refused() {
-    let outcome = compute_row_update::<_, Compact>(None, |_| Some("v".repeat(MAX_VALUE)));
+    let outcome = compute_row_update::<_, Compact>(&row_reader(), None, |_| Some("v".repeat(MAX_VALUE)));
     assert!(matches!(outcome, Err(RowError::ValueTooLong { .. })));
 }
 
@@ -336,4 +339,8 @@ fn standard_types_come_back_without_a_check() {
     }
     check::<Compact>();
     check::<crate::values::Named>();
+}
+
+fn row_reader() -> RowReader {
+    RowReader::new("table", Default::default())
 }

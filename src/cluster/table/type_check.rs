@@ -47,7 +47,7 @@ impl OpenTables {
                 let (name, stored_as) = split_table_name_and_crdt_suffix(stored.name().as_str());
                 let Some(table) = open.get(name).filter(|table| Arc::ptr_eq(&table.store, store)) else { continue };
                 let (_, opened_as) = split_table_name_and_crdt_suffix(table.stored.name().as_str());
-                if stored_as != opened_as && !stored.is_empty() {
+                if stored_as != opened_as && stored.name().has_application_rows() && !stored.is_empty() {
                     hidden.push(HiddenRows {
                         table: name.to_owned(),
                         count: stored.len(),
@@ -70,7 +70,9 @@ impl OpenTables {
         let deadline = Instant::now() + MAX_DECODE_TIME;
         let mut tables = self.all();
         tables.retain(|table| {
-            !table.stored.is_empty() && (table.store.is_durable(&table.name) || has_saved_states(table))
+            !table.stored.is_empty()
+                && table.reader.check_types().is_ok()
+                && (table.store.is_durable(&table.name) || has_saved_states(table))
         });
         let mut samples = Vec::new();
         for table in tables {
@@ -85,9 +87,15 @@ fn has_saved_states(table: &OpenTable) -> bool {
 }
 
 async fn decode_rows(table: &OpenTable, deadline: Instant) -> DecodedSample {
-    let limit = if table.skipped.undecodable_row_count() == 0 { SAMPLE_KEYS } else { usize::MAX };
+    let limit = if table.reader.undecodable_row_count() == 0 { SAMPLE_KEYS } else { usize::MAX };
     let check_key = table.check_key.get().copied().unwrap_or(|_| Ok(()));
-    let mut results = (table.check_rows)(&table.stored, table.groups.as_deref(), table.elements.as_deref(), check_key);
+    let mut results = (table.check_rows)(
+        &table.stored,
+        table.groups.as_deref(),
+        table.elements.as_deref(),
+        table.reader.clone(),
+        check_key,
+    );
     let mut sample = DecodedSample {
         table: table.name.to_string(),
         has_saved_states: has_saved_states(table),

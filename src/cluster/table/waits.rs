@@ -76,7 +76,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     pub fn watch_keys(&self) -> Watch<K, ()> {
         let (watch, mut sink) = Watch::new(
             self.context.membership_end_signal(),
-            self.skipped.clone(),
+            self.reader.clone(),
             None,
             decode_key_presence_change::<K>,
         );
@@ -152,7 +152,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
             // A key that is too long never changes.
             return (None, self.watch_filtered(Some(Box::new(|_| false)), decode).1);
         };
-        let (watch, mut sink) = Watch::new(self.context.membership_end_signal(), self.skipped.clone(), None, decode);
+        let (watch, mut sink) = Watch::new(self.context.membership_end_signal(), self.reader.clone(), None, decode);
         sink.detail = detail;
         let (snapshot, watch) = self.attach_key_watch(bytes, watch, sink, |rows| self.snapshot_rows(rows));
         (snapshot.get(key), watch)
@@ -207,11 +207,11 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
         let wanted = range.clone();
         let is_wanted = move |key: &[u8]| decode_key::<K>(key).is_ok_and(|key| wanted.contains(&key));
         let (snapshot, watch) = self.watch_filtered(Some(Box::new(is_wanted)), decode_table_change::<K, T>);
-        let skipped = self.skipped.clone();
+        let reader = self.reader.clone();
         let is_within =
-            move |key: &K| catch_panic(|| range.contains(key)).map_err(|why| skipped.record_panic(&why)) == Ok(true);
+            move |key: &K| catch_panic(|| range.contains(key)).map_err(|why| reader.record_panic(&why)) == Ok(true);
         let rows = snapshot.into_rows().filter(move |(key, _)| is_within(key));
-        (Rows::new(rows.map(Ok), self.skipped.clone()), watch)
+        (Rows::new(rows.map(Ok), self.reader.clone()), watch)
     }
 
     fn watch_filtered<V>(
@@ -219,13 +219,13 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
         wanted: Option<KeyFilter>,
         decode: ChangeDecoder<K, V>,
     ) -> (TableSnapshot<K, T>, Watch<K, V>) {
-        let (watch, sink) = Watch::new(self.context.membership_end_signal(), self.skipped.clone(), wanted, decode);
+        let (watch, sink) = Watch::new(self.context.membership_end_signal(), self.reader.clone(), wanted, decode);
         self.attach_watch(watch, sink)
     }
 
     /// Attaches a watch to the table. The snapshot shows the table at the moment from which the watch receives changes.
     pub(super) fn attach_watch<V>(&self, watch: Watch<K, V>, sink: WatchSink) -> (TableSnapshot<K, T>, Watch<K, V>) {
-        let sink = Arc::new(PanicGuardSink::new(sink, self.skipped.clone()));
+        let sink = Arc::new(PanicGuardSink::new(sink, self.reader.clone()));
         let snapshot = self.shared.store.with_locked_snapshot(self.stored_table(), |rows| {
             self.shared.watch(sink);
             self.snapshot_rows(rows)
@@ -240,7 +240,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
 
     /// A snapshot of the table. Call this only under the store's lock.
     fn snapshot_rows(&self, rows: RowsSnapshot) -> TableSnapshot<K, T> {
-        TableSnapshot::capture_with(&self.shared, self.skipped.clone(), || rows)
+        TableSnapshot::capture_with(&self.shared, self.reader.clone(), || rows)
     }
 
     /// Waits until a key has a value, and returns the value.
@@ -278,7 +278,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
         }
         let (watch, mut sink) = Watch::new(
             self.context.membership_end_signal(),
-            self.skipped.clone(),
+            self.reader.clone(),
             None,
             decode_key_presence_change::<K>,
         );

@@ -16,7 +16,7 @@ use serde::de::DeserializeOwned;
 
 use super::lagged::Lagged;
 use super::queue::{LossyReceiver, LossySender, lossy_channel};
-use super::skipped_rows::SkippedRowCounters;
+use super::row_reader::RowReader;
 use crate::crdt::Value;
 use crate::driver::WatchReceiver;
 use crate::store::{self, ChangeSink, Origin};
@@ -111,7 +111,7 @@ pub(super) type KeyFilter = Box<dyn Fn(&[u8]) -> bool + Send + Sync>;
 pub struct Watch<K, V> {
     changes: LossyReceiver<UndecodedTableChange>,
     decode: ChangeDecoder<K, V>,
-    skipped: SkippedRowCounters,
+    reader: RowReader,
     unsubscribe: Option<UnsubscribeCallback>,
 }
 
@@ -119,29 +119,29 @@ pub struct Watch<K, V> {
 pub(super) type UnsubscribeCallback = Box<dyn Fn() + Send + Sync>;
 
 /// Decodes a change for the reader.
-pub(super) type ChangeDecoder<K, V> = fn(&UndecodedTableChange) -> Result<Change<K, V>, RowError>;
+pub(super) type ChangeDecoder<K, V> = fn(&UndecodedTableChange, &RowReader) -> Result<Change<K, V>, RowError>;
 
 impl<K: DeserializeOwned, V> Watch<K, V> {
     /// A watch, and its sink.
     pub(super) fn new(
         gone: WatchReceiver<bool>,
-        skipped: SkippedRowCounters,
+        reader: RowReader,
         wanted: Option<KeyFilter>,
         decode: ChangeDecoder<K, V>,
     ) -> (Self, WatchSink) {
         let (inlet, changes) = lossy_channel(DEFAULT_WATCH_CAPACITY, gone);
         (
-            Self { changes, decode, skipped, unsubscribe: None },
+            Self { changes, decode, reader, unsubscribe: None },
             WatchSink { sender: inlet, key_filter: wanted, detail: WatchDetail::Values },
         )
     }
 
     /// A watch of the entries of a presence, and its sink.
-    pub(crate) fn of_entries(gone: WatchReceiver<bool>, skipped: SkippedRowCounters) -> (Self, WatchSink)
+    pub(crate) fn of_entries(gone: WatchReceiver<bool>, reader: RowReader) -> (Self, WatchSink)
     where
         V: DeserializeOwned,
     {
-        Self::new(gone, skipped, None, decode_entry_change)
+        Self::new(gone, reader, None, decode_entry_change)
     }
 
     /// Sets the function that removes the sink when the watch is dropped.
@@ -187,7 +187,7 @@ impl<K: DeserializeOwned, V> Stream for Watch<K, V> {
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         loop {
             let Some(raw) = ready!(self.changes.poll_next(context)?) else { return Poll::Ready(None) };
-            if let Some(change) = self.skipped.ok_or_count_decode_error((self.decode)(&raw)) {
+            if let Some(change) = self.reader.ok_or_skip((self.decode)(&raw, &self.reader)) {
                 return Poll::Ready(Some(Ok(change)));
             }
         }
@@ -197,12 +197,13 @@ impl<K: DeserializeOwned, V> Stream for Watch<K, V> {
 /// Decodes the key and its values.
 pub(super) fn decode_table_change<K: DeserializeOwned, T: TableValue>(
     raw: &UndecodedTableChange,
+    reader: &RowReader,
 ) -> Result<Change<K, T::Value>, RowError> {
     match raw {
         UndecodedTableChange::Row(store::RowChange { key, old, new, origin }) => Ok(Change {
             key: decode_key(key)?,
-            old: old.as_ref().and_then(|row| T::read_row(row).ok()),
-            new: new.as_ref().map(|row| T::read_row(row)).transpose()?,
+            old: old.as_ref().and_then(|row| reader.read_row::<T>(row).ok()),
+            new: new.as_ref().map(|row| reader.read_row::<T>(row)).transpose()?,
             origin: *origin,
         }),
         UndecodedTableChange::Shares(store::RowChange { key, old, new, origin }) => Ok(Change {
@@ -226,6 +227,7 @@ pub(super) fn decode_table_change<K: DeserializeOwned, T: TableValue>(
 
 fn decode_entry_change<K: DeserializeOwned, V: DeserializeOwned>(
     raw: &UndecodedTableChange,
+    _: &RowReader,
 ) -> Result<Change<K, V>, RowError> {
     let UndecodedTableChange::Row(store::RowChange { key, old, new, origin }) = raw else {
         unreachable!("a presence reports only changes of rows")
@@ -241,6 +243,7 @@ fn decode_entry_change<K: DeserializeOwned, V: DeserializeOwned>(
 /// Decodes the key, and whether it had a value and has one now.
 pub(super) fn decode_key_presence_change<K: DeserializeOwned>(
     raw: &UndecodedTableChange,
+    _: &RowReader,
 ) -> Result<Change<K, ()>, RowError> {
     let exists = |exists: bool| exists.then_some(());
     let (key, old, new, origin): (&[u8], _, _, _) = match raw {
@@ -328,11 +331,11 @@ mod tests {
         store::RowChange { key, old: value(old), new: value(new), origin: AUTHOR }
     }
 
-    fn watch_fixture() -> (Watch<String, u32>, WatchSink, WatchSender<bool>, SkippedRowCounters) {
+    fn watch_fixture() -> (Watch<String, u32>, WatchSink, WatchSender<bool>, RowReader) {
         let gone = WatchSender::new(false);
-        let skipped = SkippedRowCounters::new("vehicles", Default::default());
-        let (watch, sink) = Watch::new(gone.subscribe(), skipped.clone(), None, decode_table_change::<_, Lww<u32>>);
-        (watch, sink, gone, skipped)
+        let reader = RowReader::new("vehicles", Default::default());
+        let (watch, sink) = Watch::new(gone.subscribe(), reader.clone(), None, decode_table_change::<_, Lww<u32>>);
+        (watch, sink, gone, reader)
     }
 
     #[tokio::test]
@@ -373,14 +376,14 @@ mod tests {
 
     #[tokio::test]
     async fn rows_of_another_type_are_skipped_and_counted() {
-        let (mut watch, sink, _gone, skipped) = watch_fixture();
+        let (mut watch, sink, _gone, reader) = watch_fixture();
         let foreign = Some(Value::from(encode_value("no number").unwrap()));
         sink.on_change(&store::RowChange { new: foreign.clone(), ..row_change("a", None, None) });
         sink.on_change(&store::RowChange { key: vec![9].into(), ..row_change("a", None, Some(1)) });
         sink.on_change(&store::RowChange { old: foreign, ..row_change("b", None, Some(2)) });
         let seen = watch.next().await.unwrap().unwrap();
         assert_eq!((seen.key.as_str(), seen.old, seen.new), ("b", None, Some(2)));
-        assert_eq!(skipped.undecodable_row_count(), 2);
+        assert_eq!(reader.undecodable_row_count(), 2);
     }
 
     #[test]
@@ -411,7 +414,7 @@ mod tests {
         let gone = WatchSender::new(false);
         let (watch, sink) = Watch::<String, ()>::new(
             gone.subscribe(),
-            SkippedRowCounters::new("vehicles", Default::default()),
+            RowReader::new("vehicles", Default::default()),
             Some(wanted),
             decode_key_presence_change::<String>,
         );

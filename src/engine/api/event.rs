@@ -632,8 +632,8 @@ pub enum Event {
     /// This node opened a durable table with different type names or a different schema than the rows on its disk were
     /// stored with.
     ///
-    /// The rows may fail to deserialize, or deserialize to wrong values; see
-    /// [changing types](crate::storage#changing-types). Reported once per table after each startup.
+    /// The meaning of the rows may have changed, even if their shape has not; see [changing types](crate::versions).
+    /// Reported once per table after each startup.
     StoredTypesDiffer {
         /// The table name.
         table: String,

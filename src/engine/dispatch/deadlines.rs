@@ -119,6 +119,7 @@ impl Engine {
         self.members.prune_reports();
         self.members.mark_silent_members_missing(&self.cx);
         self.queries.publish_and_compare_schemas(&mut self.cx, &self.members);
+        self.queries.sweep_shapes(&self.cx);
         self.registry.compact_role_rows(
             &self.cx,
             &self.members,

@@ -316,8 +316,6 @@ pub(in crate::engine) const MEMBERS_TABLE: &str = "@members";
 pub(in crate::engine) const DIRECTORY_ROW_KEY: &[u8] = b"directory";
 /// The name of the owner row, in that table, with the entity types that the member's disk holds up.
 pub(in crate::engine) const FAILING_DISK_ROW_KEY: &[u8] = b"failing-disk";
-/// The name of the table in which each member declares the schemas of its tables.
-pub(in crate::engine) const SCHEMAS_TABLE: &str = "@tables";
 /// The name of the table of claims.
 pub(in crate::engine) const CLAIMS_TABLE: &str = "@claims";
 /// The name of the table of reported fingerprints.

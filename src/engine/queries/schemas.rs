@@ -6,15 +6,18 @@
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use crate::engine::Event;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
-use crate::engine::protocol::message::SCHEMAS_TABLE;
 use crate::engine::queries::Queries;
 use crate::id::ReplicaId;
-use crate::store::{MAX_VALUE, TableName};
+use crate::store::{MAX_VALUE, SCHEMAS_TABLE, TableName};
+use crate::time::Instant;
 use crate::wire;
+
+const SHAPE_SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 
 /// What a member declares: the names of its tables and of their schemas.
 type DeclaredTableSchemas = BTreeMap<String, String>;
@@ -26,6 +29,7 @@ pub(in crate::engine) struct SchemaMismatchMonitor {
     compared_digest: u64,
     /// The differences that were reported already.
     reported: BTreeSet<(ReplicaId, String)>,
+    next_shape_sweep: Option<Instant>,
 }
 
 fn schemas_table() -> TableName {
@@ -59,6 +63,15 @@ impl SchemaMismatchMonitor {
 }
 
 impl Queries {
+    /// Call this after the declarations are published. The first sweep waits for those of the other members.
+    pub(in crate::engine) fn sweep_shapes(&mut self, cx: &Context) {
+        let now = cx.now.instant;
+        if cx.is_ready() && now >= *self.schemas.next_shape_sweep.get_or_insert(now + SHAPE_SWEEP_INTERVAL) {
+            self.schemas.next_shape_sweep = None;
+            cx.store.remove_unused_shapes(cx.now);
+        }
+    }
+
     /// Publishes new declarations, and reports members that use another schema for a table of the same name.
     pub(in crate::engine) fn publish_and_compare_schemas(&mut self, cx: &mut Context, members: &Members) {
         let table = schemas_table();

@@ -18,12 +18,13 @@ use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::net_context::NetContext;
 use crate::engine::placement::{SystemTables, View};
-use crate::engine::protocol::message::{MEMBERS_TABLE, PLACEMENT_AGREEMENT_TABLE, SCHEMAS_TABLE, kind};
+use crate::engine::protocol::message::{MEMBERS_TABLE, PLACEMENT_AGREEMENT_TABLE, kind};
 use crate::engine::replication::Replication;
 use crate::engine::timers::EngineTimer;
 use crate::id::ReplicaId;
 use crate::replication;
 use crate::signals::SIGNALS_TABLE;
+use crate::store::SCHEMAS_TABLE;
 use crate::store::{Row, RowGroups};
 use crate::wire::{MAX_DATAGRAM_BODY_BYTES, MAX_MEMBERS, Malformed};
 

@@ -162,7 +162,8 @@ pub enum Check {
     /// The clocks of most members agree with each other, but differ from cluster time (`Cluster::now`) by more than
     /// 5 s.
     ClusterTime,
-    /// This node opened a durable table with different types than the rows on its disk were stored with.
+    /// The types of a table, an entity's key or a presence's group would misread the cluster's data, or a durable
+    /// table was stored with types of other names.
     StoredTypesDiffer,
     /// Rows of a durable table fail to deserialize into the types that this node uses.
     UndecodableRows,
@@ -180,6 +181,9 @@ pub enum Check {
     /// This node failed to deserialize a message from another node in the last five minutes, or cannot deserialize a
     /// presence entry. The finding names the type and both nodes.
     UndecodableMessages,
+    /// In the last five minutes, this node ignored fields of a message or a job that its own type does not have. The
+    /// finding names the fields. During a rolling upgrade, this may be intended.
+    DroppedFields,
     /// The rows use more memory than remains free under the cgroup limit, so the node may be unable to restart: a
     /// restart briefly needs up to twice the rows' memory.
     MemoryLimit,

@@ -30,4 +30,6 @@ pub(crate) use peers::{diagnose_peers, duplicate_name_finding};
 pub(crate) use problems::{diagnose_members, overdue_timer_finding, presence_full_finding, problem_finding};
 pub(crate) use roles::diagnose_roles;
 pub(crate) use storage::{diagnose_disk, no_data_dir_finding};
-pub(crate) use table_types::{hidden_rows_finding, type_change_finding, undecodable_rows_finding};
+pub(crate) use table_types::{
+    hidden_rows_finding, type_change_finding, type_mismatch_finding, undecodable_rows_finding,
+};

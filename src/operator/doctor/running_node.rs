@@ -123,6 +123,7 @@ impl Cluster {
         let mut hidden = tables.hidden_rows();
         hidden.retain(|rows| changes.iter().all(|change| change.table != rows.table));
         let mut findings: Vec<_> = changes.into_iter().map(doctor::type_change_finding).collect();
+        findings.extend(tables.type_mismatches().iter().map(doctor::type_mismatch_finding));
         findings.extend(hidden.into_iter().map(doctor::hidden_rows_finding));
         for sample in tables.decode_stored_rows().await {
             findings.extend(doctor::undecodable_rows_finding(&sample));
@@ -140,7 +141,7 @@ impl Cluster {
         }
         let store = &self.node.context.store;
         let durable = [store, store.unsent()].into_iter().flat_map(|store| {
-            let tables = store.all_tables().into_iter();
+            let tables = store.all_tables().into_iter().filter(|table| !table.name().is_shape_table());
             let names = tables.map(|table| split_table_name_and_crdt_suffix(table.name().as_str()).0.to_owned());
             names.filter(|name| store.is_durable(name))
         });

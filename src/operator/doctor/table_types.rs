@@ -1,7 +1,7 @@
 //! Findings about rows and saved states that do not fit the types of this program.
 
 use super::finding::{Check, Finding, Severity};
-use crate::cluster::table::{DecodedSample, HiddenRows};
+use crate::cluster::table::{DecodedSample, HiddenRows, TypeMismatch};
 use crate::engine::Event;
 use crate::store::TypeChange;
 use crate::util::text::excerpt;
@@ -10,6 +10,12 @@ pub(crate) fn type_change_finding(change: TypeChange) -> Finding {
     let TypeChange { table, stored, ours } = change;
     let event = Event::StoredTypesDiffer { table, stored, ours };
     Check::StoredTypesDiffer.finding_from_event(Severity::Error, &event)
+}
+
+pub(crate) fn type_mismatch_finding(mismatch: &TypeMismatch) -> Finding {
+    let TypeMismatch { subject, difference, remedy, .. } = mismatch;
+    let problem = format!("this node cannot use {subject}, whose types have changed: {difference}");
+    Check::StoredTypesDiffer.finding(Severity::Error, problem, remedy)
 }
 
 pub(crate) fn hidden_rows_finding(rows: HiddenRows) -> Finding {

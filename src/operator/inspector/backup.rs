@@ -122,7 +122,9 @@ async fn run_to_end<T: Send + 'static>(
 ) -> Result<T, InspectorApiError> {
     tokio::spawn(task).await.map_err(InspectorApiError::unavailable)?.map_err(|why| match why {
         ImportError::Backup(BackupError::Io(_)) => InspectorApiError::unavailable(why),
-        ImportError::Backup(_) | ImportError::UnknownTable(_) => InspectorApiError::bad_request(why),
+        ImportError::Backup(_) | ImportError::UnknownTable(_) | ImportError::TypesDiffer(_) => {
+            InspectorApiError::bad_request(why)
+        }
         ImportError::NotEnoughMemory { .. } => InspectorApiError(StatusCode::INSUFFICIENT_STORAGE, why.to_string()),
         _ => InspectorApiError::unavailable(why),
     })

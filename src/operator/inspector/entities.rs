@@ -76,7 +76,7 @@ async fn ask_host(
     host: &NodeId,
     query: &EntityQuery,
 ) -> Result<Result<EntityReport, String>, String> {
-    let answer = cluster.on_node(host).named().call_within(INSPECT_ENTITY_HANDLER, query, HOST_TIMEOUT).await;
+    let answer = cluster.on_node(host).call_within(INSPECT_ENTITY_HANDLER, query, HOST_TIMEOUT).await;
     answer.map_err(|error| format!("cannot query {host}: {}", describe_silence(&error)))
 }
 
@@ -148,7 +148,7 @@ pub(super) async fn get_entity_type(shared: InspectorStateExtractor, query: Enti
     let entity = parameters.r#type.ok_or_else(|| InspectorApiError::missing_parameter("type"))?;
     let mut calls = JoinSet::new();
     for host in hosts(&shared.cluster, &entity)? {
-        let node = shared.cluster.on_node(&host).named();
+        let node = shared.cluster.on_node(&host);
         let entity = entity.clone();
         calls.spawn(async move {
             (node.call_within::<_, TypeReport>(INSPECT_TYPE_HANDLER, &entity, HOST_TIMEOUT).await, host)

@@ -152,7 +152,7 @@ impl InspectorState {
         let store = &self.cluster.node.context.store;
         let local = store.unsent().all_tables().into_iter().map(|table| (table, true));
         let all = store.all_tables().into_iter().map(|table| (table, false)).chain(local);
-        all.filter(|(table, _)| !table.name().is_reserved())
+        all.filter(|(table, _)| table.name().has_application_rows())
     }
 
     fn table_json(&self, table: &StoredTable, is_local: bool) -> Value {

@@ -250,7 +250,7 @@ impl Metrics {
     fn add_table_metrics(&mut self, cluster: &Cluster, engine_metrics: &EngineMetrics) {
         let store = &cluster.node.context.store;
         let tables = store.all_tables();
-        let rows = tables.iter().filter(|table| !table.name().is_reserved()).map(|table| {
+        let rows = tables.iter().filter(|table| table.name().has_application_rows()).map(|table| {
             (
                 split_table_name_and_crdt_suffix(table.name().as_str()).0,
                 [table.len() as f64, table.bytes() as f64, table.tombstones() as f64],

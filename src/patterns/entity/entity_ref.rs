@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use crate::cluster::handle::Cluster;
 use crate::cluster::messaging::{MessageError, MessageKey, RoleProtocol, RoleRef};
+use crate::cluster::table::{KeyOwner, ShapeGuard};
 
 /// A handle for calling one plain [entity](crate::entity) from any node. A plain entity is one whose state the library
 /// does not save. Created by [`Cluster::entity`].
@@ -65,7 +66,18 @@ impl Cluster {
         entity: &str,
         key: &(impl Serialize + ?Sized),
     ) -> Result<EntityRef<P>, MessageError> {
-        Ok(EntityRef { shard: RoleRef::for_key(Arc::clone(&self.node.router), entity, MessageKey::encode(key)?) })
+        self.guarded_entity(entity, key, self.node.context.tables.find_key_guard(KeyOwner::PlainEntity, entity, None))
+    }
+
+    /// A mismatch of `guard` fails each message.
+    pub(super) fn guarded_entity<P: RoleProtocol>(
+        &self,
+        entity: &str,
+        key: &(impl Serialize + ?Sized),
+        guard: Option<Arc<ShapeGuard>>,
+    ) -> Result<EntityRef<P>, MessageError> {
+        let key = MessageKey::encode(key)?;
+        Ok(EntityRef { shard: RoleRef::for_key(Arc::clone(&self.node.router), entity, key, guard) })
     }
 }
 

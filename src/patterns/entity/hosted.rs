@@ -11,8 +11,10 @@ use serde::de::DeserializeOwned;
 use tokio::sync::Semaphore;
 
 use super::spec::EntitySpec;
+use crate::cluster::handle::Cluster;
 use crate::cluster::messaging::{KeyActivity, KeyedInbox, MessageKey, ReceiverState};
 use crate::cluster::node::{Extension, Node};
+use crate::cluster::table::{KeyOwner, ShapeGuard};
 use crate::patterns::report_limit::ReportLimit;
 use crate::util::sync::IgnorePoison as _;
 use crate::values::KeyCodec;
@@ -21,6 +23,18 @@ use crate::values::KeyCodec;
 pub(super) const SLOW_START: Duration = Duration::from_secs(3);
 /// An entity that has been in one call for this long counts as hung.
 const HUNG_CALL: Duration = Duration::from_secs(60);
+
+/// Returns the guard of the keys of a type that this node hosts. Its mismatch withholds readiness.
+pub(crate) fn guard_keys<K: DeserializeOwned>(
+    cluster: &Cluster,
+    owner: KeyOwner,
+    spec: &EntitySpec,
+) -> Option<Arc<ShapeGuard>> {
+    let tables = &cluster.node.context.tables;
+    let guard = tables.key_guard::<K>(owner, &spec.name, &spec.accepted_types)?;
+    tables.require_key_guard(&spec.name, &guard);
+    Some(guard)
+}
 
 /// The entity types of which a node has run a shard, by name.
 #[derive(Default)]

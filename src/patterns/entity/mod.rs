@@ -24,7 +24,7 @@ mod watchdog;
 
 pub use context::{EntityContext, EntityMailbox};
 pub use entity_ref::EntityRef;
-pub(crate) use hosted::{HostedEntityType, HostedEntityTypes};
+pub(crate) use hosted::{HostedEntityType, HostedEntityTypes, guard_keys};
 #[cfg(feature = "inspector")]
 pub(crate) use live_keys::hosts_of_type;
 pub(crate) use live_keys::{LIVE_KEYS_HANDLER, list_live_keys};

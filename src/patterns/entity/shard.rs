@@ -2,8 +2,8 @@
 
 use std::future::ready;
 use std::pin::pin;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use serde::Serialize;
@@ -12,12 +12,13 @@ use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
 
 use super::context::EntityContext;
-use super::hosted::{HostedEntityType, HostedEntityTypes};
+use super::hosted::{HostedEntityType, HostedEntityTypes, guard_keys};
 use super::spec::EntitySpec;
 use super::staleness::suspend_while_state_may_be_stale;
 use super::watchdog::Watchdog;
 use crate::cluster::messaging::{KeyReceiver, KeyedInbox, MessageKey, ReceiverEnd};
 use crate::cluster::role::{RoleContext, RoleResult, format_error_chain};
+use crate::cluster::table::KeyOwner;
 use crate::driver::panic_guard::catch_future_panic;
 use crate::roles::ShardName;
 use crate::util::log::log;
@@ -55,6 +56,12 @@ where
     F: Fn(EntityContext<K>) -> R + Send + Sync + 'static,
     R: Future<Output = RoleResult> + Send + 'static,
 {
+    if let Some(keys) = guard_keys::<K>(context.cluster(), KeyOwner::PlainEntity, &spec) {
+        let node = &context.cluster().node.context;
+        // Any other error is that of a node which is leaving.
+        let _ = keys.admit_write(&node.store, node.now(), &Weak::new());
+        keys.check()?;
+    }
     let shard = RunningShard::attach::<K>(spec, context);
     let gate = suspend_while_state_may_be_stale(&shard.context, &shard.spec.name, &shard.inbox);
     shard.run(factory, gate, ready(())).await

@@ -50,6 +50,7 @@ pub struct EntitySpec {
     pub(super) requires_copy: bool,
     /// `None` leaves it to each host.
     pub(crate) waits_for_disk: Option<bool>,
+    pub(crate) accepted_types: Vec<String>,
     /// What the specs of all shards have in common.
     role: RoleSpec,
 }
@@ -71,6 +72,7 @@ impl EntitySpec {
             is_queue: false,
             requires_copy: false,
             waits_for_disk: None,
+            accepted_types: Vec::new(),
         }
     }
 
@@ -188,6 +190,13 @@ impl EntitySpec {
     #[doc(alias("no_fsync", "skip_disk_wait"))]
     pub fn reply_before_disk(mut self) -> Self {
         self.waits_for_disk = Some(false);
+        self
+    }
+
+    /// Declares that the key type can read the keys of the former type that `stored` names, for example after renaming
+    /// a field of the key. The error about the [changed type](crate::versions) shows this text.
+    pub fn accept_stored_types(mut self, stored: impl Into<String>) -> Self {
+        self.accepted_types.push(stored.into());
         self
     }
 

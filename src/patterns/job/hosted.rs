@@ -18,6 +18,7 @@ use super::pause::PausedQueues;
 use super::payload::Payload;
 use super::spec::{QueueSpec, entity_type_of};
 use crate::cluster::handle::{Cluster, Events};
+use crate::cluster::messaging::EndpointKind;
 use crate::cluster::node::{Extension, LeaveFuture, LeaveLimits, Node};
 use crate::cluster::role::RoleResult;
 use crate::driver::WatchSender;
@@ -28,6 +29,7 @@ use crate::util::log::log;
 use crate::util::sync::IgnorePoison as _;
 use crate::util::text::Escaped;
 use crate::values::RowError;
+use crate::values::codec::dropped_fields::DroppedFields;
 
 /// The part of a stop grace that is kept for saving that an attempt was interrupted.
 const TIME_TO_SAVE_END: Duration = Duration::from_millis(1_500);
@@ -142,13 +144,21 @@ impl HostedQueue {
 pub(crate) type JobHandler =
     dyn Fn(&Payload, JobContext) -> Result<Pin<Box<dyn Future<Output = RoleResult> + Send>>, RowError> + Send + Sync;
 
-pub(crate) fn job_handler<J, F, R>(handler: F) -> Arc<JobHandler>
+pub(crate) fn job_handler<J, F, R>(queue: &str, handler: F) -> Arc<JobHandler>
 where
     J: DeserializeOwned,
     F: Fn(J, JobContext) -> R + Send + Sync + 'static,
     R: Future<Output = RoleResult> + Send + 'static,
 {
-    Arc::new(move |job, context| Ok(Box::pin(handler(job.decode()?, context))))
+    let subject = format!("jobs of {}", EndpointKind::Queue.named(queue));
+    Arc::new(move |job, context| {
+        let mut dropped = DroppedFields::default();
+        let job = job.decode_noting_drops(&mut dropped)?;
+        if !dropped.is_empty() {
+            context.cluster().node.router.report_dropped_fields(subject.clone(), "a producer".to_owned(), dropped);
+        }
+        Ok(Box::pin(handler(job, context)))
+    })
 }
 
 /// What the attempts of one queue share on this node.

@@ -6,7 +6,8 @@ use serde::ser::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::error::JobError;
-use crate::values::{Encoding, Named, RowError, msgpack_to_json};
+use crate::values::codec::dropped_fields::DroppedFields;
+use crate::values::{Encoding, Named, RowError, decode_named, encode_state, msgpack_to_json};
 
 /// Leaves room in a saved state for the other fields of a job.
 const MAX_JOB_BYTES: usize = 60 << 10;
@@ -16,9 +17,12 @@ const MAX_JOB_BYTES: usize = 60 << 10;
 pub(crate) struct Payload(Bytes);
 
 impl Payload {
-    pub(super) fn encode<J: Serialize + DeserializeOwned>(job: &J) -> Result<Self, JobError> {
+    pub(super) fn encode<J: Serialize + DeserializeOwned>(
+        job: &J,
+        are_members_upgraded: bool,
+    ) -> Result<Self, JobError> {
         let too_large = |bytes| JobError::TooLarge { bytes, limit: MAX_JOB_BYTES };
-        match Named::bytes(job, false) {
+        match encode_state(job, are_members_upgraded) {
             Ok(bytes) if bytes.len() > MAX_JOB_BYTES => Err(too_large(bytes.len())),
             Ok(bytes) => Ok(Self(Bytes::copy_from_slice(&bytes))),
             Err(RowError::ValueTooLong { bytes }) => Err(too_large(bytes)),
@@ -27,7 +31,7 @@ impl Payload {
     }
 
     fn from_json(json: &serde_json::Value) -> Result<Self, String> {
-        let Self(bytes) = Self::encode(json).map_err(|why| why.to_string())?;
+        let Self(bytes) = Self::encode(json, false).map_err(|why| why.to_string())?;
         let mut value = rmpv::decode::read_value(&mut &*bytes).map_err(|why| why.to_string())?;
         put_tags_first(&mut value);
         let mut ordered = Vec::with_capacity(bytes.len());
@@ -37,6 +41,10 @@ impl Payload {
 
     pub(super) fn decode<J: DeserializeOwned>(&self) -> Result<J, RowError> {
         Named::value(&self.0)
+    }
+
+    pub(super) fn decode_noting_drops<J: DeserializeOwned>(&self, dropped: &mut DroppedFields) -> Result<J, RowError> {
+        decode_named(&self.0, Some(dropped))
     }
 
     pub(super) fn to_json(&self) -> Result<serde_json::Value, RowError> {

@@ -22,7 +22,7 @@ use crate::cluster::handle::Cluster;
 use crate::cluster::messaging::{EndpointKind, MessageError, MessageSpan};
 use crate::patterns::entity::saved::{SavedContext, SavedEntity};
 use crate::values::ValueUsage;
-use crate::values::codec::message::MessageEncoding::Names;
+use crate::values::codec::message_encoder::MessageEncoder;
 use crate::values::encode_key_for_layout;
 use crate::values::entity_state::pending_effects::OutboxEntry;
 use crate::values::entity_state::saved::SAVED_LAYOUT;
@@ -360,8 +360,8 @@ impl<E: SavedEntity> SavedContext<E> {
         let entity = checked_entity_type(queue)?;
         let span = MessageSpan::send(|| EndpointKind::Queue.named(queue));
         let (id, new) = span.finish(new_job(self.cluster(), &entity, job, options, &span))?;
-        let call = Names.encode_unmarked(&JobCall::Post(new), ValueUsage::Message);
-        let call = call.map_err(|why| MessageError::NotUnderstood { why })?.into_vec().into();
+        let call = MessageEncoder::encode_unmarked(&JobCall::Post(new), ValueUsage::Message, false);
+        let call = call.map_err(|why| MessageError::NotUnderstood { why })?.into();
         let entry = OutboxEntry { id: new_number(&self.cluster().node), entity, key: id.clone(), call };
         self.changes.outbox.push(entry);
         Ok(id)
@@ -406,7 +406,8 @@ fn new_job<J: Serialize + DeserializeOwned>(
 ) -> Result<(String, NewJob), JobError> {
     let JobOptions { key, start } = options;
     let trace_context = span.context().cloned();
-    let new = NewJob { job: Payload::encode(job)?, start, has_key: key.is_some(), trace_context };
+    let job = Payload::encode(job, cluster.node.router.are_members_upgraded())?;
+    let new = NewJob { job, start, has_key: key.is_some(), trace_context };
     let id = key.unwrap_or_else(|| new_job_id(&cluster.node, entity));
     encode_key_for_layout(&id, Some(SAVED_LAYOUT))?;
     span.set_message_id(&id);

@@ -18,7 +18,7 @@ const MAX_CONCURRENCY: usize = 100_000;
 #[must_use]
 #[non_exhaustive]
 pub struct QueueSpec {
-    pub(super) name: String,
+    pub(crate) name: String,
     pub(super) concurrency: usize,
     pub(super) max_attempts: u32,
     pub(super) first_backoff: Duration,

@@ -2,6 +2,7 @@
 
 use super::row::MAX_PRESENCE_NAME_BYTES;
 use crate::util::text::Escaped;
+use crate::values::TypeMismatch;
 
 /// Maximum number of presences that the application opens on a node. Each has a task, and stays until the node ends.
 pub(super) const MAX_PRESENCES: usize = 64;
@@ -33,6 +34,9 @@ pub enum PresenceError {
         /// The collection's name.
         name: String,
     },
+    /// The group type would misread the groups of other nodes.
+    #[error(transparent)]
+    TypesDiffer(#[from] Box<TypeMismatch>),
     /// The presence collection is already open on this node with different types or settings.
     #[error(
         "the presence {name:?} is already open on this node with a different {what}: {first}, not {second}; use the \

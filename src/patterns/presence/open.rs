@@ -1,7 +1,7 @@
 //! A presence that is open on a node, with groups and values as bytes: its writes, and the task that follows the view.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock, RwLockReadGuard};
+use std::sync::{Arc, OnceLock, RwLockReadGuard, Weak};
 use std::time::Duration;
 
 use serde::Serialize;
@@ -11,7 +11,7 @@ use super::index::{OwnerChange, PresenceIndex, PresenceIndexState};
 use super::row::{MAX_GROUP_BYTES, PresenceId, encode_row_name};
 use crate::cluster::messaging::DecodeFailure;
 use crate::cluster::node::Node;
-use crate::cluster::table::{LossyReceiver, SkippedRowCounters, TableContext, WriteError, lossy_channel};
+use crate::cluster::table::{LossyReceiver, RowReader, ShapeGuard, TableContext, WriteError, lossy_channel};
 use crate::driver::panic_guard::catch_panic;
 use crate::driver::{NodeSpawner, WatchReceiver};
 use crate::engine::Status;
@@ -35,7 +35,7 @@ pub(crate) struct OpenPresence {
     pub(super) schema: String,
     pub(super) context: Arc<TableContext>,
     pub(super) index: Arc<PresenceIndex>,
-    pub(super) skipped: SkippedRowCounters,
+    pub(super) reader: RowReader,
     /// Not set in a presence of the library.
     pub(super) check_entry: OnceLock<EntryCheck>,
     /// This node writes only to the first.
@@ -68,13 +68,21 @@ pub(crate) struct PresenceSummary {
 
 impl OpenPresence {
     /// Indexes the rows that the store has, and starts the task. The caller must not hold the store's lock.
-    pub(super) fn attach(node: &Node, config: PresenceConfig, schema: String, tables: &[TableName]) -> Arc<Self> {
+    pub(super) fn attach(
+        node: &Node,
+        config: PresenceConfig,
+        schema: String,
+        tables: &[TableName],
+        guard: Option<Arc<ShapeGuard>>,
+    ) -> Arc<Self> {
         let store = &node.context.store;
         let index = Arc::new(PresenceIndex::new(Arc::downgrade(store), config.linger_or_default()));
         let tables: Vec<_> = tables.iter().map(|name| store.table(name)).collect();
         tables.iter().for_each(|table| store.watch_with_existing_rows(table, Arc::clone(&index) as _));
+        let mut reader = RowReader::new(&format!("@{}", config.name), node.spawner.clone());
+        reader.shapes = guard;
         let presence = Arc::new(Self {
-            skipped: SkippedRowCounters::new(&format!("@{}", config.name), node.spawner.clone()),
+            reader,
             config,
             schema,
             context: Arc::clone(&node.context),
@@ -159,6 +167,9 @@ impl OpenPresence {
     /// Writes a row by which the presence grows by `growth` bytes.
     fn put(&self, name: &[u8], value: &[u8], growth: usize) -> Result<(), WriteError> {
         let now = self.context.now_if_running()?;
+        if let Some(guard) = &self.reader.shapes {
+            guard.admit_write(&self.context.store, now, &Weak::new())?;
+        }
         let (needed, bytes, quota) = (growth as u64, self.bytes(), self.config.quota_or_default());
         if needed > 0 && bytes + needed > quota {
             return Err(StoreWriteError::Quota { table: self.tables[0].name().clone(), needed, bytes, quota }.into());
@@ -210,7 +221,7 @@ impl OpenPresence {
             bytes: self.bytes(),
             quota: self.config.quota_or_default(),
             tombstones: self.tables.iter().map(|table| table.tombstones()).sum(),
-            skipped: self.skipped.undecodable_row_count(),
+            skipped: self.reader.undecodable_row_count(),
         }
     }
 
@@ -226,7 +237,7 @@ impl OpenPresence {
 
 /// An entry of this node. Dropping it removes the entry.
 pub(crate) struct PresenceEntryGuard {
-    presence: Arc<OpenPresence>,
+    pub(super) presence: Arc<OpenPresence>,
     number: u64,
     name: Box<[u8]>,
 }

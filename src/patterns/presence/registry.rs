@@ -13,6 +13,7 @@ use super::row::table_names;
 use super::typed::Presence;
 use crate::cluster::handle::Cluster;
 use crate::cluster::node::Extension;
+use crate::cluster::table::{KeyOwner, ShapeGuard};
 use crate::store::thread_holds_store_lock;
 use crate::util::sync::IgnorePoison as _;
 use crate::values::{Lww, describe_schema};
@@ -32,9 +33,8 @@ fn is_system_name(name: &str) -> bool {
 impl Cluster {
     /// Opens the [presence](crate::presence) collection with the given name or [`PresenceConfig`].
     ///
-    /// `G` is the group type, and `V` is the value type. All nodes must use the same types for a name, but the fields
-    /// of `V` may differ if the collection uses the [self-describing encoding](Presence::named). [`Presence`] has an
-    /// example.
+    /// `G` is the group type, and `V` is the value type. Both can change in [safe ways](crate::versions). [`Presence`]
+    /// has an example.
     ///
     /// Nodes whose types differ report [`Event::SchemaDiffers`](crate::Event::SchemaDiffers) for the table `@NAME`.
     /// Nodes compare type names, so a renamed type is reported until the rolling upgrade is complete.
@@ -45,9 +45,11 @@ impl Cluster {
     /// # Errors
     ///
     /// Returns a [`PresenceError`] if the name is invalid, the collection is already open on this node with different
-    /// types or settings, too many collections are open, or the call is made during a table write.
+    /// types or settings, other nodes use a group type that `G` would misread, too many collections are open, or the
+    /// call is made during a table write.
     pub fn presence<G, V>(&self, config: impl Into<PresenceConfig>) -> Result<Presence<G, V>, PresenceError>
     where
+        G: DeserializeOwned,
         V: Serialize + DeserializeOwned + 'static,
     {
         let config = config.into();
@@ -56,14 +58,21 @@ impl Cluster {
         if is_reserved || !(1..=PresenceConfig::MAX_NAME).contains(&name.len()) {
             return Err(PresenceError::Name { name: config.name });
         }
-        self.open_presence(config, describe_schema::<G, Lww<V>>()).map(Presence::new)
+        let tables = &self.node.context.tables;
+        let guard = tables.key_guard::<G>(KeyOwner::Presence, name, &[]);
+        let presence = self.open_presence(config, describe_schema::<G, Lww<V>>(), guard.as_ref())?;
+        if let Some(guard) = guard {
+            guard.check()?;
+            tables.require_key_guard(presence.name(), &guard);
+        }
+        Ok(Presence::new(presence))
     }
 
     /// A presence of the library. Its name begins with `_`, and it does not count towards the limit of presences.
     /// Fails only with [`PresenceError::Nested`].
     pub(crate) fn system_presence(&self, name: &'static str) -> Result<Arc<OpenPresence>, PresenceError> {
         debug_assert!(is_system_name(name));
-        self.open_presence(PresenceConfig::new(name), String::new())
+        self.open_presence(PresenceConfig::new(name), String::new(), None)
     }
 
     /// The presences that the application has opened on this node, ordered by name.
@@ -79,7 +88,12 @@ impl Cluster {
         presences.0.lock().ignore_poison().values().cloned().collect()
     }
 
-    fn open_presence(&self, config: PresenceConfig, schema: String) -> Result<Arc<OpenPresence>, PresenceError> {
+    fn open_presence(
+        &self,
+        config: PresenceConfig,
+        schema: String,
+        guard: Option<&Arc<ShapeGuard>>,
+    ) -> Result<Arc<OpenPresence>, PresenceError> {
         // The store's lock is taken under that of the presences.
         if thread_holds_store_lock() {
             return Err(PresenceError::Nested { name: config.name });
@@ -92,13 +106,14 @@ impl Cluster {
         }
         let name = config.name.clone();
         let tables = table_names(&name).map_err(|_| PresenceError::Name { name: name.clone() })?;
+        guard.map_or(Ok(()), |guard| guard.check())?;
         if !is_system_name(&name) {
             if open.keys().filter(|name| !is_system_name(name)).count() >= MAX_PRESENCES {
                 return Err(PresenceError::TooMany);
             }
             self.node.context.store.declare(&format!("@{name}"), &schema);
         }
-        let presence = OpenPresence::attach(&self.node, config, schema, &tables);
+        let presence = OpenPresence::attach(&self.node, config, schema, &tables, guard.cloned());
         open.insert(name, Arc::clone(&presence));
         Ok(presence)
     }

@@ -13,15 +13,16 @@ use super::row::{MAX_GROUP_BYTES, PresenceId};
 use crate::cluster::table::{Watch, WriteError};
 use crate::crdt::Value;
 use crate::store::MAX_VALUE;
-use crate::values::codec::message::{MessageEncoding, decode_entry, decode_message, mark_if_ambiguous};
+use crate::values::codec::message::{decode_entry, decode_message, mark_if_ambiguous};
+use crate::values::codec::message_encoder::MessageEncoder;
 use crate::values::{BorrowKey, RowError, ValueUsage, encode_compact_checked, encode_key};
 
 /// A replicated collection that tracks who is online. Each entry belongs to a group, and lasts as long as its guard and
 /// its node. See the [`presence`](crate::presence) module.
 ///
 /// `G` is the group type, such as a room name. As with table keys, equal groups must have equal encodings. Use `()` for
-/// a single group. `V` is an entry's value, such as a user. Values use the [`Compact`](crate::table::Compact) encoding,
-/// unless you call [`named`](Self::named).
+/// a single group. `V` is an entry's value, such as a user. Both types can [change in a rolling
+/// upgrade](crate::versions).
 ///
 /// Created by [`Cluster::presence`](crate::Cluster::presence). Cloning is cheap, and the handle does not keep its node
 /// alive. After the node has stopped, reads return the last state, and writes fail with [`WriteError::Gone`].
@@ -75,11 +76,15 @@ fn encode_group(group: &(impl Serialize + ?Sized)) -> Result<Vec<u8>, RowError> 
     }
 }
 
-fn encode_value<V: Serialize + DeserializeOwned>(value: &V, is_named: bool) -> Result<Vec<u8>, RowError> {
+fn encode_value<V: Serialize + DeserializeOwned>(
+    value: &V,
+    is_named: bool,
+    presence: &OpenPresence,
+) -> Result<Vec<u8>, RowError> {
     if !is_named {
         return encode_compact_checked(value).map(mark_if_ambiguous);
     }
-    let bytes = MessageEncoding::Names
+    let bytes = MessageEncoder::new(true, presence.context.store.are_members_upgraded(), MAX_VALUE)
         .encode(value, ValueUsage::DecodedMessage)
         .map_err(|why| RowError::Encode { what: "value", why })?;
     if bytes.len() > MAX_VALUE {
@@ -95,13 +100,17 @@ fn undecoded_entries(state: &PresenceIndexState, group: &[u8]) -> Vec<(PresenceI
 impl<G, V: Serialize + DeserializeOwned + 'static> Presence<G, V> {
     pub(super) fn new(shared: Arc<OpenPresence>) -> Self {
         shared.check_entry.get_or_init(|| |entry| decode_message::<V>(entry).map(drop));
-        Self { shared, is_named: false, types: PhantomData }
+        Self { shared, is_named: true, types: PhantomData }
     }
 
-    /// Makes this handle write values in a self-describing encoding, with field and variant names, so that the value
-    /// type can [change in a rolling upgrade](crate::versions).
-    ///
-    /// Readers accept both encodings. Groups always use the positional encoding.
+    /// Makes this handle write values by position, without the names of fields and variants. That is smaller and
+    /// faster, but **a node with another version of the type may misread them**. Readers need no change.
+    #[must_use]
+    pub fn positional(self) -> Self {
+        Self { is_named: false, ..self }
+    }
+
+    /// Makes this handle write values with names, which is the default. Groups are always positional.
     #[must_use]
     pub fn named(self) -> Self {
         Self { is_named: true, ..self }
@@ -124,7 +133,7 @@ impl<G, V: Serialize + DeserializeOwned + 'static> Presence<G, V> {
         Q: Serialize + ?Sized,
     {
         let group = encode_group(group)?;
-        let guard = self.shared.track(&group, &encode_value(value, self.is_named)?)?;
+        let guard = self.shared.track(&group, &encode_value(value, self.is_named, &self.shared)?)?;
         Ok(Tracked { guard, is_named: self.is_named, value: PhantomData })
     }
 
@@ -150,7 +159,8 @@ impl<G, V: Serialize + DeserializeOwned + 'static> Presence<G, V> {
         G: BorrowKey<Q>,
         Q: Serialize + ?Sized,
     {
-        encode_group(group).map_or(0, |group| self.shared.read().visible_entries(&group).count())
+        let count = encode_group(group).map_or(0, |group| self.shared.read().visible_entries(&group).count());
+        if self.shared.reader.check_types().is_ok() { count } else { 0 }
     }
 
     /// Returns the current entries of a group, and a watch that reports every subsequent change.
@@ -182,7 +192,7 @@ impl<G, V: Serialize + DeserializeOwned + 'static> Presence<G, V> {
         G: BorrowKey<Q>,
         Q: Serialize + ?Sized,
     {
-        let (watch, sink) = Watch::of_entries(self.shared.context.membership_end_signal(), self.shared.skipped.clone());
+        let (watch, sink) = Watch::of_entries(self.shared.context.membership_end_signal(), self.shared.reader.clone());
         let Ok(group) = encode_group(group) else { return (Vec::new(), watch) };
         self.shared.catch_up();
         let index = Arc::clone(&self.shared.index);
@@ -196,7 +206,7 @@ impl<G, V: Serialize + DeserializeOwned + 'static> Presence<G, V> {
 
     /// Runs code of the application, so the caller must not hold the lock of the index.
     fn decode(&self, entries: Vec<(PresenceId, Value)>) -> Vec<(PresenceId, V)> {
-        let decode = |value: Value| self.shared.skipped.ok_or_count_decode_error(decode_entry(&value));
+        let decode = |value: Value| self.shared.reader.ok_or_skip(decode_entry(&value));
         entries.into_iter().filter_map(|(id, value)| Some((id, decode(value)?))).collect()
     }
 }
@@ -208,7 +218,7 @@ impl<V: Serialize + DeserializeOwned> Tracked<V> {
     ///
     /// Returns the same errors as [`Presence::track`]. After an error, the entry keeps its previous value.
     pub fn update(&self, value: &V) -> Result<(), WriteError> {
-        self.guard.update(&encode_value(value, self.is_named)?)
+        self.guard.update(&encode_value(value, self.is_named, &self.guard.presence)?)
     }
 }
 

@@ -35,9 +35,9 @@ pub trait DistrServer: Sized + Send + 'static {
     /// The value type of the server's table, such as [`Lww<u32>`](crate::Lww).
     type Value: TableValue<Value: Send>;
 
-    /// Whether messages use the self-describing encoding, so that their types can change in a rolling upgrade. See
+    /// Whether messages carry names, so that their types can change in a rolling upgrade. See
     /// [`RoleProtocol::NAMED`](crate::role::RoleProtocol::NAMED).
-    const NAMED: bool = false;
+    const NAMED: bool = true;
 
     /// Returns the server's configuration: its table, mailbox and restart policy.
     ///

@@ -20,7 +20,7 @@ use crate::cluster::handle::Cluster;
 use crate::cluster::messaging::{EndpointKind, MessageSpan};
 use crate::patterns::presence::OpenPresence;
 use crate::values::ValueUsage;
-use crate::values::codec::message::MessageEncoding;
+use crate::values::codec::message_encoder::MessageEncoder;
 
 /// A handle for publishing and subscribing to messages of type `T` under one name. See the [`topic`](crate::topic)
 /// module.
@@ -56,20 +56,20 @@ pub struct Topic<T> {
     cluster: Cluster,
     hub: Arc<TopicHub>,
     interests: Arc<OpenPresence>,
-    /// Set if the topic is named.
-    encode_named: Option<NamedEncoder<T>>,
+    is_named: bool,
+    /// Set if the sender checks that messages decode.
+    encode_checked: Option<CheckedEncoder<T>>,
     message: PhantomData<fn(T) -> T>,
 }
 
-type NamedEncoder<T> = fn(&T) -> Result<Vec<u8>, String>;
+type CheckedEncoder<T> = fn(MessageEncoder, &T) -> Result<Vec<u8>, String>;
 
 /// # Topics
 impl Cluster {
     /// Returns a handle to the publish/subscribe [topic](crate::topic) with the given name.
     ///
-    /// All nodes must use the same message type `T` for a name, unless the topic uses the
-    /// [self-describing encoding](Topic::named). Topics need not be created or declared: this call is cheap, and sends
-    /// nothing. [`Topic`] has an example.
+    /// The message type `T` can [change in a rolling upgrade](crate::versions). Topics need not be created or declared:
+    /// this call is cheap, and sends nothing. [`Topic`] has an example.
     ///
     /// # Errors
     ///
@@ -88,7 +88,8 @@ impl Cluster {
             cluster: self.clone_non_owning(),
             hub,
             interests,
-            encode_named: None,
+            is_named: true,
+            encode_checked: None,
             message: PhantomData,
         })
     }
@@ -100,17 +101,24 @@ impl<T> Topic<T> {
         &self.name
     }
 
-    /// Makes this handle publish messages in a self-describing encoding, with field and variant names, so that the
-    /// message type can [change in a rolling upgrade](crate::versions). Subscribers accept both encodings.
+    /// Makes this handle publish messages by position, without the names of fields and variants. That is smaller and
+    /// faster, but **a subscriber with another version of the type may misread them**. Subscribers need no change.
+    #[must_use]
+    pub fn positional(self) -> Self {
+        Self { is_named: false, encode_checked: None, ..self }
+    }
+
+    /// Makes this handle publish messages with names, as by default, and check that they deserialize.
+    ///
+    /// A message that [does not round-trip](crate::versions#values-that-do-not-round-trip) then fails at the publisher,
+    /// instead of at each subscriber.
     #[must_use]
     pub fn named(self) -> Self
     where
         T: Serialize + DeserializeOwned,
     {
-        Self {
-            encode_named: Some(|message| Ok(MessageEncoding::Names.encode(message, ValueUsage::Message)?.into_vec())),
-            ..self
-        }
+        let encode: CheckedEncoder<T> = |encoder, message| Ok(encoder.encode(message, ValueUsage::Message)?.into_vec());
+        Self { is_named: true, encode_checked: Some(encode), ..self }
     }
 
     /// Names the [tracing spans](crate::traces) of this handle and its subscriptions after a template, such as
@@ -173,10 +181,9 @@ impl<T> Topic<T> {
 
 impl<T: Serialize> Topic<T> {
     fn encode(&self, message: &T, span: &MessageSpan) -> Result<Vec<u8>, TopicError> {
-        let encoded = match self.encode_named {
-            Some(encode) => encode(message),
-            None => MessageEncoding::Positions.encode_unchecked(message),
-        };
+        let are_members_upgraded = self.cluster.node.router.are_members_upgraded();
+        let encoder = MessageEncoder::new(self.is_named, are_members_upgraded, MAX_TOPIC_MESSAGE_BYTES);
+        let encoded = self.encode_checked.unwrap_or(MessageEncoder::encode_unchecked)(encoder, message);
         let bytes = encoded.map_err(|why| TopicError::Encode { why })?;
         if bytes.len() > MAX_TOPIC_MESSAGE_BYTES {
             return Err(TopicError::TooLarge { bytes: bytes.len(), limit: MAX_TOPIC_MESSAGE_BYTES });
@@ -257,7 +264,8 @@ impl<T> Clone for Topic<T> {
             cluster: self.cluster.clone(),
             hub: Arc::clone(&self.hub),
             interests: Arc::clone(&self.interests),
-            encode_named: self.encode_named,
+            is_named: self.is_named,
+            encode_checked: self.encode_checked,
             message: PhantomData,
         }
     }

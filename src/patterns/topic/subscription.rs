@@ -164,17 +164,17 @@ impl<T: DeserializeOwned> Subscription<T> {
     }
 
     fn decode(&mut self, message: &TopicMessage) -> Result<T, Missed> {
-        let MessageParts { encoding, trace_context, value } = MessageParts::split(&message.bytes);
+        let parts = MessageParts::split(&message.bytes);
         let endpoint = EndpointKind::Topic.named(&self.topic);
-        if !trace_context.is_empty() {
-            self.span = MessageSpan::process(trace_context, endpoint.with_template(self.template));
+        if !parts.trace_context.is_empty() {
+            self.span = MessageSpan::process(parts.trace_context, endpoint.with_template(self.template));
         }
-        encoding.decode_unmarked(value).map_err(|error| {
-            let publisher = match message.publisher {
-                PublisherNode::Local => self.cluster.replica(),
-                PublisherNode::Peer(peer) => peer,
-            };
-            self.cluster.node.router.report_undecoded("messages on", endpoint, publisher, error);
+        let publisher = || match message.publisher {
+            PublisherNode::Local => self.cluster.replica(),
+            PublisherNode::Peer(peer) => peer,
+        };
+        let router = &self.cluster.node.router;
+        router.receive("messages on", || (endpoint, publisher()), |dropped| parts.decode(dropped)).map_err(|_| {
             self.span.fail("NotUnderstood");
             Missed::Undecodable
         })

@@ -8,10 +8,13 @@ use serde::de::DeserializeOwned;
 use super::Builder;
 use crate::cluster::role::DiskUse;
 use crate::cluster::role::RoleResult;
+use crate::cluster::table::KeyOwner;
 use crate::configuration::ConfigError;
 use crate::patterns::entity::inspection::{INSPECT_ENTITY_HANDLER, INSPECT_TYPE_HANDLER, inspect_entity, inspect_type};
 use crate::patterns::entity::saved::{AlarmWork, AppState, SavedEntity, host_type, run_alarms, run_saved_shard};
-use crate::patterns::entity::{EntityContext, EntitySpec, LIVE_KEYS_HANDLER, list_live_keys, run_plain_shard};
+use crate::patterns::entity::{
+    EntityContext, EntitySpec, LIVE_KEYS_HANDLER, guard_keys, list_live_keys, run_plain_shard,
+};
 use crate::patterns::job::{JobContext, JobHandler, JobRecord, QueueSpec, job_handler, open_queue, rescue_jobs};
 use crate::roles::{RoleSpec, worker_kind};
 
@@ -60,6 +63,9 @@ impl Builder {
             return self;
         }
         let spec = Arc::new(spec);
+        let hosted = Arc::clone(&spec);
+        let guard = move |cluster: &_, _| drop(guard_keys::<K>(cluster, KeyOwner::PlainEntity, &hosted));
+        self.factories.on_start.push(Arc::new(guard));
         let factory = Arc::new(factory);
         self.role_kind(spec.role_kind(), move |context| {
             run_plain_shard(Arc::clone(&spec), Arc::clone(&factory), context)
@@ -170,7 +176,8 @@ impl Builder {
         F: Fn(J, JobContext) -> R + Send + Sync + 'static,
         R: Future<Output = RoleResult> + Send + 'static,
     {
-        self.queue(spec, Some(job_handler(handler)))
+        let handler = job_handler(&spec.name, handler);
+        self.queue(spec, Some(handler))
     }
 
     /// Registers a [job queue](crate::job) whose jobs this node stores but does not execute.

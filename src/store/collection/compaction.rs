@@ -45,7 +45,7 @@ pub trait Compactor: Send + Sync {
 pub(in crate::store) type TableWithCompactor = (Arc<StoredTable>, Arc<dyn Compactor>);
 
 impl Store {
-    /// Registers the compactor of a table. A table has at most one.
+    /// Registers a compactor of a table.
     pub fn register_compactor(&self, table: Arc<StoredTable>, compactor: Arc<dyn Compactor>) {
         self.compactors.lock().ignore_poison().push((table, compactor));
     }
@@ -65,13 +65,11 @@ impl Store {
         self.local_store.get().into_iter().for_each(|unsent| unsent.drop_unused_tables());
     }
 
-    /// Drops the compactor, the change sinks and the declared schema of a table that the application no longer uses.
+    /// Drops the compactors, the change sinks and the declared schema of a table that the application no longer uses.
     pub fn release_table(&self, table: &Arc<StoredTable>, declared: &str) {
         let _core = self.lock();
         let mut compactors = self.compactors.lock().ignore_poison();
-        if let Some(place) = compactors.iter().position(|(other, _)| Arc::ptr_eq(other, table)) {
-            compactors.swap_remove(place);
-        }
+        compactors.retain(|(other, _)| !Arc::ptr_eq(other, table));
         drop(compactors);
         table.clear_sinks();
         self.remove_schema(declared);

@@ -6,6 +6,7 @@
 //! It ranks just above the time up to which tombstones were collected here, because a member or a disk may still hold
 //! one of them. Every member's newer rows of that time are known here, so the higher rank replaces none of them.
 
+use std::collections::BTreeSet;
 use std::ops::AddAssign;
 
 use serde::{Deserialize, Serialize};
@@ -90,13 +91,17 @@ impl Row {
 
 impl Store {
     /// The tables of a backup at one instant, in the order of their import: the declarations of durable tables, the
-    /// tables of the application, and the creation records.
+    /// shapes and the rows of the application's tables, and the creation records.
     pub(crate) fn snapshot_for_backup(&self) -> Vec<(TableName, RowsSnapshot)> {
         let _core = self.lock();
         let tables = self.all_tables();
         let named = |name| tables.iter().filter(move |table| table.name().as_str() == name);
-        let of_application = tables.iter().filter(|table| !table.name().is_reserved());
-        let ordered = named(DURABLE_TABLES).chain(of_application).chain(named(CREATION_RECORDS));
+        let of_application = tables.iter().filter(|table| table.name().has_application_rows());
+        let with_rows = of_application.clone().filter(|table| !table.is_empty());
+        let shape_names: BTreeSet<_> =
+            with_rows.filter_map(|table| TableName::of_shapes(table.name().application_name())).collect();
+        let shapes = tables.iter().filter(|table| shape_names.contains(table.name()));
+        let ordered = named(DURABLE_TABLES).chain(shapes).chain(of_application).chain(named(CREATION_RECORDS));
         ordered.map(|table| (table.name().clone(), table.snapshot())).collect()
     }
 
@@ -104,7 +109,7 @@ impl Store {
     pub(crate) fn import(&self, now: Now, rows: &[Row], counts: &mut ImportCounts) -> Result<(), StoreWriteError> {
         let Some(table) = rows.first().map(|row| self.table(&row.table)) else { return Ok(()) };
         // Rows of the system are not counted.
-        let counts = if table.name().is_reserved() { &mut ImportCounts::default() } else { counts };
+        let counts = if table.name().has_application_rows() { counts } else { &mut ImportCounts::default() };
         self.run_local_write(now, |core| {
             ((), rows.iter().filter_map(|row| core.import_row(now, &table, row, counts)).collect::<Vec<_>>())
         })
@@ -123,6 +128,9 @@ impl StoreState {
         }
         // A row of the system only has to exist.
         let stays = |held: &EntryMeta| {
+            if table.name().is_shape_table() {
+                return !held.is_tombstone || held.rank() >= ranked.rank();
+            }
             held.written_at() >= former.written_at() || held.rank() >= ranked.rank() || table.name().is_reserved()
         };
         if former.expires.is_some_and(|end| end <= self.clock.estimated_cluster_time(now)) {

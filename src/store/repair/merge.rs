@@ -70,6 +70,9 @@ impl Store {
                 core.stats.forgotten += 1;
                 return false;
             }
+            if !table_exists && self.may_overtake_shape(core, row) {
+                return false;
+            }
             if let Some(limit) = self.exceeded_delta_limit(now, core, row, table_exists) {
                 core.stats.count_exceeded_limit(limit);
                 return false;
@@ -279,7 +282,7 @@ impl StoreState {
         let is_new = |entry: &Entry| entry.is_tombstone() || entry.rank_author == entry.dot.replica;
         let both_removed = ours.is_tombstone() && theirs.is_tombstone();
         if ours.dot.replica == self.replica && is_new(&ours) && is_new(theirs) && !both_removed {
-            self.stats.conflicts += u64::from(!slot.table.name().is_reserved());
+            self.stats.conflicts += u64::from(slot.table.name().has_application_rows());
             if !slot.table.has_conflict_sinks() {
                 return;
             }

@@ -109,7 +109,7 @@ impl Store {
     /// The rows of the application whose dots `have` lacks.
     pub(crate) fn scan_rows_unknown_to(&self, have: CausalContext) -> RowScan {
         let mut snapshot = self.freeze_shards(|_| MissingRowFilter::Dots(have));
-        snapshot.shards.retain(|(table, _)| !table.is_reserved());
+        snapshot.shards.retain(|(table, _)| table.has_application_rows());
         RowScan(snapshot)
     }
 
@@ -155,6 +155,7 @@ impl Store {
         // Counted under the lock, under which `collect` checks it.
         let hold = TombstoneGcGuard::new(&self.gc_guards);
         let mut tables = self.all_tables();
+        tables.sort_by_key(|table| !table.name().is_shape_table());
         if let Some(gaps) = tables.iter().position(|table| table.name().as_str() == TIME_GAPS) {
             tables[..=gaps].rotate_right(1);
         }

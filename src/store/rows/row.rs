@@ -67,6 +67,9 @@ impl TableName {
     /// Follows the name of a presence in the names of its owner tables.
     pub(crate) const PRESENCE_SUFFIX: &str = "|live";
 
+    /// Follows the name of a table in the name of the table that records its shapes.
+    pub(crate) const SHAPE_SUFFIX: &str = "|shape";
+
     /// Creates a table name from a string.
     ///
     /// # Errors
@@ -108,6 +111,26 @@ impl TableName {
     #[inline]
     pub fn is_reserved(&self) -> bool {
         matches!(self.0.as_bytes().first(), Some(b'@' | b'_'))
+    }
+
+    /// Whether the table records the shapes of another one. It is replicated, stored and exported with that one.
+    pub(crate) fn is_shape_table(&self) -> bool {
+        self.0.ends_with(Self::SHAPE_SUFFIX)
+    }
+
+    /// Whether the rows are those that the application writes and sees.
+    pub(crate) fn has_application_rows(&self) -> bool {
+        !self.is_reserved() && !self.is_shape_table()
+    }
+
+    /// The name that the application gave to the table.
+    pub(crate) fn application_name(&self) -> &str {
+        self.0.split_once('|').map_or(&self.0, |(name, _)| name)
+    }
+
+    /// The table that records the shapes of the tables with this name; `None` if the name is too long.
+    pub(crate) fn of_shapes(name: &str) -> Option<Self> {
+        Self::new(format!("{name}{}", Self::SHAPE_SUFFIX)).ok()
     }
 
     /// Whether the library decides how many rows the table has. The tables of a presence have reserved names, but the

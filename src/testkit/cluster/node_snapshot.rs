@@ -50,7 +50,7 @@ impl NodeSnapshot {
         let mut tables = self.store.table_digests();
         tables.retain(|(name, _)| match &self.busy_table {
             Some(busy) => name.as_str().split('|').next() != Some(busy),
-            None => !name.is_reserved(),
+            None => name.has_application_rows(),
         });
         tables.sort();
         tables

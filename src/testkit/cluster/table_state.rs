@@ -10,7 +10,8 @@ use serde_json::Value as Json;
 use super::node_snapshot::NodeSnapshot;
 use crate::cluster::table::{split_table_name_and_crdt_suffix, table_name_in_store};
 use crate::store::{RowsSnapshot, TableName};
-use crate::values::{EncodedValue, TableValue, decode_key, group_shares};
+use crate::values::shape::{ShapeRecord, TableShape, find_conflicts};
+use crate::values::{EncodedValue, Shape, TableValue, decode_key, group_shares};
 
 #[derive(Clone)]
 pub(super) struct TableState {
@@ -18,6 +19,7 @@ pub(super) struct TableState {
     encoded: Arc<RowsSnapshot>,
     /// The keys and values in order, or why they are not known.
     pub(super) json: Result<Vec<(Json, Json)>, String>,
+    records: Vec<ShapeRecord>,
 }
 
 /// Jobs, kept versions, timers and presences hold ids and times, and have their own calls.
@@ -25,7 +27,7 @@ fn belongs_to_library(table: &TableName) -> bool {
     let name = table.as_str();
     let is_of_pattern = ["entity:jobs:", "entity:jobs/", "unisono."].iter().any(|prefix| name.starts_with(prefix));
     let is_kept = name.starts_with("entity:") && split_table_name_and_crdt_suffix(name).0.ends_with("/kept");
-    table.is_reserved() || is_kept || is_of_pattern || name.ends_with(TableName::PRESENCE_SUFFIX)
+    !table.has_application_rows() || is_kept || is_of_pattern || name.ends_with(TableName::PRESENCE_SUFFIX)
 }
 
 /// The tables of the application, also the empty ones that a node has open.
@@ -57,7 +59,9 @@ impl TableState {
             None if encoded.iter().next().is_none() => Ok(Vec::new()),
             None => Err(unreadable()),
         };
-        Some(Self { name_in_store, encoded, json })
+        let shapes = nodes.first()?.store.table(&TableName::of_shapes(name_in_store.application_name())?);
+        let records = ShapeRecord::all_in(&shapes, copy.form());
+        Some(Self { name_in_store, encoded, json, records })
     }
 
     /// The rows as escaped bytes, in order. The shares of other forms have ids, so they are only counted.
@@ -78,6 +82,11 @@ impl TableState {
         if table_name_in_store::<T>(&name.into()).ok().as_ref() != Some(&self.name_in_store) {
             return Err(format!("its values have the form `{form}`, and are no {}", T::type_name()));
         }
+        let shape = TableShape { form: form.to_owned(), key: Shape::of::<K>(), value: T::shape() };
+        let appended = shape.appended_fields(&self.records);
+        if let Some((_, difference)) = find_conflicts(&ShapeRecord::new(shape, "", &[]), &self.records).pop() {
+            return Err(format!("its rows were written with other types: {difference}"));
+        }
         let entries: Vec<_> = match T::SHARES {
             Some(layout) => {
                 let groups = group_shares(layout, &self.encoded).into_iter();
@@ -87,7 +96,7 @@ impl TableState {
         };
         let mut rows = BTreeMap::new();
         for (key, value) in entries {
-            if let Some(value) = value.decode::<T>()? {
+            if let Some(value) = value.decode::<T>(appended)? {
                 rows.insert(decode_key(&key).map_err(|why| why.to_string())?, value);
             }
         }

@@ -5,9 +5,12 @@ use std::cell::{Cell, RefCell};
 use std::{fmt, io};
 
 use serde::de::{
-    DeserializeOwned, DeserializeSeed, Deserializer, EnumAccess, Error, MapAccess, SeqAccess, VariantAccess, Visitor,
+    DeserializeOwned, DeserializeSeed, Deserializer, EnumAccess, Error, IgnoredAny, MapAccess, SeqAccess,
+    VariantAccess, Visitor,
 };
 
+use super::dropped_fields::DroppedFields;
+use super::extension::{ExtValue, NestedNull, visit_byte_list};
 use super::form::Form;
 use super::msgpack::is_binary;
 use super::value_error::{MAX_DECODE_NESTING_DEPTH, ValueCause, too_deep_message};
@@ -34,13 +37,19 @@ impl ValueDecodeError {
     }
 }
 
-/// The state of one decoding. The offsets stay zero unless the format uses [`Self::reader`].
-pub(super) struct DecodeState {
+/// The state of one decoding. The offsets stay zero unless the format uses [`Self::msgpack_reader`].
+pub(in crate::values) struct DecodeState<'a> {
+    bytes: &'a [u8],
+    is_msgpack: Cell<bool>,
     form: Form,
     parts_left: Cell<usize>,
     pub(super) has_variant: Cell<bool>,
     offset: Cell<usize>,
     offset_of_last_part: Cell<usize>,
+    offset_of_last_key: Cell<usize>,
+    /// A struct with `#[serde(tag)]` writes its name as a field, and ignores that field.
+    last_struct_name: Cell<&'static str>,
+    ignored_fields: RefCell<Vec<IgnoredField>>,
     /// Of the innermost part that has failed.
     offset_of_failure: Cell<Option<usize>>,
     /// Of the parts that have asked for the form, if that is readable.
@@ -49,9 +58,16 @@ pub(super) struct DecodeState {
     binary_offsets: Vec<usize>,
 }
 
-impl DecodeState {
+/// The offsets of the name and the value of a field that the type does not have.
+#[derive(Clone, Copy)]
+struct IgnoredField {
+    name: usize,
+    value: usize,
+}
+
+impl<'a> DecodeState<'a> {
     #[inline]
-    pub(super) fn new(bytes: &[u8], form: Form) -> Self {
+    pub(in crate::values) fn new(bytes: &'a [u8], form: Form) -> Self {
         // A byte belongs to one part on each level.
         let parts = bytes.len().saturating_mul(MAX_DECODE_NESTING_DEPTH).saturating_add(ZERO_SIZED_ITEM_BUDGET);
         let mut binary_offsets = Vec::new();
@@ -59,6 +75,11 @@ impl DecodeState {
             binary_offsets.extend((0..bytes.len()).filter(|offset| is_binary(&bytes[*offset..])));
         }
         Self {
+            bytes,
+            is_msgpack: Cell::new(false),
+            offset_of_last_key: Cell::new(0),
+            last_struct_name: Cell::new(""),
+            ignored_fields: RefCell::default(),
             binary_offsets,
             form,
             parts_left: Cell::new(parts),
@@ -71,12 +92,56 @@ impl DecodeState {
     }
 
     #[inline]
-    pub(super) fn decode<'de, T: DeserializeOwned, D: Deserializer<'de>>(&self, decoder: D) -> Result<T, D::Error> {
+    pub(in crate::values) fn decode<'de, T: DeserializeOwned, D: Deserializer<'de>>(
+        &self,
+        decoder: D,
+    ) -> Result<T, D::Error> {
         T::deserialize(WithDecodeBudget(decoder, DecodeBudget { levels: MAX_DECODE_NESTING_DEPTH, state: self }))
     }
 
-    pub(super) fn reader<'a>(&'a self, bytes: &'a [u8]) -> CountingReader<'a> {
-        CountingReader { rest: bytes, offset: &self.offset }
+    pub(super) fn msgpack_reader(&self) -> CountingReader<'_> {
+        self.is_msgpack.set(true);
+        CountingReader { rest: self.bytes, offset: &self.offset }
+    }
+
+    /// The current part, if it is an extension, and its end.
+    #[inline]
+    fn extension(&self) -> Option<(ExtValue<'a>, usize)> {
+        let start = self.offset_of_last_part.get();
+        let (extension, len) = ExtValue::parse(self.bytes.get(start..).filter(|_| self.is_msgpack.get())?)?;
+        Some((extension, start + len))
+    }
+
+    /// The string at an offset, and its end.
+    fn string_at(&self, offset: usize) -> Option<(&'a str, usize)> {
+        let mut rest = self.bytes.get(offset..)?;
+        let rmpv::ValueRef::String(text) = rmpv::decode::read_value_ref(&mut rest).ok()? else { return None };
+        Some((text.into_str()?, self.bytes.len() - rest.len()))
+    }
+
+    /// The current part, if it is the value of a field.
+    #[cold]
+    fn current_field(&self) -> Option<IgnoredField> {
+        let field = IgnoredField { name: self.offset_of_last_key.get(), value: self.offset_of_last_part.get() };
+        let is_value =
+            self.is_msgpack.get() && field.name < field.value && self.string_at(field.name)?.1 == field.value;
+        let name = self.last_struct_name.get();
+        // A longer string is no name, and a container would be read whole.
+        let is_tag = matches!(self.bytes.get(field.value), Some(0xa0..=0xbf | 0xd9))
+            && self.string_at(field.value).is_some_and(|(text, _)| text == name);
+        (is_value && !is_tag).then_some(field)
+    }
+
+    pub(super) fn offset_of_ignored_field(&self) -> Option<usize> {
+        self.ignored_fields.borrow().first().map(|field| field.value)
+    }
+
+    /// Adds the fields that the type has ignored, unless they are nil.
+    #[inline]
+    pub(super) fn add_dropped_fields(&self, dropped: &mut DroppedFields) {
+        for field in self.ignored_fields.borrow().iter().filter(|field| self.bytes.get(field.value) != Some(&0xc0)) {
+            dropped.add(self.string_at(field.name).map_or("", |(name, _)| name));
+        }
     }
 
     pub(super) fn offset(&self) -> usize {
@@ -139,7 +204,7 @@ pub(crate) fn is_always_decodable<K>() -> bool {
 #[derive(Clone, Copy)]
 struct DecodeBudget<'a> {
     levels: usize,
-    state: &'a DecodeState,
+    state: &'a DecodeState<'a>,
 }
 
 impl DecodeBudget<'_> {
@@ -172,6 +237,18 @@ macro_rules! nested {
     )* };
 }
 
+macro_rules! lists {
+    ($($method:ident($($name:ident: $type:ty),*))*) => { $(
+        fn $method<V: Visitor<'de>>(self, $($name: $type,)* visitor: V) -> Result<V::Value, Self::Error> {
+            if let Some((ExtValue::ByteList(bytes), end)) = self.1.state.extension() {
+                self.skip_to(end)?;
+                return visit_byte_list(bytes, visitor);
+            }
+            self.0.$method($($name,)* WithDecodeBudget(visitor, self.1))
+        }
+    )* };
+}
+
 macro_rules! leaves {
     ($($method:ident($type:ty))*) => { $(
         fn $method<E: Error>(self, value: $type) -> Result<Self::Value, E> {
@@ -182,21 +259,68 @@ macro_rules! leaves {
 
 type FieldNames = &'static [&'static str];
 
+impl<'de, D: Deserializer<'de>> WithDecodeBudget<'_, D> {
+    /// Moves the reader behind the current part, which is an extension.
+    fn skip_to(self, end: usize) -> Result<(), D::Error> {
+        let state = self.1.state;
+        self.0.deserialize_ignored_any(IgnoredAny)?;
+        // The parts of the extension are none.
+        state.offset_of_last_part.set(usize::MAX);
+        if state.offset() == end { Ok(()) } else { Err(D::Error::custom("an extension type is out of place")) }
+    }
+}
+
 impl<'de, D: Deserializer<'de>> Deserializer<'de> for WithDecodeBudget<'_, D> {
     type Error = D::Error;
 
     simple! {
-        deserialize_any deserialize_ignored_any deserialize_identifier deserialize_unit deserialize_bool
+        deserialize_identifier deserialize_unit deserialize_bool
         deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64 deserialize_i128 deserialize_f32
         deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128 deserialize_f64
-        deserialize_char deserialize_str deserialize_string deserialize_bytes deserialize_byte_buf
+        deserialize_char deserialize_str deserialize_string
     }
 
     nested! {
-        deserialize_option() deserialize_seq() deserialize_map() deserialize_tuple(length: usize)
+        deserialize_map()
         deserialize_newtype_struct(name: &'static str) deserialize_tuple_struct(name: &'static str, length: usize)
-        deserialize_struct(name: &'static str, fields: FieldNames)
         deserialize_enum(name: &'static str, variants: FieldNames)
+    }
+
+    lists! { deserialize_seq() deserialize_tuple(length: usize) deserialize_bytes() deserialize_byte_buf() }
+
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
+        match self.1.state.extension() {
+            Some((ExtValue::ByteList(bytes), end)) => self.skip_to(end).and_then(|()| visit_byte_list(bytes, visitor)),
+            Some((ExtValue::NestedNull(_), _)) => self.deserialize_option(visitor),
+            None => self.0.deserialize_any(WithDecodeBudget(visitor, self.1)),
+        }
+    }
+
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
+        let budget = self.1;
+        if let Some((ExtValue::NestedNull(depth), end)) = budget.state.extension() {
+            self.skip_to(end)?;
+            return NestedNull::new(depth).deserialize_option(WithDecodeBudget(visitor, budget));
+        }
+        self.0.deserialize_option(WithDecodeBudget(visitor, budget))
+    }
+
+    fn deserialize_struct<V>(self, name: &'static str, fields: FieldNames, visitor: V) -> Result<V::Value, D::Error>
+    where
+        V: Visitor<'de>,
+    {
+        self.1.state.last_struct_name.set(name);
+        self.0.deserialize_struct(name, fields, WithDecodeBudget(visitor, self.1))
+    }
+
+    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
+        let state = self.1.state;
+        let field = state.current_field();
+        let earlier_fields = state.ignored_fields.borrow().len();
+        let result = self.0.deserialize_ignored_any(WithDecodeBudget(visitor, self.1));
+        // Its parts do not count.
+        state.ignored_fields.borrow_mut().splice(earlier_fields.., field);
+        result
     }
 
     fn deserialize_unit_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, D::Error> {
@@ -287,6 +411,7 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for WithDecodeBudget<'_, A> {
     type Error = A::Error;
 
     fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, A::Error> {
+        self.1.state.offset_of_last_key.set(self.1.state.offset());
         self.0.next_key_seed(WithDecodeBudget(seed, self.1))
     }
 

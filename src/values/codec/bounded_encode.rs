@@ -11,6 +11,7 @@ use serde::ser::{
 };
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::extension::{AllowedExtTypes, MIN_BYTE_LIST_LEN, write_byte_list, write_nested_null};
 use super::form::Form;
 use super::round_trip_cache::{CollectionShape, RoundTripCache, ShapeToken};
 use super::to_json::{plain_text, to_json};
@@ -26,7 +27,8 @@ pub(super) struct EncodeGuard {
     type_name: &'static str,
     has_names: bool,
     form: Form,
-    /// MessagePack writes `Some(None)` and `Some(())` as it writes `None`. Unless that is refused, it is logged.
+    extensions: AllowedExtTypes,
+    /// Without extensions, `Some(None)` and `Some(())` are written as `None` is. Unless that is refused, it is logged.
     pub(super) refuses_null_in_option: bool,
     /// Whether equal values must have equal bytes, as keys and elements do. A hash map in it is logged.
     pub(super) needs_fixed_order: bool,
@@ -46,11 +48,12 @@ pub(super) struct EncodeGuard {
 
 impl EncodeGuard {
     #[inline]
-    pub(super) fn new(type_name: &'static str, has_names: bool, form: Form) -> Self {
+    pub(super) fn new(type_name: &'static str, has_names: bool, form: Form, extensions: AllowedExtTypes) -> Self {
         Self {
             type_name,
             has_names,
             form,
+            extensions: if has_names { extensions } else { AllowedExtTypes::None },
             refuses_null_in_option: false,
             needs_fixed_order: false,
             round_trip_cache: RoundTripCache::default(),
@@ -76,7 +79,7 @@ impl EncodeGuard {
     /// The value, to pass to the serializer.
     pub(super) fn wrap<'a, T: Serialize + ?Sized>(&'a self, value: &'a T) -> impl Serialize {
         let path = ValuePath::default();
-        let budget = EncodeBudget { levels: MAX_ENCODE_NESTING_DEPTH, in_option: InOption::No, path, guard: self };
+        let budget = EncodeBudget { levels: MAX_ENCODE_NESTING_DEPTH, in_option: InOption::NO, path, guard: self };
         GuardedValue { value, budget }
     }
 
@@ -150,18 +153,22 @@ struct EncodeBudget<'a> {
 }
 
 /// Whether a part is right inside a `Some`, in an encoding with names.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum InOption {
-    No,
+#[derive(Clone, Copy)]
+struct InOption {
+    /// The number of `Some`s.
+    depth: u8,
     /// A unit that has a size is the `null` of a `serde_json::Value`, or a variant of an untagged enum.
-    WithSize,
-    WithoutSize,
+    has_size: bool,
+}
+
+impl InOption {
+    const NO: Self = Self { depth: 0, has_size: false };
 }
 
 impl<'a> EncodeBudget<'a> {
     #[inline]
     fn wrap<T: ?Sized>(self, link: &'a PathLink<'a>, value: &'a T) -> GuardedValue<'a, T> {
-        GuardedValue { value, budget: Self { in_option: InOption::No, path: link.path(), ..self } }
+        GuardedValue { value, budget: Self { in_option: InOption::NO, path: link.path(), ..self } }
     }
 
     #[cold]
@@ -172,15 +179,20 @@ impl<'a> EncodeBudget<'a> {
         }
     }
 
-    /// Refuses or logs a null right inside a `Some`.
+    /// Writes, refuses or logs a null right inside a `Some`.
     #[cold]
-    fn check_null_in_option<E: Error>(self, may_refuse: bool) -> Result<(), E> {
-        if may_refuse && self.guard.refuses_null_in_option {
+    fn write_null_in_option<S: Serializer>(self, serializer: S, may_refuse: bool) -> Result<S::Ok, S::Error> {
+        if self.guard.extensions != AllowedExtTypes::None {
+            return write_nested_null(serializer, self.in_option.depth);
+        } else if self.guard.form == Form::Readable {
+            // The compact form was written before.
+            return serializer.serialize_none();
+        } else if may_refuse && self.guard.refuses_null_in_option {
             return Err(self.guard.refuse(ValueCause::NullInOption));
         }
         self.guard.has_null_in_option.set(true);
         ValueError { path: self.path.describe(), cause: ValueCause::NullInOption }.warn_once(self.guard.type_name);
-        Ok(())
+        serializer.serialize_none()
     }
 }
 
@@ -278,25 +290,26 @@ impl<'a, S: Serializer> Serializer for GuardedSerializer<'a, S> {
     }
 
     fn serialize_none(self) -> Result<S::Ok, S::Error> {
-        if self.budget.in_option != InOption::No {
-            self.budget.check_null_in_option(true)?;
-        }
         self.budget.guard.round_trip_cache.add(ShapeToken::None);
+        if self.budget.in_option.depth > 0 {
+            return self.budget.write_null_in_option(self.inner, true);
+        }
         self.inner.serialize_none()
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<S::Ok, S::Error> {
         let mut budget = self.budget;
-        if budget.guard.has_names && budget.guard.form == Form::Compact {
-            budget.in_option = if size_of_val(value) == 0 { InOption::WithoutSize } else { InOption::WithSize };
+        if budget.guard.has_names {
+            budget.in_option =
+                InOption { depth: budget.in_option.depth.saturating_add(1), has_size: size_of_val(value) > 0 };
         }
         budget.guard.round_trip_cache.add(ShapeToken::Some);
         self.inner.serialize_some(&GuardedValue { value, budget })
     }
 
     fn serialize_unit(self) -> Result<S::Ok, S::Error> {
-        if self.budget.in_option != InOption::No {
-            self.budget.check_null_in_option(self.budget.in_option == InOption::WithoutSize)?;
+        if self.budget.in_option.depth > 0 {
+            return self.budget.write_null_in_option(self.inner, !self.budget.in_option.has_size);
         }
         self.inner.serialize_unit()
     }
@@ -386,7 +399,14 @@ impl<'a, S: Serializer> Serializer for GuardedSerializer<'a, S> {
             self.budget.check_order(type_name::<I>());
         }
         let elements = elements.into_iter();
-        let mut list = self.serialize_seq(exact_len(elements.size_hint()))?;
+        let len = exact_len(elements.size_hint());
+        let guard = self.budget.guard;
+        if type_name::<I::Item>() == "&u8" && guard.extensions == AllowedExtTypes::All && len >= Some(MIN_BYTE_LIST_LEN)
+        {
+            guard.round_trip_cache.add(ShapeToken::ByteList);
+            return write_byte_list(self.inner, elements);
+        }
+        let mut list = self.serialize_seq(len)?;
         for element in elements {
             list.serialize_element(&element)?;
         }

@@ -11,6 +11,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::bounded_decode::{DecodeState, ValueDecodeError};
+use super::dropped_fields::DroppedFields;
 use super::form::Form;
 use super::format::{Format, MessagePack};
 use super::msgpack::find_differences;
@@ -46,10 +47,14 @@ impl<'a> DualEncoding<'a> {
     }
 
     #[cold]
-    pub(super) fn decode<T: DeserializeOwned>(bytes: &'a [u8]) -> Result<T, ValueDecodeError> {
+    pub(super) fn decode<T: DeserializeOwned>(
+        bytes: &'a [u8],
+        dropped: &mut DroppedFields,
+    ) -> Result<T, ValueDecodeError> {
         let forms = Self::split(bytes)?;
         let state = DecodeState::new(forms.readable, Form::Readable);
         let from_readable = MessagePack::read::<T>(forms.readable, &state);
+        state.add_dropped_fields(dropped);
         let unbuffered = state.into_offsets_that_asked();
         for choice in
             [BufferedChoice::AllButAddresses, BufferedChoice::Numbers, BufferedChoice::Nothing, BufferedChoice::All]
@@ -129,7 +134,13 @@ mod tests {
     fn parts_that_overlap_or_lie_outside_are_refused() {
         for [first, second] in [[0..2, 1..2], [0..1, 1..3], [1..2, 0..1]] {
             let forms = DualEncoding { readable: b"\xa1x", differences: vec![(first, b"\x01"), (second, b"")] };
-            assert!(DualEncoding::decode::<u8>(&forms.encode()).err().unwrap().into_text().contains("damaged"));
+            assert!(
+                DualEncoding::decode::<u8>(&forms.encode(), &mut DroppedFields::default())
+                    .err()
+                    .unwrap()
+                    .into_text()
+                    .contains("damaged")
+            );
         }
     }
 

@@ -1,7 +1,7 @@
 //! The encodings of the values of a table.
 //!
 //! ```text
-//!   Compact   postcard: no names, no types     smallest and fastest; all nodes need the same type
+//!   Compact   postcard: no names, no types     smallest and fastest; fields and variants can only be appended
 //!   Named     MessagePack, fields by name      nodes may know more or fewer fields than others
 //! ```
 
@@ -10,10 +10,14 @@ use std::ops::Deref;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::bounded_decode::DecodeState;
+use super::dropped_fields::DroppedFields;
 use super::encoded_bytes::EncodedBytes;
+use super::extension::AllowedExtTypes;
+use super::form::Form;
 use super::format::{Format, MessagePack, Postcard};
 use super::msgpack::is_byte_permutation;
-use super::round_trip::{ValueUsage, check_key, encode_checked, encode_for_comparison};
+use super::round_trip::{EncodeRules, ValueUsage, check_key, encode_checked, encode_for_comparison};
 use super::row_codec::{RowError, check_value_len, decode_value};
 use super::unknown_fields::{UnknownFieldPolicy, keep_unknown_fields};
 
@@ -43,8 +47,8 @@ pub trait Encoding: sealed::SealedEncoding + 'static {
 
 /// The default, positional encoding of table values: [postcard](https://postcard.jamesmunns.com).
 ///
-/// The encoding stores neither field names nor types, so all nodes must use the same type. A program whose type has an
-/// additional field cannot read the rows.
+/// The rows contain neither field names nor types. The table records those once, and [refuses a type](crate::versions)
+/// that would misread its rows.
 ///
 /// A value that [does not round-trip through serialization](crate::versions#values-that-do-not-round-trip) is rejected
 /// with [`RowError::OneWay`]. To check this, every written value is deserialized once, and rejected if that fails or
@@ -125,12 +129,36 @@ impl Encoding for Named {
     }
 
     fn value<V: DeserializeOwned>(bytes: &[u8]) -> Result<V, RowError> {
-        MessagePack::decode(bytes).map_err(|failure| RowError::Decode { what: "value", why: failure.into_text() })
+        decode_named(bytes, None)
     }
 
     fn update<V: Serialize + DeserializeOwned>(old: &[u8], value: &V) -> Result<Vec<u8>, RowError> {
         with_unknown_fields::<V>(old, &encode_and_check::<V, Self>(value, true)?, UnknownFieldPolicy::Refuse)
     }
+}
+
+/// Decodes a value with names, and adds the fields that `V` does not have to `dropped`.
+pub(crate) fn decode_named<V: DeserializeOwned>(
+    bytes: &[u8],
+    dropped: Option<&mut DroppedFields>,
+) -> Result<V, RowError> {
+    let state = DecodeState::new(bytes, Form::Compact);
+    let value = MessagePack::read(bytes, &state);
+    if let Some(dropped) = dropped {
+        state.add_dropped_fields(dropped);
+    }
+    value.map_err(|failure| RowError::Decode { what: "value", why: failure.into_text() })
+}
+
+/// Encodes a saved state or a job.
+pub(crate) fn encode_state<V>(value: &V, are_members_upgraded: bool) -> Result<Vec<u8>, RowError>
+where
+    V: Serialize + DeserializeOwned,
+{
+    let extensions = AllowedExtTypes::NestedNulls.if_upgraded(are_members_upgraded);
+    let mut bytes = EncodedBytes::new();
+    encode_row_value::<V, MessagePack>(value, EncodeRules { extensions, ..ValueUsage::Stored.into() }, &mut bytes)?;
+    Ok(bytes.into_vec())
 }
 
 /// As [`Encoding::update`] of [`Named`], for a state that is encoded. It drops the unknown fields that have no place.
@@ -143,7 +171,7 @@ where
     V: Serialize + DeserializeOwned,
 {
     let as_known = |bytes: &[u8]| {
-        encode_for_comparison::<V, MessagePack>(&Named::value(bytes)?)
+        encode_for_comparison::<V, MessagePack>(&Named::value(bytes)?, AllowedExtTypes::NestedNulls)
             .map_err(|error| RowError::not_written("value", &error))
     };
     let known = as_known(old)?;
@@ -163,7 +191,7 @@ where
 /// Encodes an element of a set or a bag.
 pub(crate) fn encode_element<V: Serialize + DeserializeOwned>(element: &V) -> Result<EncodedBytes, RowError> {
     let mut bytes = EncodedBytes::new();
-    encode_row_value::<V, Postcard>(element, ValueUsage::Element, &mut bytes)?;
+    encode_row_value::<V, Postcard>(element, ValueUsage::Element.into(), &mut bytes)?;
     Ok(bytes)
 }
 
@@ -183,12 +211,12 @@ where
 }
 
 #[inline]
-fn encode_row_value<V, F>(value: &V, usage: ValueUsage, bytes: &mut EncodedBytes) -> Result<(), RowError>
+fn encode_row_value<V, F>(value: &V, rules: EncodeRules, bytes: &mut EncodedBytes) -> Result<(), RowError>
 where
     V: Serialize + DeserializeOwned,
     F: Format,
 {
-    let encoded = encode_checked::<V, F>(value, usage, bytes);
+    let encoded = encode_checked::<V, F>(value, rules, bytes);
     encoded.map_err(|error| RowError::not_written("value", &error))?;
     check_value_len(bytes)
 }
@@ -221,7 +249,7 @@ mod sealed {
         where
             V: Serialize + DeserializeOwned,
         {
-            encode_row_value::<V, Postcard>(value, usage, bytes)
+            encode_row_value::<V, Postcard>(value, usage.into(), bytes)
         }
     }
 
@@ -230,7 +258,7 @@ mod sealed {
         where
             V: Serialize + DeserializeOwned,
         {
-            encode_row_value::<V, MessagePack>(value, usage, bytes)
+            encode_row_value::<V, MessagePack>(value, usage.into(), bytes)
         }
     }
 }

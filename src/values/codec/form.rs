@@ -2,7 +2,7 @@
 
 /// What a type is told if it asks whether its format is for humans.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Form {
+pub(in crate::values) enum Form {
     Compact,
     Readable,
 }

@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 use super::bounded_decode::{DecodeState, ValueDecodeError};
 use super::bounded_encode::EncodeGuard;
 use super::encoded_bytes::EncodedBytes;
+use super::extension::AllowedExtTypes;
 use super::form::Form;
 use super::value_error::{ValueCause, ValueError};
 
@@ -20,8 +21,8 @@ pub(super) trait Format: Sized {
     const HAS_NAMES: bool;
 
     #[inline]
-    fn guard<T: ?Sized>(form: Form) -> EncodeGuard {
-        EncodeGuard::new(type_name::<T>(), Self::HAS_NAMES, form)
+    fn guard<T: ?Sized>(form: Form, extensions: AllowedExtTypes) -> EncodeGuard {
+        EncodeGuard::new(type_name::<T>(), Self::HAS_NAMES, form, extensions)
     }
 
     /// Replaces `bytes` by the encoding of a value.
@@ -32,7 +33,7 @@ pub(super) trait Format: Sized {
     /// Serializes a value, and fails where it exceeds this length.
     fn write_up_to<T: Serialize>(value: &T, guard: &EncodeGuard, max_len: usize);
 
-    fn read<T: DeserializeOwned>(bytes: &[u8], state: &DecodeState) -> Result<T, ValueDecodeError>;
+    fn read<T: DeserializeOwned>(bytes: &[u8], state: &DecodeState<'_>) -> Result<T, ValueDecodeError>;
 
     /// Reads the compact form.
     #[inline]
@@ -41,8 +42,8 @@ pub(super) trait Format: Sized {
     }
 
     /// The path of the part that has the byte at this offset. Empty if there is no such byte.
-    fn path_at<T: Serialize>(value: &T, form: Form, offset: usize) -> String {
-        let guard = Self::guard::<T>(form);
+    fn path_at<T: Serialize>(value: &T, form: Form, extensions: AllowedExtTypes, offset: usize) -> String {
+        let guard = Self::guard::<T>(form, extensions);
         if offset != usize::MAX {
             Self::write_up_to(value, &guard, offset);
         }
@@ -75,7 +76,7 @@ impl Format for Postcard {
     }
 
     #[inline]
-    fn read<T: DeserializeOwned>(bytes: &[u8], state: &DecodeState) -> Result<T, ValueDecodeError> {
+    fn read<T: DeserializeOwned>(bytes: &[u8], state: &DecodeState<'_>) -> Result<T, ValueDecodeError> {
         let mut decoder = postcard::Deserializer::from_bytes(bytes);
         let decoded = state.decode(&mut decoder);
         let rest = decoder.finalize().unwrap_or_default().len();
@@ -103,8 +104,8 @@ impl Format for MessagePack {
         let _ = write_msgpack(value, guard, max_len);
     }
 
-    fn read<T: DeserializeOwned>(bytes: &[u8], state: &DecodeState) -> Result<T, ValueDecodeError> {
-        let decoded = state.decode(&mut rmp_serde::Deserializer::new(state.reader(bytes)));
+    fn read<T: DeserializeOwned>(bytes: &[u8], state: &DecodeState<'_>) -> Result<T, ValueDecodeError> {
+        let decoded = state.decode(&mut rmp_serde::Deserializer::new(state.msgpack_reader()));
         let value = decoded.map_err(|error| state.failure(&error))?;
         reject_trailing_bytes(value, bytes.len() - state.offset())
     }

@@ -10,7 +10,7 @@ use serde_json::Value as Json;
 
 use super::encoding::check_key_round_trip;
 use super::from_json::parse_key;
-use super::message::encode_by_position;
+use super::message_encoder::encode_by_position;
 use super::msgpack::is_byte_permutation;
 use super::row_codec::{RowError, decode_key, encode_key};
 use super::to_json::{msgpack_to_json, to_json};
@@ -18,6 +18,7 @@ use super::unknown_fields::decode_untyped_msgpack;
 use crate::crdt::Value;
 use crate::store::{ChangeSink, Origin, RowChange, RowsSnapshot};
 use crate::values::entity_state::saved::ranked_versions;
+use crate::values::shape::AppendedFields;
 use crate::values::shares::share::{ReplicaShareLayout, ReplicaShareRows, user_key_of_row_key};
 use crate::values::shares::share_index::{ReplicaShareIndex, merge_replica_shares};
 use crate::values::value::TableValue;
@@ -32,9 +33,11 @@ pub(crate) enum EncodedValue {
 }
 
 impl EncodedValue {
-    pub(crate) fn decode<T: TableValue>(&self) -> Result<Option<T::Value>, String> {
+    pub(crate) fn decode<T: TableValue>(&self, appended: AppendedFields) -> Result<Option<T::Value>, String> {
         let decoded = match self {
-            Self::Row(row) => T::read_row(row).map(Some),
+            Self::Row(row) => {
+                T::read_resized_row(row, appended).map(|(value, _)| value).or_else(|_| T::read_row(row)).map(Some)
+            }
             Self::Shares(rows) => merge_replica_shares::<T>(rows),
         };
         decoded.map_err(decode_error_text)
@@ -93,9 +96,9 @@ type ValueEncoder = fn(&str) -> Result<EncodedParts, String>;
 #[derive(Clone, Copy)]
 pub(crate) struct ValueCodec {
     pub(crate) layout: Option<ReplicaShareLayout>,
-    pub(crate) to_json: fn(&EncodedValue) -> Result<Json, String>,
+    pub(crate) to_json: fn(&EncodedValue, AppendedFields) -> Result<Json, String>,
     /// Whether `encode` takes the JSON of this value, and makes another value of it.
-    pub(crate) is_changed_by_json: fn(&EncodedValue) -> bool,
+    pub(crate) is_changed_by_json: fn(&EncodedValue, AppendedFields) -> bool,
     /// `None` if the type is not known.
     pub(crate) encode: Option<ValueEncoder>,
 }
@@ -104,23 +107,27 @@ impl ValueCodec {
     /// For `Named` values and saved states of any type.
     pub(crate) const UNTYPED_NAMED: Self = Self {
         layout: None,
-        to_json: |value| msgpack_to_json(&decode_untyped_msgpack(&value.named_bytes()?).map_err(decode_error_text)?),
-        is_changed_by_json: |_| false,
+        to_json: |value, _| msgpack_to_json(&decode_untyped_msgpack(&value.named_bytes()?).map_err(decode_error_text)?),
+        is_changed_by_json: |_, _| false,
         encode: None,
     };
 
     pub(crate) fn of<T: TableValue>() -> Self {
         Self {
             layout: T::SHARES,
-            to_json: |value| value.decode::<T>()?.as_ref().map_or(Ok(Json::Null), T::value_to_json),
-            is_changed_by_json: |value| is_changed_by_json::<T>(value) == Ok(true),
+            to_json: |value, appended| value.decode::<T>(appended)?.as_ref().map_or(Ok(Json::Null), T::value_to_json),
+            is_changed_by_json: |value, appended| is_changed_by_json::<T>(value, appended) == Ok(true),
             encode: Some(T::encode_json),
         }
     }
 }
 
-fn is_changed_by_json<T: TableValue>(value: &EncodedValue) -> Result<bool, String> {
-    let Some(value) = value.decode::<T>()? else { return Ok(false) };
+fn is_changed_by_json<T: TableValue>(value: &EncodedValue, appended: AppendedFields) -> Result<bool, String> {
+    let has_unknown_fields = |row| T::read_resized_row(row, appended).is_ok_and(|(_, unknown)| !unknown.is_empty());
+    if matches!(value, EncodedValue::Row(row) if has_unknown_fields(row)) {
+        return Ok(true);
+    }
+    let Some(value) = value.decode::<T>(appended)? else { return Ok(false) };
     let from_json = T::encode_json(&T::value_to_json(&value)?.to_string())?;
     Ok(!is_byte_permutation(&from_json.concat(), &T::encode_value(&value)?.concat()))
 }

@@ -11,38 +11,31 @@
 use std::any::type_name;
 use std::fmt;
 
-use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::bounded_decode::{DecodeState, ValueDecodeError};
+use super::dropped_fields::DroppedFields;
 use super::dual_encoding::DualEncoding;
 use super::encoded_bytes::EncodedBytes;
 use super::form::Form;
 use super::format::{Format, MessagePack, Postcard};
-use super::msgpack::{is_binary, mix_forms};
-use super::round_trip::{ValueUsage, encode_checked, encode_unchecked};
 use super::row_codec::RowError;
-use super::value_error::{ValueCause, ValueError};
+use super::value_error::ValueCause;
 
 /// It begins with a varint that postcard never writes. Only raw bytes or a float can begin alike, and such a value is
 /// marked too, so that no one can choose a value that is read as another.
 const MARK: [u8; 7] = *b"\x80\x00\xd7uNi\xb5";
 
-/// A larger value goes in one form, with which it may still fit into a message.
-const MAX_BOTH_FORMS_BYTES: usize = crate::wire::MAX_FRAME_BYTES - 2_048;
-
 const POSITION_LIMITS: &str = "with the positional encoding, a message cannot use `#[serde(tag)]`, `untagged`, \
                                `flatten`, `skip_serializing_if` or types such as `serde_json::Value`";
-
-const HOW_TO_GET_NAMES: &str = "use `.named()`, or `const NAMED: bool = true` in the protocol";
 
 /// How the fields and variants of a value are told apart. The numbers are those on the wire.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum MessageEncoding {
     Positions = 0,
     Names = 1,
-    /// With names, and all parts but strings of bytes in their readable form. Only for the calls and answers of
-    /// handlers: their senders cannot decode them, and so cannot mix the forms as `round_trip.rs` does.
+    /// With names, and all parts but strings of bytes in their readable form. Only for handlers and topics: their
+    /// senders cannot decode a value, and so cannot mix the forms as `round_trip.rs` does.
     ReadableNames = 2,
     /// The same, with the compact forms beside it: see `dual_encoding.rs`.
     DualEncoding = 3,
@@ -74,38 +67,29 @@ pub(crate) enum DecodeCause {
     OtherNames(String),
     /// A value that was never encoded has another type.
     OtherLocalType,
+    /// The value of this field would be lost.
+    UnknownField(String),
 }
 
 impl MessageEncoding {
-    pub(crate) const fn names_if(is_named: bool) -> Self {
-        if is_named { Self::Names } else { Self::Positions }
-    }
-
-    /// Encodes a value without a mark, for a reader that knows the encoding. The error says why that is not possible.
-    #[inline]
-    pub(crate) fn encode_unmarked<T>(self, value: &T, usage: ValueUsage) -> Result<EncodedBytes, String>
-    where
-        T: Serialize + DeserializeOwned,
-    {
-        let mut bytes = EncodedBytes::new();
-        let result = match self {
-            Self::Positions => encode_checked::<T, Postcard>(value, usage, &mut bytes),
-            Self::Names | Self::ReadableNames | Self::DualEncoding => {
-                encode_checked::<T, MessagePack>(value, usage, &mut bytes)
-            }
-        };
-        result.map_err(|error| describe_refusal(type_name::<T>(), &error))?;
-        Ok(bytes)
-    }
-
+    /// Decodes a value that has no mark.
     pub(crate) fn decode_unmarked<T: DeserializeOwned>(self, bytes: &[u8]) -> Result<T, DecodeError> {
+        self.decode_noting_drops(bytes, &mut DroppedFields::default())
+    }
+
+    /// The same, and adds the fields that `T` does not have to `dropped`.
+    pub(crate) fn decode_noting_drops<T>(self, bytes: &[u8], dropped: &mut DroppedFields) -> Result<T, DecodeError>
+    where
+        T: DeserializeOwned,
+    {
         let form = if self == Self::ReadableNames { Form::Readable } else { Form::Compact };
         let state = DecodeState::new(bytes, form);
         let result = match self {
             Self::Positions => Postcard::read(bytes, &state),
             Self::Names | Self::ReadableNames => MessagePack::read(bytes, &state),
-            Self::DualEncoding => DualEncoding::decode(bytes),
+            Self::DualEncoding => DualEncoding::decode(bytes, dropped),
         };
+        state.add_dropped_fields(dropped);
         result.map_err(|failure| DecodeError::of::<T>(self.decode_cause(failure, bytes.len())))
     }
 
@@ -119,57 +103,8 @@ impl MessageEncoding {
         }
     }
 
-    /// Encodes a value for [`decode_message`]. A short value by positions needs no allocation.
     #[inline]
-    pub(crate) fn encode<T: Serialize + DeserializeOwned>(
-        self,
-        value: &T,
-        usage: ValueUsage,
-    ) -> Result<EncodedBytes, String> {
-        let mut bytes = self.encode_unmarked(value, usage)?;
-        Self::names_if(self != Self::Positions).mark(&mut bytes);
-        Ok(bytes)
-    }
-
-    /// As [`encode`](Self::encode), for a type that may have no `Deserialize`. A value with names gets the
-    /// simplest encoding that keeps it.
-    pub(crate) fn encode_unchecked<T: Serialize + ?Sized>(self, value: &T) -> Result<Vec<u8>, String> {
-        if self == Self::Positions {
-            return encode_by_position(value).map(mark_if_ambiguous);
-        }
-        let describe = |error| describe_refusal(type_name::<T>(), &error);
-        let mut bytes = EncodedBytes::new();
-        let needs_readable = encode_unchecked::<T, MessagePack>(value, Form::Compact, &mut bytes).map_err(describe)?;
-        let mut encoding = Self::Names;
-        if needs_readable {
-            let mut readable = EncodedBytes::new();
-            encode_unchecked::<T, MessagePack>(value, Form::Readable, &mut readable).map_err(describe)?;
-            encoding = Self::choose_forms(&mut bytes, &readable);
-        }
-        encoding.mark(&mut bytes);
-        Ok(bytes.into_vec())
-    }
-
-    /// Replaces the compact form in `bytes` by what is sent, and returns its encoding.
-    fn choose_forms(bytes: &mut EncodedBytes, readable: &[u8]) -> Self {
-        let readable = mix_forms(bytes, readable, &|_, compact| is_binary(compact));
-        let forms = DualEncoding::new(bytes, &readable);
-        if !forms.differs_only_in_addresses() {
-            let both = forms.encode();
-            if both.len() <= MAX_BOTH_FORMS_BYTES {
-                bytes.set_heap(both);
-                return Self::DualEncoding;
-            }
-            if !forms.has_address() {
-                return Self::Names;
-            }
-        }
-        bytes.set_heap(readable);
-        Self::ReadableNames
-    }
-
-    #[inline]
-    fn mark(self, bytes: &mut EncodedBytes) {
+    pub(super) fn mark(self, bytes: &mut EncodedBytes) {
         if self != Self::Positions || bytes.starts_with(&MARK) {
             bytes.prepend(&self.header(0));
         }
@@ -184,23 +119,9 @@ impl MessageEncoding {
     }
 }
 
-/// Encodes a value by positions, without a mark and without a check.
-pub(crate) fn encode_by_position<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, String> {
-    let mut bytes = EncodedBytes::new();
-    let result = encode_unchecked::<T, Postcard>(value, Form::Compact, &mut bytes);
-    result.map_err(|error| describe_refusal(type_name::<T>(), &error))?;
-    Ok(bytes.into_vec())
-}
-
-#[cold]
-fn describe_refusal(type_name: &str, error: &ValueError) -> String {
-    format!("a {type_name} cannot be sent: {}", error.describe(HOW_TO_GET_NAMES))
-}
-
 /// Decodes a value in either encoding.
 pub(crate) fn decode_message<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
-    let parts = MessageParts::split(bytes);
-    parts.encoding.decode_unmarked(parts.value)
+    MessageParts::split(bytes).decode(&mut DroppedFields::default())
 }
 
 /// As [`decode_message`], for the row of a presence entry.
@@ -235,6 +156,10 @@ impl<'a> MessageParts<'a> {
         Some(Self { encoding, trace_context, value })
     }
 
+    pub(crate) fn decode<T: DeserializeOwned>(self, dropped: &mut DroppedFields) -> Result<T, DecodeError> {
+        self.encoding.decode_noting_drops(self.value, dropped)
+    }
+
     /// The bytes of the message. They are plain if they can be.
     pub(crate) fn join(self) -> Vec<u8> {
         let is_positional = self.encoding == MessageEncoding::Positions;
@@ -261,6 +186,9 @@ impl fmt::Display for DecodeError {
             // serde quotes the value, which may be long.
             DecodeCause::OtherNames(why) => write!(f, "a value that is not a valid {type_name} ({why:.200})"),
             DecodeCause::OtherLocalType => write!(f, "a value sent within this node whose type is not {type_name}"),
+            DecodeCause::UnknownField(path) => {
+                write!(f, "a value with the field `{path}`, which the receiver's {type_name} does not have")
+            }
         }
     }
 }
@@ -268,15 +196,18 @@ impl fmt::Display for DecodeError {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use serde::Deserialize;
+    use serde::{Deserialize, Serialize};
 
     use super::MessageEncoding::{Names, Positions};
     use super::*;
+    use crate::values::codec::message_encoder::MessageEncoder;
+
+    const POSITIONS: MessageEncoder = MessageEncoder::POSITIONS;
 
     #[test]
     fn the_bytes_between_nodes_stay() {
-        assert_eq!(Positions.encode_unchecked(&300_u32).unwrap(), [0xac, 2]);
-        let named = Names.encode_unchecked(&Ok::<_, ()>(7_u32)).unwrap();
+        assert_eq!(POSITIONS.encode_unchecked(&300_u32).unwrap(), [0xac, 2]);
+        let named = MessageEncoder::new(true, false, usize::MAX).encode_unchecked(&Ok::<_, ()>(7_u32)).unwrap();
         assert_eq!(named, b"\x80\x00\xd7uNi\xb5\x01\x00\x00\x81\xa2Ok\x07");
         let traced = MessageParts { encoding: Positions, trace_context: b"abc", value: &[7] };
         assert_eq!(traced.join(), b"\x80\x00\xd7uNi\xb5\x00\x03\x00abc\x07");
@@ -294,30 +225,14 @@ mod tests {
         id[..7].copy_from_slice(&MARK);
         id[7] = Names as u8;
         let upload = Upload { id, size: 1 };
-        assert_eq!(decode_message::<Upload>(&Positions.encode_unchecked(&upload).unwrap()), Ok(upload));
-    }
-
-    #[test]
-    fn an_option_that_would_arrive_as_none_is_refused() {
-        #[derive(Serialize)]
-        struct Inner(Option<u8>);
-        for refused in [
-            Names.encode_unchecked(&Some(None::<u8>)),
-            Names.encode_unchecked(&Some(())),
-            Names.encode_unchecked(&Some(Inner(None))),
-        ] {
-            assert!(refused.unwrap_err().contains("would be deserialized as `None`"));
-        }
-        let kept = (Some(Some(1_u8)), Some(vec![None::<u8>]), Some(Ok::<_, ()>(None::<u8>)), None::<()>);
-        assert_eq!(decode_message(&Names.encode_unchecked(&kept).unwrap()), Ok(kept));
-        assert!(Names.encode_unchecked(&Some(serde_json::Value::Null)).is_ok());
+        assert_eq!(decode_message::<Upload>(&POSITIONS.encode_unchecked(&upload).unwrap()), Ok(upload));
     }
 
     proptest! {
         #[test]
         fn parts_survive_whatever_they_hold(is_named: bool, is_marked: bool, trace_context: Vec<u8>, rest: Vec<u8>) {
             let value = [if is_marked { &MARK[..] } else { &[] }, &rest].concat();
-            let encoding = MessageEncoding::names_if(is_named);
+            let encoding = if is_named { Names } else { Positions };
             let parts = MessageParts { encoding, trace_context: &trace_context, value: &value };
             let joined = parts.join();
             prop_assert_eq!(MessageParts::split(&joined), parts);

@@ -27,6 +27,7 @@ use serde::de::DeserializeOwned;
 use super::bounded_decode::{DecodeState, ValueDecodeError};
 use super::bounded_encode::EncodeGuard;
 use super::encoded_bytes::EncodedBytes;
+use super::extension::AllowedExtTypes;
 use super::form::Form;
 use super::format::{Format, Postcard};
 use super::msgpack::{is_byte_permutation, is_equal_but_for_nulls, mix_forms, offset_of_difference};
@@ -64,14 +65,31 @@ impl ValueUsage {
     }
 }
 
+/// How one value is encoded.
+#[derive(Clone, Copy)]
+pub(super) struct EncodeRules {
+    pub(super) usage: ValueUsage,
+    pub(super) extensions: AllowedExtTypes,
+    /// Whether a value is refused if it changes in any way, or has a field that its own type ignores.
+    pub(super) is_strict: bool,
+}
+
+impl From<ValueUsage> for EncodeRules {
+    #[inline]
+    fn from(usage: ValueUsage) -> Self {
+        Self { usage, extensions: AllowedExtTypes::None, is_strict: false }
+    }
+}
+
 /// Replaces `bytes` by the encoding of a value.
 #[inline]
-pub(super) fn encode_checked<T, F>(value: &T, usage: ValueUsage, bytes: &mut EncodedBytes) -> Result<(), ValueError>
+pub(super) fn encode_checked<T, F>(value: &T, rules: EncodeRules, bytes: &mut EncodedBytes) -> Result<(), ValueError>
 where
     T: Serialize + DeserializeOwned,
     F: Format,
 {
-    let mut guard = F::guard::<T>(Form::Compact);
+    let usage = rules.usage;
+    let mut guard = F::guard::<T>(Form::Compact, rules.extensions);
     guard.refuses_null_in_option = usage.refuses_null_in_option();
     guard.needs_fixed_order = usage == ValueUsage::Element;
     if usage == ValueUsage::StandardRow {
@@ -83,7 +101,7 @@ where
     if is_known && (usage == ValueUsage::Message || F::decode::<T>(bytes).is_ok()) {
         return Ok(());
     }
-    if let Some(mixed) = examine::<T, F>(value, usage, bytes, &guard)? {
+    if let Some(mixed) = examine::<T, F>(value, rules, bytes, &guard)? {
         bytes.set_heap(mixed);
     }
     Ok(())
@@ -92,27 +110,32 @@ where
 /// Encodes a value whose type may have no `Deserialize`, and says whether serde might fail to read it from its buffer.
 /// A compact form that is a string of bytes does not count: a `Uuid` reads that in any case.
 #[inline]
-pub(super) fn encode_unchecked<T, F>(value: &T, form: Form, bytes: &mut EncodedBytes) -> Result<bool, ValueError>
+pub(super) fn encode_unchecked<T, F>(
+    value: &T,
+    form: Form,
+    extensions: AllowedExtTypes,
+    bytes: &mut EncodedBytes,
+) -> Result<bool, ValueError>
 where
     T: Serialize + ?Sized,
     F: Format,
 {
-    let mut guard = F::guard::<T>(form);
+    let mut guard = F::guard::<T>(form, extensions);
     guard.refuses_null_in_option = true;
     F::write(value, &guard, bytes)?;
     Ok(guard.has_structured_compact_form())
 }
 
 /// Encodes a value that was read, only to compare it with others. So it need not come back.
-pub(super) fn encode_for_comparison<T, F>(value: &T) -> Result<EncodedBytes, ValueError>
+pub(super) fn encode_for_comparison<T, F>(value: &T, extensions: AllowedExtTypes) -> Result<EncodedBytes, ValueError>
 where
     T: Serialize + DeserializeOwned,
     F: Format,
 {
     let mut bytes = EncodedBytes::new();
-    match encode_checked::<T, F>(value, ValueUsage::Stored, &mut bytes) {
+    match encode_checked::<T, F>(value, EncodeRules { extensions, ..ValueUsage::Stored.into() }, &mut bytes) {
         Ok(()) => Ok(bytes),
-        Err(error) => write::<T, F>(value, Form::Compact).ok_or(error),
+        Err(error) => write::<T, F>(value, Form::Compact, extensions).ok_or(error),
     }
 }
 
@@ -126,7 +149,7 @@ pub(super) fn check_key<K: Serialize + DeserializeOwned>(bytes: &[u8], is_compar
     if !is_compared && !state.has_variant.get() {
         return Ok(());
     }
-    let mut guard = Postcard::guard::<K>(Form::Compact);
+    let mut guard = Postcard::guard::<K>(Form::Compact, AllowedExtTypes::None);
     guard.needs_fixed_order = is_compared;
     let mut again = EncodedBytes::new();
     Postcard::write(&key, &guard, &mut again)?;
@@ -147,7 +170,7 @@ pub(super) fn check_key<K: Serialize + DeserializeOwned>(bytes: &[u8], is_compar
 #[cold]
 fn has_shifted_variant<T: Serialize + DeserializeOwned>(value: &T, bytes: &[u8]) -> bool {
     let variants_and_len = |value: &T| {
-        let mut guard = Postcard::guard::<T>(Form::Compact);
+        let mut guard = Postcard::guard::<T>(Form::Compact, AllowedExtTypes::None);
         guard.variants = Some(Cell::new(0));
         let mut bytes = EncodedBytes::new();
         let _ = Postcard::write(value, &guard, &mut bytes);
@@ -159,13 +182,21 @@ fn has_shifted_variant<T: Serialize + DeserializeOwned>(value: &T, bytes: &[u8])
     written != read && read_len >= written_len
 }
 
-fn write<T: Serialize, F: Format>(value: &T, form: Form) -> Option<EncodedBytes> {
+fn write<T: Serialize, F: Format>(value: &T, form: Form, extensions: AllowedExtTypes) -> Option<EncodedBytes> {
     let mut bytes = EncodedBytes::new();
-    F::write(value, &F::guard::<T>(form), &mut bytes).ok()?;
+    F::write(value, &F::guard::<T>(form, extensions), &mut bytes).ok()?;
     Some(bytes)
 }
 
-type EncodingEquality = fn(&[u8], &[u8]) -> bool;
+/// The value that some bytes must decode to. One form is not enough: the variants of an untagged enum may look alike
+/// in it.
+#[derive(Clone, Copy)]
+struct Expected<'a> {
+    compact: &'a [u8],
+    readable: Option<&'a [u8]>,
+    is_equal: fn(&[u8], &[u8]) -> bool,
+    rules: EncodeRules,
+}
 
 /// How an encoding fails to come back.
 enum Mismatch {
@@ -178,7 +209,7 @@ enum Mismatch {
 #[inline(never)]
 fn examine<T, F>(
     value: &T,
-    usage: ValueUsage,
+    rules: EncodeRules,
     compact: &[u8],
     guard: &EncodeGuard,
 ) -> Result<Option<Vec<u8>>, ValueError>
@@ -186,10 +217,15 @@ where
     T: Serialize + DeserializeOwned,
     F: Format,
 {
-    let readable = if F::HAS_NAMES && guard.has_two_forms() { write::<T, F>(value, Form::Readable) } else { None };
+    let readable = if F::HAS_NAMES && guard.has_two_forms() {
+        write::<T, F>(value, Form::Readable, rules.extensions)
+    } else {
+        None
+    };
     let readable = readable.as_deref();
     let is_equal = if guard.has_null_in_option.get() { is_equal_but_for_nulls } else { is_byte_permutation };
-    let Err(mut mismatch) = compare::<T, F>(compact, compact, readable, is_equal) else {
+    let expected = Expected { compact, readable, is_equal, rules };
+    let Err(mut mismatch) = compare::<T, F>(compact, expected) else {
         guard.round_trip_cache.remember();
         return Ok(None);
     };
@@ -197,7 +233,7 @@ where
     // The compact form itself may lack something, as the scope of a socket address. No writer can change that.
     let is_compact_form_equal = matches!(mismatch, Mismatch::Differs(Form::Readable, _));
     if let Some(readable) = readable {
-        match mix_and_compare::<T, F>(compact, readable, is_equal) {
+        match mix_and_compare::<T, F>(readable, expected) {
             Ok(mixed) => return Ok(Some(mixed)),
             // The first failure may be one that mixing has removed.
             Err(remaining) if !is_decodable => mismatch = remaining,
@@ -205,33 +241,31 @@ where
         }
     }
     let (form, offset, cause) = mismatch.into_cause(guard.has_wide_integer());
-    let error = ValueError { path: F::path_at(value, form, offset), cause };
+    let error = ValueError { path: F::path_at(value, form, rules.extensions, offset), cause };
     if is_decodable && !F::HAS_NAMES && has_shifted_variant(value, compact) {
         return Err(ValueError { cause: ValueCause::OtherVariant, ..error });
     }
-    if !is_decodable || (usage.is_compared() && !is_compact_form_equal) {
+    if !is_decodable || ((rules.usage.is_compared() || rules.is_strict) && !is_compact_form_equal) {
         return Err(error);
     }
     error.warn_once(type_name::<T>());
     Ok(None)
 }
 
-/// Whether `bytes` decode to the value that has these forms. One form is not enough: the variants of an untagged enum
-/// may look alike in it.
-fn compare<T, F>(
-    bytes: &[u8],
-    compact: &[u8],
-    readable: Option<&[u8]>,
-    is_equal: EncodingEquality,
-) -> Result<(), Mismatch>
+fn compare<T, F>(bytes: &[u8], expected: Expected<'_>) -> Result<(), Mismatch>
 where
     T: Serialize + DeserializeOwned,
     F: Format,
 {
-    let value = F::decode::<T>(bytes).map_err(|failure| Mismatch::NotDecoded(Form::Compact, failure))?;
+    let Expected { compact, readable, is_equal, rules } = expected;
+    let state = DecodeState::new(bytes, Form::Compact);
+    let value = F::read::<T>(bytes, &state).map_err(|failure| Mismatch::NotDecoded(Form::Compact, failure))?;
+    if let Some(offset) = state.offset_of_ignored_field().filter(|_| rules.is_strict) {
+        return Err(Mismatch::Differs(Form::Compact, offset));
+    }
     for (form, expected) in [(Form::Compact, Some(compact)), (Form::Readable, readable)] {
         let Some(expected) = expected else { continue };
-        let found = write::<T, F>(&value, form).unwrap_or_else(EncodedBytes::new);
+        let found = write::<T, F>(&value, form, rules.extensions).unwrap_or_else(EncodedBytes::new);
         if !is_equal(expected, &found) {
             let offset = if F::HAS_NAMES { offset_of_difference(expected, &found) } else { usize::MAX };
             return Err(Mismatch::Differs(form, offset));
@@ -240,16 +274,17 @@ where
     Ok(())
 }
 
-fn mix_and_compare<T, F>(compact: &[u8], readable: &[u8], is_equal: EncodingEquality) -> Result<Vec<u8>, Mismatch>
+fn mix_and_compare<T, F>(readable: &[u8], expected: Expected<'_>) -> Result<Vec<u8>, Mismatch>
 where
     T: Serialize + DeserializeOwned,
     F: Format,
 {
+    let compact = expected.compact;
     let state = DecodeState::new(readable, Form::Readable);
     F::read::<T>(readable, &state).map_err(|failure| Mismatch::NotDecoded(Form::Readable, failure))?;
     let unbuffered = state.into_offsets_that_asked();
     let mixed = mix_forms(compact, readable, &|offset, _| unbuffered.binary_search(&offset).is_ok());
-    match compare::<T, F>(&mixed, compact, Some(readable), is_equal) {
+    match compare::<T, F>(&mixed, expected) {
         Ok(()) => Ok(mixed),
         // No serialization has the offsets of mixed bytes.
         Err(Mismatch::NotDecoded(form, failure)) if mixed != compact => {

@@ -24,6 +24,7 @@ pub(super) enum ShapeToken {
     TwoForms,
     WideInteger,
     Bytes,
+    ByteList,
 }
 
 /// The shapes of one value, while it is serialized.

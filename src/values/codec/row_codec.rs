@@ -1,18 +1,20 @@
 //! Encodes and decodes keys and values, and limits their length.
 //!
-//! The encoding is postcard. It contains no names and no types, so bytes of another schema may decode to a wrong value
-//! by chance. This is rare, because decoding must use all bytes. Postcard itself does not require that.
+//! The encoding is postcard. It contains no names and no types, so tables compare their [shapes](crate::values::shape).
+//! Unlike postcard itself, decoding must use all bytes.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::encoded_bytes::EncodedBytes;
+use super::extension::AllowedExtTypes;
 use super::form::Form;
 use super::format::{Format, Postcard};
 use super::round_trip::encode_unchecked;
 use super::value_error::{ValueCause, ValueError};
 use crate::store::{MAX_KEY, MAX_VALUE};
 use crate::util::text::Escaped;
+use crate::values::shape::TypeMismatch;
 
 /// The error returned when a key or value cannot be stored in a table, or a stored row does not match the table's
 /// types.
@@ -67,6 +69,9 @@ pub enum RowError {
     )]
     #[doc(alias = "UnknownFields")]
     Unknown,
+    /// This program's types would misread the rows of the table, so the rows are hidden and writes fail.
+    #[error(transparent)]
+    TypesDiffer(#[from] Box<TypeMismatch>),
     /// The stored key or value failed to deserialize as the table's type.
     #[error(
         "the {what} does not match this table's type ({why}), because some node writes a different schema under this \
@@ -141,7 +146,7 @@ impl EncodedBytes {
         what: &'static str,
         item: &T,
     ) -> Result<(), RowError> {
-        match encode_unchecked::<T, Postcard>(item, Form::Compact, self) {
+        match encode_unchecked::<T, Postcard>(item, Form::Compact, AllowedExtTypes::None, self) {
             Ok(_) => Ok(()),
             Err(error) => Err(RowError::not_written(what, &error)),
         }

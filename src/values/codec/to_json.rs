@@ -12,6 +12,8 @@
 use serde::ser::{self, Serialize, Serializer};
 use serde_json::{Error, Map, Value, json};
 
+use super::extension::ExtValue;
+
 /// The deepest nesting that is shown. `serde_json` refuses to parse a whole answer that has more than 128 levels.
 pub(in crate::values) const MAX_JSON_DEPTH: usize = 100;
 
@@ -47,6 +49,9 @@ impl Serialize for UntypedMsgpack<'_> {
             Msgpack::F32(value) => to.serialize_f32(*value),
             Msgpack::F64(value) => to.serialize_f64(*value),
             Msgpack::String(text) => to.serialize_str(&String::from_utf8_lossy(text.as_bytes())),
+            Msgpack::Ext(kind, data) if matches!(ExtValue::new(*kind, data), Some(ExtValue::NestedNull(_))) => {
+                to.serialize_unit()
+            }
             Msgpack::Binary(bytes) | Msgpack::Ext(_, bytes) => to.serialize_bytes(bytes),
             Msgpack::Array(items) => to.collect_seq(items.iter().map(UntypedMsgpack)),
             Msgpack::Map(pairs) => {

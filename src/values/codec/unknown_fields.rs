@@ -124,10 +124,10 @@ pub(in crate::values) fn encode_untyped_msgpack(value: &Value) -> Vec<u8> {
 }
 
 /// The places of the keys of a map.
-struct MapIndex(BTreeMap<Vec<u8>, usize>);
+pub(super) struct MapIndex(BTreeMap<Vec<u8>, usize>);
 
 impl MapIndex {
-    fn of(map: &[(Value, Value)]) -> Self {
+    pub(super) fn of(map: &[(Value, Value)]) -> Self {
         let mut places = BTreeMap::new();
         for (place, (key, _)) in map.iter().enumerate() {
             places.insert(encode_untyped_msgpack(key), place);
@@ -135,7 +135,7 @@ impl MapIndex {
         Self(places)
     }
 
-    fn find(&self, key: &Value) -> Option<usize> {
+    pub(super) fn find(&self, key: &Value) -> Option<usize> {
         self.0.get(&encode_untyped_msgpack(key)).copied()
     }
 }

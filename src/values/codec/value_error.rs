@@ -56,7 +56,8 @@ impl ValueError {
                 )
             }
             ValueCause::NullInOption => {
-                "`Some(None)`, `Some(())` or `Some(Value::Null)` would be deserialized as `None`; use an enum"
+                "`Some(None)`, `Some(())` or `Some(Value::Null)` would be deserialized as `None`; use an enum, or, \
+                 outside a table, finish the upgrade from release 0.1.6"
                     .to_owned()
             }
             ValueCause::Differs => {

@@ -17,11 +17,6 @@ fn suffix(table: &TableName) -> Option<&str> {
     table.as_str().split_once('|').map(|(_, suffix)| suffix)
 }
 
-/// The name that the application gave to a table.
-pub(crate) fn application_name(table: &TableName) -> &str {
-    table.as_str().split_once('|').map_or(table.as_str(), |(name, _)| name)
-}
-
 pub(super) fn holds<T: TableValue>(table: &TableName) -> bool {
     suffix(table) == T::SHARES.map(|layout| layout.table_suffix)
 }

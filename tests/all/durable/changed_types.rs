@@ -1,6 +1,7 @@
 //! The types of a durable table change across a stop of all nodes.
 
 use unisono::doctor::{Check, Severity};
+use unisono::error::TableError;
 use unisono::table::{MultiValue, Named, TableValue};
 use unisono::testkit::{DiskFault, TestCluster};
 use unisono::{Cluster, Counter, Lww, Set, Table, TableConfig};
@@ -20,6 +21,23 @@ mod v2 {
     pub(super) struct Order {
         pub(super) cents: u32,
         pub(super) note: String,
+    }
+}
+
+/// It has the shape of `u32`, under another name.
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Euros(u32);
+
+/// It has the shape of `u32` too, and refuses the stored values.
+#[derive(PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
+#[serde(try_from = "u32")]
+struct Large(u32);
+
+impl TryFrom<u32> for Large {
+    type Error = &'static str;
+
+    fn try_from(number: u32) -> Result<Self, &'static str> {
+        (number >= 10_000).then_some(Self(number)).ok_or("too small")
     }
 }
 
@@ -56,16 +74,27 @@ fn another_type_is_reported_at_each_start_until_the_former_one_returns() {
         TestCluster::run(1, |cluster| async move {
             let mut node = restart_with_a_row(&cluster, config.clone()).await;
             for _ in 0..2 {
-                let table = open::<Lww<i64>>(&node, config.clone());
+                let table = open::<Lww<Euros>>(&node, config.clone());
                 assert!(table.former_types().unwrap().starts_with("u32 -> Lww<u32>"));
                 assert_eq!(checks(&node).await, [Check::StoredTypesDiffer]);
                 assert_eq!(event_count(&node), 1);
-                table.insert(&2, &2).unwrap();
+                table.insert(&2, &Euros(2)).unwrap();
                 node = restart(&cluster).await;
             }
             assert_eq!(open::<Lww<u32>>(&node, config).get(&1), Some(100));
             assert_eq!(checks(&node).await, []);
             assert_eq!(event_count(&node), 0);
+        });
+    }
+}
+
+#[test]
+fn another_shape_is_refused_after_a_restart() {
+    for config in [orders(), orders().local()] {
+        TestCluster::run(1, |cluster| async move {
+            let node = restart_with_a_row(&cluster, config.clone()).await;
+            assert!(matches!(node.table::<u32, Lww<i64>>(config.clone()), Err(TableError::TypesDiffer(_))));
+            assert_eq!(open::<Lww<u32>>(&node, config).get(&1), Some(100));
         });
     }
 }
@@ -129,16 +158,16 @@ fn rows_under_another_encoding_of_an_open_table_are_a_note_until_they_are_gone()
 fn an_emptied_table_takes_the_new_types_also_through_a_failed_commit() {
     TestCluster::run(1, |cluster| async move {
         let node = restart_with_a_row(&cluster, orders()).await;
-        let table = open::<Lww<i64>>(&node, orders());
+        let table = open::<Lww<Euros>>(&node, orders());
         table.clear().unwrap();
         node.wait_durable(LONG).await.unwrap();
         assert_eq!(checks(&node).await, []);
         cluster.disk("n1").set_fault(DiskFault::Full);
-        table.insert(&1, &1).unwrap();
+        table.insert(&1, &Euros(1)).unwrap();
         node.wait_durable(LONG).await.unwrap_err();
         cluster.disk("n1").repair();
         cluster.advance(SECOND).await;
-        assert_eq!(open::<Lww<u32>>(&restart(&cluster).await, orders()).former_types().unwrap(), "u32 -> Lww<i64>");
+        assert_eq!(open::<Lww<u32>>(&restart(&cluster).await, orders()).former_types().unwrap(), "u32 -> Lww<Euros>");
     });
 }
 
@@ -150,22 +179,22 @@ fn a_disk_without_types_adopts_the_first_ones() {
         cluster.assert_converged().await;
         cluster.unplug("n2");
         assert_eq!(open::<Lww<u64>>(&restart(&cluster).await, orders()).former_types(), None);
-        assert_eq!(open::<Lww<i64>>(&restart(&cluster).await, orders()).former_types().unwrap(), "u32 -> Lww<u64>");
+        assert_eq!(open::<Lww<Euros>>(&restart(&cluster).await, orders()).former_types().unwrap(), "u32 -> Lww<u64>");
     });
 }
 
 #[test]
-fn rows_that_lack_a_new_field_are_a_finding_until_they_are_gone() {
+fn rows_that_do_not_decode_are_a_finding_until_they_are_gone() {
     TestCluster::run(1, |cluster| async move {
-        let table = open::<Lww<v1::Order>>(&start(&cluster, "n1").await, orders());
-        table.insert_many((0..1_200).map(|cents| (cents, v1::Order { cents }))).unwrap();
+        let table = open::<Lww<u32>>(&start(&cluster, "n1").await, orders());
+        table.insert_many((0..1_200).map(|cents| (cents, cents))).unwrap();
         let node = restart(&cluster).await;
-        let table = open::<Lww<v2::Order>>(&node, orders());
+        let table = open::<Lww<Large>>(&node, orders().accept_stored_types("u32 -> Lww<u32>"));
         assert_eq!(checks(&node).await, [Check::UndecodableRows]);
         assert!(node.doctor().await.unwrap()[0].problem.starts_with("1000 of 1000 "));
         assert_eq!(table.skipped(), 0);
 
-        table.insert_many((1..1_200).map(|cents| (cents, v2::Order { cents, note: String::new() }))).unwrap();
+        table.insert_many((1..1_200).map(|key| (key, Large(10_000)))).unwrap();
         assert!(table.get(&0).is_none());
         assert!(node.doctor().await.unwrap()[0].problem.starts_with("1 of 1200 "));
         table.remove(&0).unwrap();
@@ -178,17 +207,17 @@ fn keys_shares_and_elements_that_do_not_decode_are_findings() {
     TestCluster::run(1, |cluster| async move {
         let durable = |name| TableConfig::new(name).durable();
         let node = restart_with_a_row(&cluster, orders()).await;
-        open::<Set<u8>>(&node, durable("set")).insert(&1, &7).unwrap();
-        open::<MultiValue<u8>>(&node, durable("multi")).insert(&1, &7).unwrap();
+        open::<Set<u32>>(&node, durable("set")).insert(&1, &7).unwrap();
+        open::<MultiValue<u32>>(&node, durable("multi")).insert(&1, &7).unwrap();
         let node = restart(&cluster).await;
-        open::<Set<bool>>(&node, durable("set"));
-        open::<MultiValue<bool>>(&node, durable("multi"));
-        assert_eq!(node.table::<(u32, u32), Lww<u32>>(orders()).unwrap().iter().count(), 0);
+        open::<Set<Large>>(&node, durable("set"));
+        open::<MultiValue<Large>>(&node, durable("multi"));
+        assert_eq!(node.table::<Large, Lww<u32>>(orders()).unwrap().iter().count(), 0);
         assert_eq!(checks(&node).await.iter().filter(|check| **check == Check::UndecodableRows).count(), 3);
     });
 }
 
-/// The recipe of `src/facade/storage.rs`.
+/// The recipe of `src/facade/versions.rs`.
 async fn migrate(node: &Cluster) -> Table<u32, Lww<v2::Order>> {
     let old = open::<Lww<v1::Order>>(node, orders());
     let new = open::<Lww<v2::Order>>(node, TableConfig::new("orders-2").durable());

@@ -70,10 +70,10 @@ note!(RenamedList { lines: Vec<RenamedLine> }, |list, words, _| list.lines.push(
 note!(
     OneWayNote {
         text: String,
-        #[serde(default)]
-        extra: Option<Option<u8>>
+        #[serde(rename(serialize = "written", deserialize = "read"))]
+        extra: u8
     },
-    |note, text, _| *note = OneWayNote { text, extra: Some(None) }
+    |note, text, _| *note = OneWayNote { text, extra: 1 }
 );
 
 // An update renames a field in one step. A call that begins with `+` changes that field, and any other one the count.

@@ -152,7 +152,8 @@ async fn nodes_send_and_answer_the_pinned_packets() {
     larry.wait_until(both, TIMEOUT).await.unwrap();
 
     // gary does not answer, so larry gives up.
-    let lamp = larry.on_node(&node("gary")).call_within::<_, ()>("lamp", &7_u64, Duration::from_secs(1)).await;
+    let lamp =
+        larry.on_node(&node("gary")).positional().call_within::<_, ()>("lamp", &7_u64, Duration::from_secs(1)).await;
     assert!(lamp.is_err());
     for packet in [call(), forget()] {
         assert_eq!(gary.receive().await, packet.bytes, "{}", packet.name);
@@ -172,7 +173,7 @@ async fn a_node_without_topics_is_sent_none_and_packets_of_topics_keep_their_byt
     let larry = larry.start().await.unwrap();
     let both = |status: &Status| status.members.iter().filter(|member| member.in_view).count() == 2;
     larry.wait_until(both, TIMEOUT).await.unwrap();
-    let topic = larry.topic::<u8>("t").unwrap();
+    let topic = larry.topic::<u8>("t").unwrap().positional();
     let mut subscription = topic.subscribe().unwrap();
     subscription.ready(TIMEOUT).await.unwrap();
     assert_eq!(topic.publish(&1).unwrap().taken, 1);

@@ -24,6 +24,8 @@ enum Note {
 struct Desk;
 
 impl RoleProtocol for Desk {
+    const NAMED: bool = false;
+
     type Call = Note;
     type Reply = Note;
     type Cast = Note;

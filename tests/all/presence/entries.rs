@@ -131,7 +131,7 @@ fn entries_are_in_the_metrics_and_in_no_snapshot_or_export() {
         let metrics = larry.metrics().await.unwrap();
         let values = ["entries", "hidden", "tracked", "watchers", "bytes"]
             .map(|name| metrics.get(&format!("unisono_presence_{name}"), &["online"]).unwrap());
-        assert_eq!(values, [3.0, 1.0, 1.0, 1.0, 4.0 * (16.0 + 6.0 + 1.0)]);
+        assert_eq!(values, [3.0, 1.0, 1.0, 1.0, 4.0 * (16.0 + 6.0 + 11.0)]);
         assert!(larry.snapshot_with_rows().tables.is_empty());
         assert_eq!(larry.export(std::io::sink(), &[]).await.unwrap().1.rows, 0);
     });

@@ -50,7 +50,7 @@ fn a_write_that_cannot_be_made_gives_a_typed_error() {
 fn the_quota_refuses_growth_until_an_entry_is_removed() {
     TestCluster::run(1, |cluster| async move {
         let [larry] = nodes(&cluster, ["larry"]).await;
-        let small: Presence<u8, u32> = larry.presence(PresenceConfig::new("small").quota(2 * 18)).unwrap();
+        let small: Presence<u8, u32> = larry.presence(PresenceConfig::new("small").quota(2 * 28)).unwrap();
         let [first, second] = [1, 2].map(|user| small.track(&0, &user).unwrap());
         let is_full = |error| matches!(error, WriteError::Store(StoreWriteError::Quota { .. }));
         assert!(is_full(small.track(&0, &3).unwrap_err()) && is_full(first.update(&1_000).unwrap_err()));

@@ -7,7 +7,7 @@ use crate::workloads::sample;
 fn a_burst_through_the_waiting_publish_loses_nothing_to_slow_subscribers() {
     TestCluster::run(1, |cluster| async move {
         let nodes = start_three(&cluster, |builder| builder).await;
-        let topic = |node: &Cluster| node.topic::<(usize, u32)>("burst").unwrap();
+        let topic = |node: &Cluster| node.topic::<(usize, u32)>("burst").unwrap().positional();
         let mut readers = Vec::new();
         for (node, pause) in nodes.iter().zip([1, 2, 3]) {
             let mut subscription = subscribed(&topic(node)).await;

@@ -68,9 +68,9 @@ impl App {
         node.wait_ready(LONG).await.unwrap();
         let mut topic = node.topic::<V>("news").unwrap();
         let mut online = node.presence::<(), V>("online").unwrap();
-        if V::NAMED {
-            topic = topic.named();
-            online = online.named();
+        if !V::NAMED {
+            topic = topic.positional();
+            online = online.positional();
         }
         subscribe(&topic, log).await;
         let entry: Tracked<V> = online.track(&(), &V::new(0)).unwrap();
@@ -151,7 +151,7 @@ async fn send<V: Version>(cluster: Cluster, topic: Topic<V>, number: u32, nodes:
         ("entity", clerk.call_within(note.clone(), LONG).await),
     ];
     for node in nodes {
-        let node = if V::NAMED { cluster.on_node(&node).named() } else { cluster.on_node(&node) };
+        let node = if V::NAMED { cluster.on_node(&node) } else { cluster.on_node(&node).positional() };
         replies.push(("handler", node.call_within("echo", &note, LONG).await));
     }
     topic.publish(&note).unwrap();

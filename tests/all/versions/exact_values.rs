@@ -62,6 +62,8 @@ enum Order {
 }
 
 impl RoleProtocol for Order {
+    const NAMED: bool = false;
+
     type Call = Self;
     type Reply = ();
     type Cast = Self;

@@ -32,7 +32,7 @@ fn each_way_has_a_finding_with_the_type_and_both_nodes_until_the_update_is_over(
             let start = format!("larry failed to deserialize {subject} that gary wrote");
             let finding = findings.iter().find(|finding| finding.problem.starts_with(&start));
             let finding = finding.unwrap_or_else(|| panic!("{subject}: {findings:#?}"));
-            assert!(finding.problem.ends_with("::Unnamed") && finding.remedy.contains("`.named()`"), "{finding}");
+            assert!(finding.problem.ends_with("::Unnamed") && finding.remedy.contains("with names"), "{finding}");
         }
         assert!(findings.iter().any(|finding| finding.problem.contains("echo that gary wrote (failures: at least 8)")));
         new.cluster.leave().await.unwrap();
@@ -49,8 +49,8 @@ fn json_arrives_with_names_and_is_a_finding_without() {
         let mut events = larry.topic::<Value>("events").unwrap().subscribe().unwrap();
         events.ready(LONG).await.unwrap();
         let event = json!({ "user": "ann", "tags": [1, null, 2.5] });
-        gary.topic("events").unwrap().named().publish(&event).unwrap();
         gary.topic("events").unwrap().publish(&event).unwrap();
+        gary.topic("events").unwrap().positional().publish(&event).unwrap();
         assert_eq!(events.next().await, Some(Ok(event)));
         assert_eq!(events.next().await, Some(Err(Missed::Undecodable)));
         let [finding] = &undecodable(&larry).await[..] else { panic!("one finding") };
@@ -58,7 +58,7 @@ fn json_arrives_with_names_and_is_a_finding_without() {
             finding.problem.contains("that gary wrote")
                 && finding.problem.contains("with the positional encoding, a message cannot")
         );
-        assert!(finding.remedy.starts_with("make the writer use `.named()`"), "{finding}");
+        assert!(finding.remedy.starts_with("remove `.positional()`"), "{finding}");
     });
 }
 
@@ -124,7 +124,7 @@ fn saved_entities_have_names_without_a_word() {
         let gary = cluster.start("gary", |builder| builder).await.unwrap();
         cluster.settle().await.unwrap();
         let newer = gary.saved_entity::<Mirror<UnnamedWithField>>("mirror", &1).unwrap();
-        let reply = newer.call(UnnamedWithField::new(3)).await.unwrap();
+        let reply = newer.call(UnnamedWithField { number: 3, away: None }).await.unwrap();
         assert_eq!((reply.number, reply.away), (3, None));
 
         let renamed = gary.saved_entity::<Mirror<Renamed>>("mirror", &1).unwrap().call(Renamed::new(3)).await;

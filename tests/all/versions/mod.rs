@@ -1,19 +1,23 @@
-//! Versions of one application in one cluster, whose messages have other types.
+//! Versions of one application in one cluster, whose rows and messages have other types.
 
 mod app;
+mod changed_keys;
+mod changed_messages;
+mod changed_rows;
 mod exact_values;
 mod findings;
 mod foreign;
 mod round_trips;
 mod shape;
+mod traced_types;
 mod updates;
 mod values;
 
 use serde::{Deserialize, Serialize};
-use unisono::Cluster;
 use unisono::doctor::{Check, Finding};
 use unisono::error::MessageError;
-use unisono::testkit::TestCluster;
+use unisono::testkit::{NodeOptions, TestCluster};
+use unisono::{Builder, Cluster};
 
 use self::app::{App, Version};
 use crate::workloads::{LONG, SECOND, sample};
@@ -79,6 +83,18 @@ version!(Unnamed, false);
 version!(UnnamedWithField, false, away: Some(5));
 version!(Named, true);
 version!(NamedWithField, true, away: Some(5));
+
+/// Starts a node, and waits until the cluster is at rest.
+async fn join(cluster: &TestCluster, name: &str, setup: impl Fn(Builder) -> Builder + 'static) -> Cluster {
+    let node = cluster.start(name, setup).await.unwrap();
+    cluster.settle().await.unwrap();
+    node
+}
+
+/// The node of this name will announce the features of release 0.1.6.
+fn as_last_release(cluster: &TestCluster, name: &str) {
+    cluster.set_engine_options(name, NodeOptions::named(name).last_release());
+}
 
 async fn undecodable(node: &Cluster) -> Vec<Finding> {
     let mut findings = node.doctor().await.unwrap();

@@ -17,8 +17,6 @@ const VALUES_OF_ONE_SEED: u64 = 60;
 struct Desk;
 
 impl RoleProtocol for Desk {
-    const NAMED: bool = true;
-
     /// With the seed of the reply.
     type Call = (Shape, u64);
     type Reply = Shape;
@@ -110,7 +108,7 @@ async fn check_messages(sender: &Cluster, host: &Cluster, seed: u64, received: &
     check("reply", &sent, desk.call((Shape::Unit, seed)).await.map(|reply| reply.text()));
     received.recv().await.unwrap();
     check("cast", &sent, arrival(desk.cast(value()), received).await);
-    let echo = sender.on_node(host.node()).named().call::<_, Shape>("echo", &sent.value).await;
+    let echo = sender.on_node(host.node()).call::<_, Shape>("echo", &sent.value).await;
     check("handler", &sent, echo.map(|reply| reply.text()));
     let mirror = sender.saved_entity::<Mirror>("mirror", &0).unwrap();
     check("saved call", &sent, mirror.call(value()).await.map(|reply| reply.text()));
@@ -127,7 +125,7 @@ async fn check_messages(sender: &Cluster, host: &Cluster, seed: u64, received: &
 async fn check_stored_values(cluster: &TestCluster, writer: &Cluster, reader: &Cluster, seed: u64) {
     let sent = Shape::draw(seed);
     let rows = |node: &Cluster| node.table::<u8, Lww<Shape, table::Named>>("shapes").unwrap();
-    let online = |node: &Cluster| node.presence::<u64, Shape>("online").unwrap().named();
+    let online = |node: &Cluster| node.presence::<u64, Shape>("online").unwrap();
     let holder = writer.saved_entity::<Holder>("holder", &0).unwrap();
     let former_state = holder.call(None).await.unwrap();
     rows(writer).insert_many([(0, Shape::Unit), (1, Shape::Unit)]).unwrap();

@@ -17,6 +17,7 @@ pub(crate) enum Shape {
     Text(String),
     Float(f64),
     Wide(u128),
+    Blob(Vec<u8>),
     Address(IpAddr),
     Socket(SocketAddr),
     Id(Id),
@@ -112,7 +113,7 @@ impl Generator {
         let nanos = i64::try_from(number >> 2).unwrap();
         let id = foreign::id(number);
         let float = *self.rng.pick(&[0.1, -0.0, f64::NAN, f64::INFINITY]);
-        match self.rng.below(14) {
+        match self.rng.below(15) {
             0 => Shape::Unit,
             1 => Shape::Text((*self.rng.pick(&["", "10.0.0.7", "NaN", "a\u{202e}b"])).to_owned()),
             2 => Shape::Float(float),
@@ -128,6 +129,7 @@ impl Generator {
             10 => Shape::Untagged(Box::new(Untagged::Ip(self.address()))),
             11 => Shape::Untagged(Box::new(Untagged::Id(id))),
             12 => Shape::Untagged(Box::new(Untagged::Float(float))),
+            13 => Shape::Blob(number.to_le_bytes().repeat(self.rng.below(40))),
             _ => Shape::Untagged(Box::new(Untagged::Other(json!({ "V4": [number % 256, 0, 0, 7] })))),
         }
     }

@@ -15,7 +15,7 @@ where
 {
     node.remove_handler("read");
     node.add_handler("read", |read: R, _| async move { read }).unwrap();
-    node.on_all_nodes().named().call("read", &written).await.remove(node.node()).unwrap()
+    node.on_all_nodes().call("read", &written).await.remove(node.node()).unwrap()
 }
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -56,18 +56,13 @@ fn the_safe_changes_are_read_in_both_directions() {
             assert!(matches!(read_as::<First>(&node, too_early).await, Err(MessageError::NotUnderstood { .. })));
         }
         assert_eq!(read_as(&node, u128::MAX).await, Ok(u128::MAX));
-        let lost = read_as::<Option<Option<u8>>>(&node, Some(None::<u8>)).await;
-        assert!(
-            matches!(lost, Err(MessageError::NotUnderstood { why }) if why.contains("would be deserialized as `None`"))
-        );
+        assert_eq!(read_as(&node, Some(None::<u8>)).await, Ok(Some(None::<u8>)));
     });
 }
 
 struct JsonServer;
 
 impl DistrServer for JsonServer {
-    const NAMED: bool = true;
-
     type Call = Value;
     type Reply = Value;
     type Cast = Value;
@@ -96,7 +91,7 @@ fn values_that_need_names_pass_between_nodes() {
         let nodes = cluster.start_all(["larry", "gary"], serving).await.unwrap();
         cluster.settle().await.unwrap();
         let value = json!({ "a": [1, "b"] });
-        let entry = nodes[0].presence::<(), Value>("json").unwrap().named().track(&(), &json!(1)).unwrap();
+        let entry = nodes[0].presence::<(), Value>("json").unwrap().track(&(), &json!(1)).unwrap();
         entry.update(&value).unwrap();
         cluster.settle().await.unwrap();
         for node in &nodes {
@@ -120,7 +115,7 @@ fn a_node_that_still_joins_sends_names() {
             let call = async {
                 // The first moment at which the node can send a call.
                 loop {
-                    match new.on_node(old.node()).named().call::<_, Named>("echo", &Named::new(2)).await {
+                    match new.on_node(old.node()).call::<_, Named>("echo", &Named::new(2)).await {
                         Err(MessageError::NoSuchNode { .. } | MessageError::NotReachable { .. }) => {}
                         answer => return answer.map(|it| it.number),
                     }

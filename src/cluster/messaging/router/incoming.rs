@@ -19,7 +19,7 @@ use crate::id::ReplicaId;
 use crate::util::log::log;
 use crate::util::sync::IgnorePoison as _;
 use crate::values::ValueUsage;
-use crate::values::codec::message::MessageEncoding;
+use crate::values::codec::message_encoder::MessageEncoder;
 
 impl IncomingMessageHandler for MessageRouter {
     fn on_message(self: Arc<Self>, event: MessageEvent) {
@@ -165,7 +165,7 @@ impl MessageRouter {
         match offer
             .and_then(|offer| offer.push_into_inbox(self.inbox(MessageTarget::Role(&offer.role)).as_deref(), from))
         {
-            Ok(taken) => caller.reply(taken, |taken| MessageEncoding::Positions.encode(taken, ValueUsage::Message)),
+            Ok(taken) => caller.reply(taken, |taken| MessageEncoder::POSITIONS.encode(taken, ValueUsage::Message)),
             Err(why) => caller.reply_undelivered(why, None),
         }
     }

@@ -87,7 +87,7 @@ impl JsonTable {
     fn bytes_shown_as(&self, key: &[u8], text: &str) -> Option<Bytes> {
         let present = self.entry(key, 1).filter(|_| matches!(self.form(), "named" | "saved"))?;
         let to_json = self.values?.to_json;
-        let shown = guarded(|| to_json(&present.value)).ok()?.to_string();
+        let shown = guarded(|| to_json(&present.value, self.appended_fields())).ok()?.to_string();
         let given = serde_json::from_str::<Json>(&with_json_escapes(text)).ok()?.to_string();
         present.value.named_bytes().ok().filter(|_| given == shown)
     }
@@ -134,11 +134,11 @@ impl JsonTable {
 
     /// A handle for writes that decode nothing of the application. `T` only selects how shares are stored.
     fn handle<T>(&self, open: &Arc<OpenTable>) -> Table<(), T> {
-        let (context, shared, skipped) = (Arc::clone(&self.context), Arc::clone(open), open.skipped.clone());
+        let (context, shared, reader) = (Arc::clone(&self.context), Arc::clone(open), open.reader.clone());
         Table {
             context,
             shared,
-            skipped,
+            reader,
             checks_keys: false,
             checks_values: true,
             creation: Weak::new(),
@@ -163,8 +163,10 @@ impl JsonTable {
     }
 
     /// As in `Table::update`, a row keeps its expiry unless the table has a ttl.
-    fn update_row(&self, open: &OpenTable, key: &[u8], update: RowUpdate) -> Result<(), WriteError> {
-        open.store.transact(self.context.now_if_running()?, |writer| {
+    fn update_row(&self, open: &Arc<OpenTable>, key: &[u8], update: RowUpdate) -> Result<(), WriteError> {
+        let now = self.context.now_if_running()?;
+        self.handle::<Counter>(open).admit_write(now)?;
+        open.store.transact(now, |writer| {
             writer.apply_update(&open.stored, key, update, open.config.ttl)?;
             Ok(())
         })

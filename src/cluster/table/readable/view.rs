@@ -13,6 +13,7 @@ use crate::engine::Status;
 use crate::id::ReplicaId;
 use crate::store::{RowsSnapshot, Store, StoredTable};
 use crate::time::Stamp;
+use crate::values::shape::AppendedFields;
 use crate::values::{Counter, EncodedValue, KeyCodec, ValueCodec, group_shares};
 
 /// A key and its value before they are decoded.
@@ -68,8 +69,9 @@ impl JsonTable {
     ) -> Self {
         let (name, form) = split_table_name_and_crdt_suffix(stored.name().as_str());
         let open = context.tables.find(name).filter(|open| Arc::ptr_eq(&open.stored, &stored));
-        let types = open.as_ref().and_then(|open| open.types.get());
-        let keys = types.map(|types| types.keys).or_else(|| KeyCodec::of_standard_type(open.as_ref()?.key_type));
+        let typed = open.as_ref().filter(|open| open.reader.check_types().is_ok());
+        let types = typed.and_then(|open| open.types.get());
+        let keys = types.map(|types| types.keys).or_else(|| KeyCodec::of_standard_type(typed?.key_type));
         let values = types.map(|types| types.values).or(match form {
             "named" => Some(ValueCodec::UNTYPED_NAMED),
             "counter" => Some(ValueCodec::of::<Counter>()),
@@ -110,6 +112,10 @@ impl JsonTable {
         Self { keys: other.keys, values: other.values, ..self }
     }
 
+    pub(crate) fn appended_fields(&self) -> AppendedFields {
+        self.open.as_ref().map(|open| open.reader.appended_fields()).unwrap_or_default()
+    }
+
     /// The rows of the store at one instant.
     pub(crate) fn snapshot(&self) -> RowsSnapshot {
         self.store.consistent_snapshot(&self.stored)
@@ -142,8 +148,10 @@ impl JsonTable {
         let mut note = |what: &str, why: &String| problems.push(format!("the {what} cannot be shown as JSON: {why}"));
         let key = self.decode_key(&entry.key).and_then(|key| key.inspect_err(|why| note("key", why)).ok());
         let value = self.values.and_then(|values| {
-            let typed = guarded(|| (values.to_json)(&entry.value)).inspect_err(|why| note("value", why)).ok();
-            let untyped = || (ValueCodec::UNTYPED_NAMED.to_json)(&entry.value).ok();
+            let typed = guarded(|| (values.to_json)(&entry.value, self.appended_fields()))
+                .inspect_err(|why| note("value", why))
+                .ok();
+            let untyped = || (ValueCodec::UNTYPED_NAMED.to_json)(&entry.value, AppendedFields::default()).ok();
             typed.or_else(|| matches!(self.form(), "named" | "saved").then(untyped)?)
         });
         let metas: Vec<_> = match &entry.value {
@@ -169,7 +177,9 @@ impl JsonTable {
 
     /// Whether `set` would make another value of the JSON that shows this one.
     pub(super) fn is_changed_by_json(&self, value: &EncodedValue) -> bool {
-        self.values.is_some_and(|values| catch_panic(|| (values.is_changed_by_json)(value)) == Ok(true))
+        self.values.is_some_and(|values| {
+            catch_panic(|| (values.is_changed_by_json)(value, self.appended_fields())) == Ok(true)
+        })
     }
 
     fn name_of(&self, author: ReplicaId) -> String {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::engine::Features;
 use crate::engine::context::Context;
 use crate::engine::placement::system_tables::decoded_rows::{ChangedRoles, DecodedSystemRows};
 use crate::engine::placement::system_tables::{StaleRows, SystemTables};
@@ -28,6 +29,10 @@ impl SystemTables {
         }
         let store = &cx.store;
         let mut declaring = Vec::new();
+        let have_members_changed = match &self.stale_rows {
+            StaleRows::Rows(rows) => rows.iter().any(|(table, _)| *table == self.tables.members),
+            StaleRows::All => true,
+        };
         let known = &mut self.seen_tokens;
         let unobserved = &mut self.unobserved_tokens;
         let mut see = |role: &str, token: FencingToken, started: InstanceId| {
@@ -64,6 +69,12 @@ impl SystemTables {
         }
         if self.has_disk() {
             store.note_known_disk();
+        }
+        if have_members_changed && cx.has_joined_or_founded_cluster() {
+            let is_upgraded = |features: &Features| features.contains(Features::RELEASE_0_2);
+            store.set_members_upgraded(
+                is_upgraded(&cx.config.features) && self.decoded.features.values().all(is_upgraded),
+            );
         }
         for member in declaring {
             if cx.may_features_be_late(member) {

@@ -14,6 +14,7 @@ use crate::cluster::role::RoleContext;
 use crate::time::ExponentialBackoff;
 use crate::values::ValueUsage;
 use crate::values::codec::message::MessageEncoding::Names;
+use crate::values::codec::message_encoder::MessageEncoder;
 
 /// A key that has work that is due. Its shard does not move for balance while this exists.
 pub(super) struct DueKey {
@@ -38,7 +39,7 @@ impl SavedShard {
     /// Makes a call that may be carried out several times. `None` if it has failed, or if the shard ends first.
     pub(crate) async fn call<E: SavedEntity>(&self, key: &[u8], call: E::Call) -> Option<E::Reply> {
         let key = MessageKey::from_encoded(Bytes::copy_from_slice(key));
-        let call = Bytes::from(Names.encode_unmarked(&call, ValueUsage::Message).ok()?.into_vec());
+        let call = Bytes::from(MessageEncoder::encode_unmarked(&call, ValueUsage::Message, false).ok()?);
         Names.decode_unmarked(&self.request(&key, || Request::Idempotent(call.clone())).await?).ok()
     }
 

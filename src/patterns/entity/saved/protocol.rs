@@ -13,6 +13,8 @@ use crate::time::Stamp;
 pub(super) enum SavedProtocol {}
 
 impl RoleProtocol for SavedProtocol {
+    const NAMED: bool = false;
+
     type Call = Request;
     type Reply = Answer;
     /// A call of the application, encoded.

@@ -17,7 +17,7 @@ use super::protocol::{Answer, CallId, Request, SavedProtocol};
 use crate::cluster::handle::Cluster;
 use crate::cluster::messaging::{MessageError, MessageSpan, RoleRef};
 use crate::cluster::node::Extension;
-use crate::cluster::table::TableContext;
+use crate::cluster::table::{KeyOwner, ShapeGuard, TableContext};
 use crate::driver::WatchReceiver;
 use crate::engine::{Phase, Status};
 use crate::id::ReplicaId;
@@ -29,6 +29,7 @@ use crate::time::span::saturating_millis;
 use crate::util::sync::IgnorePoison as _;
 use crate::values::ValueUsage;
 use crate::values::codec::message::MessageEncoding::Names;
+use crate::values::codec::message_encoder::MessageEncoder;
 use crate::values::entity_state::pending_effects::OutboxEntry;
 use crate::values::entity_state::saved::SAVED_LAYOUT;
 use crate::values::{BorrowKey, RowError, encode_key_for_layout};
@@ -130,16 +131,22 @@ impl Cluster {
         entity: &str,
         key: &(impl EntityKey<E::Key> + ?Sized),
     ) -> Result<SavedRef<E>, MessageError> {
-        Ok(SavedRef { target: self.untyped_ref(entity, key)?, entity: PhantomData })
+        let guard = self.node.context.tables.key_guard::<E::Key>(KeyOwner::SavedEntity, entity, &[]);
+        Ok(SavedRef { target: self.untyped_ref(entity, key, guard)?, entity: PhantomData })
     }
 
-    fn untyped_ref(&self, entity: &str, key: &(impl Serialize + ?Sized)) -> Result<UntypedRef, MessageError> {
+    fn untyped_ref(
+        &self,
+        entity: &str,
+        key: &(impl Serialize + ?Sized),
+        guard: Option<Arc<ShapeGuard>>,
+    ) -> Result<UntypedRef, MessageError> {
         let encoded = encode_key_for_layout(key, Some(SAVED_LAYOUT)).map_err(|why| match why {
             RowError::KeyTooLong { bytes, most } => MessageError::TooLarge { bytes, limit: most },
             why => MessageError::NotUnderstood { why: why.to_string() },
         })?;
         Ok(UntypedRef {
-            entity: self.entity(entity, key)?,
+            entity: self.guarded_entity(entity, key, guard)?,
             hash: xxh3_64_with_seed(&encoded, xxh3_64(entity.as_bytes())),
             open_calls: self.node.extensions.get_or_default(),
             context: Arc::clone(&self.node.context),
@@ -150,7 +157,7 @@ impl Cluster {
     /// Makes the call in an entry of an outbox. It is its own caller, so the callee recognizes it from any node.
     pub(super) async fn deliver(&self, entry: &OutboxEntry) -> Result<(), MessageError> {
         let timeout = RoleRef::<SavedProtocol>::CALL_TIMEOUT;
-        let target = self.untyped_ref(&entry.entity, &entry.key)?;
+        let target = self.untyped_ref(&entry.entity, &entry.key, None)?;
         let caller = if is_broken(Rule::OutboxEntryNotRecognized) { self.replica() } else { ReplicaId(entry.id) };
         let id = CallId { caller, ..target.call_id(0, 0, timeout) };
         let until = Instant::now() + timeout;
@@ -203,18 +210,16 @@ impl<E: SavedEntity> SavedRef<E> {
     /// If the future is dropped, the call changes the state once or not at all.
     pub async fn call_within(&self, call: E::Call, timeout: Duration) -> Result<E::Reply, MessageError> {
         let shard = &self.target.entity.shard;
-        let call =
-            Names.encode_unmarked(&call, ValueUsage::Message).map_err(|why| MessageError::NotUnderstood { why })?;
+        let call = self.encode(&call, ValueUsage::Message)?;
         let span = MessageSpan::call(|| shard.endpoint());
-        let answer = self.target.call(call.into_vec().into(), timeout.min(MAX_REPEAT_TIME), &span).await;
+        let answer = self.target.call(call, timeout.min(MAX_REPEAT_TIME), &span).await;
         let (reply, host) = span.finish(answer.map_err(|error| self.target.explain(error)))?;
-        span.finish(Names.decode_unmarked(&reply).map_err(|error| shard.report_undecoded_reply(host, error)))
+        span.finish(shard.receive_reply(host, |dropped| Names.decode_noting_drops(&reply, dropped)))
     }
 
     /// Makes a call that may be carried out several times, so the entity does not remember it. Its reply is current.
     pub(crate) async fn call_idempotent(&self, call: &E::Call) -> Result<E::Reply, MessageError> {
-        let not_understood = |why| MessageError::NotUnderstood { why };
-        let call = Bytes::from(Names.encode_unmarked(call, ValueUsage::Message).map_err(not_understood)?.into_vec());
+        let call = self.encode(call, ValueUsage::Message)?;
         let shard = &self.target.entity.shard;
         let timeout = RoleRef::<SavedProtocol>::CALL_TIMEOUT;
         let until = Instant::now() + timeout;
@@ -222,10 +227,10 @@ impl<E: SavedEntity> SavedRef<E> {
             let left = until.saturating_duration_since(Instant::now());
             match shard.call_in_span(Request::Idempotent(call.clone()), left, &MessageSpan::default()).await {
                 Ok((Answer::Reply(reply), host)) => {
-                    return Names.decode_unmarked(&reply).map_err(|error| shard.report_undecoded_reply(host, error));
+                    return shard.receive_reply(host, |dropped| Names.decode_noting_drops(&reply, dropped));
                 }
                 Ok((Answer::Repeat, _)) | Err(MessageError::Interrupted { .. }) => {}
-                Ok((Answer::CallNotUnderstood(why), _)) => return Err(not_understood(why)),
+                Ok((Answer::CallNotUnderstood(why), _)) => return Err(MessageError::NotUnderstood { why }),
                 Ok((answer, _)) => {
                     return Err(MessageError::Refused { why: answer.describe_failure().unwrap_or_default() });
                 }
@@ -244,10 +249,12 @@ impl<E: SavedEntity> SavedRef<E> {
     ///
     /// Returns a [`MessageError`] if the message certainly will not arrive.
     pub fn cast(&self, call: E::Call) -> Result<(), MessageError> {
-        let call = Names
-            .encode_unmarked(&call, ValueUsage::DecodedMessage)
-            .map_err(|why| MessageError::NotUnderstood { why })?;
-        self.target.entity.cast(call.into_vec().into())
+        self.target.entity.cast(self.encode(&call, ValueUsage::DecodedMessage)?)
+    }
+
+    fn encode(&self, call: &E::Call, usage: ValueUsage) -> Result<Bytes, MessageError> {
+        let encoded = MessageEncoder::encode_unmarked(call, usage, self.target.context.store.are_members_upgraded());
+        encoded.map(Bytes::from).map_err(|why| MessageError::NotUnderstood { why })
     }
 
     /// Returns the name of the role that runs the entity's shard, or `None` if this node did not know the entity type

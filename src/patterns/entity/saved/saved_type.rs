@@ -14,8 +14,9 @@ use crate::cluster::messaging::MessageKey;
 use crate::cluster::node::{Extension, Node};
 use crate::cluster::role::DiskUse;
 use crate::cluster::table::pending_effects_index::WorkKind;
-use crate::cluster::table::{SavedTable, TableConfig, TableError};
+use crate::cluster::table::{KeyOwner, SavedTable, TableConfig, TableError};
 use crate::patterns::entity::EntitySpec;
+use crate::patterns::entity::hosted::guard_keys;
 use crate::time::WallTime;
 use crate::util::sync::IgnorePoison as _;
 use crate::values::entity_state::kept_row::KeptKey;
@@ -87,7 +88,8 @@ impl SavedType {
         let is_durable = disk != DiskUse::NoDataDir;
         // Half of the starts are left for calls.
         let max_alarms = spec.max_starting.div_ceil(2);
-        let config = states_table(name);
+        guard_keys::<E::Key>(cluster, KeyOwner::SavedEntity, spec);
+        let config = TableConfig { accepted_types: spec.accepted_types.clone(), ..states_table(name) };
         let states = cluster.table::<E::Key, Saved<E>>(if is_durable { config.durable() } else { config })?;
         Ok(Self {
             name: name.into(),

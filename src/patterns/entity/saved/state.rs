@@ -6,8 +6,8 @@ use super::behaviour::SavedEntity;
 use super::draft::{DraftContent, MAX_STATE_BYTES};
 use super::protocol::Answer;
 use crate::driver::panic_guard::catch_panic;
-use crate::time::Timeline;
-use crate::values::{Encoding, Named, RowError, update_state};
+use crate::store::Store;
+use crate::values::{Encoding, Named, RowError, encode_state, update_state};
 
 /// The state of a draft, decoded.
 pub(super) struct LoadedState<E> {
@@ -21,16 +21,16 @@ pub(super) struct LoadedState<E> {
 }
 
 impl<E: SavedEntity> LoadedState<E> {
-    pub(super) fn decode(generation: u64, stored: Option<Bytes>) -> Result<Self, Answer> {
+    pub(super) fn decode(generation: u64, stored: Option<Bytes>, store: &Store) -> Result<Self, Answer> {
         let value = decode_state::<E>(stored.as_ref()).map_err(|why| state_not_understood(&why))?;
         // A new field may have made it too large. A call can still shrink or delete it.
-        let encoded = encode_state(&value).unwrap_or_default();
+        let encoded = encode(&value, store).unwrap_or_default();
         Ok(Self { generation, value, stored, encoded })
     }
 
     /// Brings `stored` up to date, and returns whether it has changed. With `must_exist`, `Default` is stored too.
-    pub(super) fn encode_changes(&mut self, must_exist: bool) -> Result<bool, Answer> {
-        let encoded = encode_state(&self.value).map_err(state_not_saved)?;
+    pub(super) fn encode_changes(&mut self, must_exist: bool, store: &Store) -> Result<bool, Answer> {
+        let encoded = encode(&self.value, store).map_err(state_not_saved)?;
         if encoded == self.encoded && (self.stored.is_some() || !must_exist) {
             return Ok(false);
         }
@@ -45,13 +45,14 @@ impl<E: SavedEntity> LoadedState<E> {
 }
 
 /// Lets the type make one state of the winner and the losers. If it cannot, they stay as they are.
-pub(super) fn resolve<E: SavedEntity>(content: &mut DraftContent, timeline: &Timeline, on_panic: impl FnOnce(String)) {
-    let Ok(Some(state)) = catch_panic(|| resolved_state::<E>(content)).map_err(on_panic) else { return };
+pub(super) fn resolve<E: SavedEntity>(content: &mut DraftContent, store: &Store, on_panic: impl FnOnce(String)) {
+    let Ok(Some(state)) = catch_panic(|| resolved_state::<E>(content, store)).map_err(on_panic) else { return };
+    let timeline = store.timeline();
     let version = &mut content.version;
     let alarms =
         content.losers.drain(..).map(|loser| loser.pending_effects.alarm).chain([version.pending_effects.alarm.take()]);
     let earliest = alarms.flatten().min_by_key(|alarm| {
-        let time = alarm.due.time(timeline);
+        let time = alarm.due.time(&timeline);
         (time.is_none(), time)
     });
     version.pending_effects.alarm = earliest.filter(|_| state.is_some());
@@ -60,12 +61,12 @@ pub(super) fn resolve<E: SavedEntity>(content: &mut DraftContent, timeline: &Tim
 }
 
 /// `Some(None)` if the entity stays deleted.
-fn resolved_state<E: SavedEntity>(content: &DraftContent) -> Option<Option<Bytes>> {
+fn resolved_state<E: SavedEntity>(content: &DraftContent, store: &Store) -> Option<Option<Bytes>> {
     let states = || [&content.version].into_iter().chain(&content.losers).map(|version| version.state.as_ref());
     let versions: Result<Vec<E>, _> = states().map(decode_state).collect();
     let resolved = E::resolve(versions.ok()?)?;
-    let encoded = encode_state(&resolved).ok()?;
-    if states().any(|state| state.is_none()) && encoded == encode_state(&E::default()).ok()? {
+    let encoded = encode(&resolved, store).ok()?;
+    if states().any(|state| state.is_none()) && encoded == encode(&E::default(), store).ok()? {
         return Some(None);
     }
     let complete = content.version.state.as_ref().map(|stored| with_unknown_fields::<E>(stored, &encoded));
@@ -76,8 +77,8 @@ fn decode_state<E: SavedEntity>(stored: Option<&Bytes>) -> Result<E, RowError> {
     stored.map_or_else(|| Ok(E::default()), |stored| Named::value(stored))
 }
 
-fn encode_state<E: SavedEntity>(state: &E) -> Result<Bytes, RowError> {
-    Named::bytes(state, false).map(|bytes| Bytes::copy_from_slice(&bytes))
+fn encode<E: SavedEntity>(state: &E, store: &Store) -> Result<Bytes, RowError> {
+    encode_state(state, store.are_members_upgraded()).map(|bytes| Bytes::copy_from_slice(&bytes))
 }
 
 /// An encoded state together with the fields of `stored` that `E` does not know, unless they make it too large.

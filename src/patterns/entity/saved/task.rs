@@ -34,6 +34,7 @@ pub(crate) async fn run_saved_shard<E: SavedEntity>(
 ) -> RoleResult {
     let saved =
         SavedTypes::of(&context.cluster().node).get(&spec.name).ok_or("the tables of this entity type are not open")?;
+    saved.states.admit_host()?;
     saved.configure_pending_effects(context.cluster());
     let running = RunningShard::attach::<E::Key>(Arc::clone(&spec), context);
     let shard = Arc::new(SavedShard::new(&spec, saved, Arc::clone(&running)));
@@ -187,7 +188,7 @@ impl<E: SavedEntity> EntityTask<'_, E> {
             if !content.losers.is_empty() && !is_by_operator {
                 let node = &shard.context().cluster().node;
                 let on_panic = |why: String| node.router.failures.note("entity", shard.entity(), &why);
-                resolve::<E>(&mut content, &node.context.store.timeline(), on_panic);
+                resolve::<E>(&mut content, &node.context.store, on_panic);
             }
             draft.content = Some(content);
         }

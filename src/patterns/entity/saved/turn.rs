@@ -17,9 +17,13 @@ use crate::cluster::role::{RoleError, format_error_chain};
 use crate::driver::panic_guard::catch_future_panic;
 use crate::engine::MAX_APP_MESSAGE;
 use crate::id::ReplicaId;
+use crate::roles::QUEUE_PREFIX;
 use crate::time::Stamp;
 use crate::values::ValueUsage;
+use crate::values::codec::lost_values::find_dropped_fields;
 use crate::values::codec::message::MessageEncoding::Names;
+use crate::values::codec::message::{DecodeCause, DecodeError};
+use crate::values::codec::message_encoder::MessageEncoder;
 use crate::values::entity_state::pending_effects::OutboxEntry;
 use crate::wire;
 
@@ -66,7 +70,7 @@ impl<E: SavedEntity> TurnRunner<E> {
             (content.version.state.clone(), content.version.pending_effects.alarm.clone())
         })?;
         self.context.changes = TurnChanges { alarm, ..TurnChanges::default() };
-        let outcome = catch_future_panic(self.run_application(generation, stored, turn)).await;
+        let outcome = catch_future_panic(self.run_application(generation, stored, turn, id.is_some())).await;
         if let Err(panic) = &outcome {
             self.context.cluster().node.router.failures.note("entity", saver.shard.entity(), panic);
         }
@@ -95,13 +99,19 @@ impl<E: SavedEntity> TurnRunner<E> {
         Ok(answer)
     }
 
-    fn decode_call(&self, call: &[u8], from: ReplicaId) -> Result<E::Call, Answer> {
-        Names.decode_unmarked(call).map_err(|error| {
-            let endpoint = EndpointKind::Entity.named(&self.context.entity);
-            Answer::CallNotUnderstood(
-                self.context.cluster.node.router.report_undecoded("calls to", endpoint, from, error),
-            )
-        })
+    /// A caller that waits is told if its value would be lost. The library's calls to a queue may always grow.
+    fn decode_call(&self, bytes: &[u8], from: ReplicaId, is_awaited: bool) -> Result<E::Call, Answer> {
+        let entity = &*self.context.entity;
+        let decode = |dropped: &mut _| {
+            let call = Names.decode_unmarked(bytes)?;
+            let lost = if entity.starts_with(QUEUE_PREFIX) { None } else { find_dropped_fields(bytes, &call, dropped) };
+            lost.filter(|_| is_awaited)
+                .map_or(Ok(call), |field| Err(DecodeError::of::<E::Call>(DecodeCause::UnknownField(field))))
+        };
+        let router = &self.context.cluster.node.router;
+        router
+            .receive("calls to", || (EndpointKind::Entity.named(entity), from), decode)
+            .map_err(Answer::CallNotUnderstood)
     }
 
     async fn run_application(
@@ -109,20 +119,21 @@ impl<E: SavedEntity> TurnRunner<E> {
         generation: u64,
         stored: Option<Bytes>,
         turn: Turn<'_>,
+        is_awaited: bool,
     ) -> Result<FinishedTurn, Answer> {
         let call = match turn {
-            Turn::Call(call, from) => Some(self.decode_call(call, from)?),
+            Turn::Call(call, from) => Some(self.decode_call(call, from, is_awaited)?),
             Turn::Alarm => None,
         };
         let mut loaded = match self.loaded.take() {
             Some(loaded) if loaded.generation == generation => loaded,
-            _ => LoadedState::decode(generation, stored)?,
+            _ => LoadedState::decode(generation, stored, &self.context.cluster.node.context.store)?,
         };
         let failed = |error: RoleError| Answer::Failed(format_error_chain(error.as_ref()));
         let reply = if let Some(call) = call {
             let reply =
                 unless_aborted(&self.receiver, loaded.value.call(call, &mut self.context)).await.map_err(failed)?;
-            encode_reply(&reply).map_err(Answer::Failed)?
+            encode_reply(&reply, self.context.cluster.node.router.are_members_upgraded()).map_err(Answer::Failed)?
         } else {
             self.context.clear_alarm();
             unless_aborted(&self.receiver, loaded.value.alarm(&mut self.context)).await.map_err(failed)?;
@@ -134,7 +145,7 @@ impl<E: SavedEntity> TurnRunner<E> {
             changes.alarm = None;
             return Ok(FinishedTurn { reply, saves: (must_save || loaded.stored.is_some()).then_some(None) });
         }
-        let has_changed = loaded.encode_changes(changes.alarm.is_some())?;
+        let has_changed = loaded.encode_changes(changes.alarm.is_some(), &self.context.cluster.node.context.store)?;
         let saves = (must_save || has_changed).then(|| loaded.stored.clone());
         self.loaded = Some(loaded);
         Ok(FinishedTurn { reply, saves })
@@ -184,10 +195,10 @@ fn record(
 }
 
 /// A reply that cannot reach its caller must fail its call before the state is saved.
-fn encode_reply<R: Serialize + DeserializeOwned>(reply: &R) -> Result<Bytes, String> {
-    let bytes = Names.encode_unmarked(reply, ValueUsage::DecodedMessage)?;
+fn encode_reply<R: Serialize + DeserializeOwned>(reply: &R, are_members_upgraded: bool) -> Result<Bytes, String> {
+    let bytes = MessageEncoder::encode_unmarked(reply, ValueUsage::DecodedMessage, are_members_upgraded)?;
     if bytes.len() > MAX_REPLY_BYTES {
         return Err(format!("the reply has {} bytes, which exceeds the limit of {MAX_REPLY_BYTES}", bytes.len()));
     }
-    Ok(bytes.into_vec().into())
+    Ok(bytes.into())
 }

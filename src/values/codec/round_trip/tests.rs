@@ -41,7 +41,7 @@ fn session(events: Vec<Event>) -> Session {
 
 fn encode<T: Serialize + DeserializeOwned, F: Format>(value: &T, usage: ValueUsage) -> Result<Vec<u8>, String> {
     let mut bytes = EncodedBytes::new();
-    encode_checked::<T, F>(value, usage, &mut bytes).map_err(|error| error.describe("use names"))?;
+    encode_checked::<T, F>(value, usage.into(), &mut bytes).map_err(|error| error.describe("use names"))?;
     Ok(bytes.into_vec())
 }
 
@@ -176,7 +176,8 @@ fn a_known_variant_without_a_tag_does_not_hide_another() {
 
 #[test]
 fn an_address_in_the_call_of_a_handler_does_not_turn_an_id_into_text() {
-    use crate::values::codec::message::{MessageEncoding, decode_message};
+    use crate::values::codec::message::decode_message;
+    use crate::values::codec::message_encoder::MessageEncoder;
 
     #[derive(Serialize, Deserialize, PartialEq, Debug)]
     #[serde(untagged)]
@@ -185,7 +186,10 @@ fn an_address_in_the_call_of_a_handler_does_not_turn_an_id_into_text() {
         Id(Lenient<bytes::Bytes>),
     }
     let call = (Host::Ip(IP), Who::Id(Lenient(bytes::Bytes::from_static(b"\xff"))));
-    assert_eq!(decode_message(&MessageEncoding::ReadableNames.encode_unchecked(&call).unwrap()), Ok(call));
+    assert_eq!(
+        decode_message(&MessageEncoder::new(true, false, usize::MAX).encode_unchecked(&call).unwrap()),
+        Ok(call)
+    );
 }
 
 #[test]
