@@ -280,7 +280,7 @@ fn new_guard(store: &Arc<Store>, table: &TableDeclaration) -> Arc<ShapeGuard> {
     let (name, form) = split_table_name_and_crdt_suffix(table.in_store.as_str());
     let types = GuardedTypes::of_table(table.shapes, name, form, &table.types_text(), &table.config.accepted_types);
     let records = TableName::of_shapes(name).expect("`TableConfig::MAX_NAME` leaves room for the suffix");
-    let rows = (store.table(&table.in_store), table.shapes.check_defaults);
+    let rows = (table.in_store.clone(), table.shapes.check_defaults);
     Arc::new(ShapeGuard::new(types, store, &records, Some(rows)))
 }
 
@@ -303,6 +303,9 @@ impl OpenTable {
             return Ok(guard);
         }
         let guard = checked_guard(&self.store, wanted, now)?;
+        for other in self.guards.lock().ignore_poison().iter() {
+            guard.check_beside(other)?;
+        }
         self.store.register_compactor(Arc::clone(&self.stored), Arc::clone(&guard) as _);
         self.guards.lock().ignore_poison().push(Arc::clone(&guard));
         Ok(guard)

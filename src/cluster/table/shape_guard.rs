@@ -28,8 +28,8 @@ pub(crate) struct ShapeGuard {
     row_key: [u8; 8],
     store: Weak<Store>,
     records: Arc<StoredTable>,
-    /// `None` if only keys are guarded.
-    rows: Option<(Arc<StoredTable>, DefaultsCheck)>,
+    /// `None` if only keys are guarded. A handle would be a cycle: the sinks of the table hold this guard.
+    rows: Option<(TableName, DefaultsCheck)>,
     /// The digests of `records` at which reads, and writes, were last found to be safe.
     readable_at: AtomicU64,
     writable_at: AtomicU64,
@@ -56,7 +56,7 @@ impl ShapeGuard {
         types: GuardedTypes,
         store: &Arc<Store>,
         records: &TableName,
-        rows: Option<(Arc<StoredTable>, DefaultsCheck)>,
+        rows: Option<(TableName, DefaultsCheck)>,
     ) -> Self {
         Self {
             row_key: types.record.row_key(),
@@ -112,6 +112,15 @@ impl ShapeGuard {
         result
     }
 
+    /// Compares two pairs of types of one program, which a table without records cannot do.
+    pub(super) fn check_beside(&self, other: &Self) -> Result<(), Box<TypeMismatch>> {
+        let records = if self.records.is_empty() { std::slice::from_ref(&other.types.record) } else { &[] };
+        let conflict = find_conflicts(&self.types.record, records).pop();
+        conflict.map_or(Ok(()), |(_, difference)| {
+            Err(TypeMismatch::new(&self.types.subject, difference, self.types.remedy))
+        })
+    }
+
     /// As [`check`](Self::check), and that appended fields have defaults. Only rows can show that.
     pub(crate) fn check_with_defaults(&self) -> Result<(), Box<TypeMismatch>> {
         self.check()?;
@@ -119,7 +128,8 @@ impl ShapeGuard {
         let Some((rows, check_defaults)) = self.rows.as_ref().filter(|_| appended.fewest.is_some()) else {
             return Ok(());
         };
-        let sample = rows.snapshot().into_filter_map(Record::value_handle).take(SAMPLE_ROWS);
+        let Some(store) = self.store.upgrade() else { return Ok(()) };
+        let sample = store.table(rows).snapshot().into_filter_map(Record::value_handle).take(SAMPLE_ROWS);
         let mut missing = sample.filter_map(|row| catch_panic(|| check_defaults(&row, appended)).ok()?);
         missing.next().map_or(Ok(()), |index| {
             Err(self.refuse_new_field(index, "has no default", "give it `#[serde(default)]`, or make it an `Option`"))
@@ -221,13 +231,15 @@ impl ShapeGuard {
 
     fn upkeep(&self, store: &Store) -> Option<Upkeep> {
         let (rows, _) = self.rows.as_ref()?;
-        if !rows.is_empty() {
+        if !store.table(rows).is_empty() {
             let is_due = self.own_record(store).is_none() && self.may_record(store);
             return (is_due && self.check_recordable(store).is_ok()).then_some(Upkeep::Record);
         }
         let name = self.records.name().application_name();
         let is_used_elsewhere = || store.tables_declared_by(|member| member != store.replica()).contains(name);
-        (self.check().is_err() && !is_used_elsewhere()).then_some(Upkeep::RemoveRecords)
+        // The disk of another node may still bring rows.
+        let is_drained = store.is_local() || !store.is_durable(name);
+        (self.check().is_err() && is_drained && !is_used_elsewhere()).then_some(Upkeep::RemoveRecords)
     }
 
     /// Does now what the engine would do within a second.

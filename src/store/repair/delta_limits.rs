@@ -10,6 +10,7 @@
 use std::sync::Arc;
 
 use crate::store::rows::row::{Row, TableName};
+use crate::store::rows::table::StoredTable;
 use crate::store::state::core::StoreState;
 use crate::store::{Store, StoreStats};
 use crate::time::Now;
@@ -45,10 +46,15 @@ impl Store {
     fn has_capacity_for_table(&self, table: &TableName) -> bool {
         self.journaled_read(|| {
             let tables = self.tables.read().ignore_poison();
-            let mut unused = tables.values().filter(|table| Arc::strong_count(table) == 1);
-            tables.len() < MAX_UNUSED_TABLES
+            // The records of a table outlast its rows by a minute or two, so they have a limit of their own.
+            let is_shape_table = table.is_shape_table();
+            let limit = if is_shape_table { 16 * MAX_UNUSED_TABLES } else { MAX_UNUSED_TABLES };
+            let is_counted = |other: &&Arc<_>| {
+                Arc::strong_count(other) == 1 && StoredTable::name(other).is_shape_table() == is_shape_table
+            };
+            tables.len() < limit
                 || tables.contains_key(table)
-                || unused.nth(MAX_UNUSED_TABLES - 1).is_none()
+                || tables.values().filter(is_counted).nth(limit - 1).is_none()
         })
     }
 

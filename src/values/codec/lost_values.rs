@@ -27,7 +27,7 @@ where
 {
     let known = encode_for_comparison::<T, MessagePack>(decoded, AllowedExtTypes::All)
         .ok()
-        .filter(|known| **known != *received)?;
+        .filter(|known| !is_byte_permutation(known, received))?;
     let reads_alike = |bytes: &[u8]| {
         let again = MessagePack::decode::<T>(bytes)
             .map(|value| encode_for_comparison::<T, MessagePack>(&value, AllowedExtTypes::All));

@@ -12,7 +12,7 @@ mod compare;
 mod mismatch;
 mod probe;
 mod record;
-#[cfg(all(test, feature = "internals"))]
+#[cfg(test)]
 mod tests;
 mod trace;
 

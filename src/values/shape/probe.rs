@@ -25,9 +25,6 @@ const SAMPLE_STRINGS: [&str; 9] = [
     "a",
 ];
 
-/// How many values one sample can have.
-pub(super) const SAMPLE_CHOICES: usize = SAMPLE_STRINGS.len();
-
 const MAX_DEPTH: usize = 64;
 const MAX_PARTS_PER_PROBE: usize = 10_000;
 
@@ -65,6 +62,10 @@ pub(super) struct Probe {
     /// Which value each sample gets, in the order of their use.
     pub(super) choices: Vec<usize>,
     pub(super) used_choices: usize,
+    /// How many values the last of these samples can have.
+    pub(super) last_choice_count: usize,
+    /// The enums whose samples are being built, each with the state of the two fields above after its variant's choice.
+    open_enums: Vec<(&'static str, usize, usize)>,
     parts: usize,
 }
 
@@ -73,7 +74,8 @@ impl Probe {
         Self { choices, ..Self::default() }
     }
 
-    fn next_choice(&mut self) -> usize {
+    fn next_choice(&mut self, count: usize) -> usize {
+        self.last_choice_count = count;
         if self.used_choices == self.choices.len() {
             self.choices.push(0);
         }
@@ -118,7 +120,7 @@ impl<'a> Prober<'a> {
 
     fn sample<T: Copy>(self, primitive: &'static str, values: &[T]) -> Result<T, Error> {
         let parts = self.enter(PartRequest::Primitive(primitive), None, 0)?;
-        Ok(values[parts.inner.probe.next_choice() % values.len()])
+        Ok(values[parts.inner.probe.next_choice(values.len()) % values.len()])
     }
 
     fn visit_fields<'de, V>(self, names: Names, id: Option<&'static str>, visitor: V) -> Result<V::Value, Error>
@@ -245,7 +247,7 @@ impl<'de> Deserializer<'de> for Prober<'_> {
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         let mut parts = self.enter(PartRequest::List, Some(type_name::<V>()), 1)?;
         if parts.step.is_none() {
-            parts.len = parts.inner.probe.next_choice() % 2;
+            parts.len = parts.inner.probe.next_choice(2) % 2;
         }
         visitor.visit_seq(parts)
     }
@@ -268,11 +270,22 @@ impl<'de> Deserializer<'de> for Prober<'_> {
     }
 
     fn deserialize_enum<V: Visitor<'de>>(self, _: &str, names: Names, visitor: V) -> Result<V::Value, Error> {
-        let mut parts = self.enter(PartRequest::Enum(names), Some(type_name::<V>()), 0)?;
-        if parts.step.is_none() {
-            parts.step = names.get(parts.inner.probe.next_choice()).copied().map(ProbeStep::Name);
+        let id = type_name::<V>();
+        let parts = self.enter(PartRequest::Enum(names), Some(id), 0)?;
+        if parts.step.is_some() {
+            return visitor.visit_enum(parts);
         }
-        visitor.visit_enum(parts)
+        let Self { probe, depth, .. } = parts.inner;
+        // A variant that contains its own enum makes no sample, so the next one is tried.
+        if let Some((_, used, count)) = probe.open_enums.iter().find(|(open, ..)| *open == id).copied() {
+            (probe.used_choices, probe.last_choice_count) = (used, count);
+            return abort();
+        }
+        let step = names.get(probe.next_choice(names.len())).copied().map(ProbeStep::Name);
+        probe.open_enums.push((id, probe.used_choices, names.len()));
+        let sample = visitor.visit_enum(Parts { inner: Prober { probe, path: None, depth }, step, next: 0, len: 0 });
+        probe.open_enums.pop();
+        sample
     }
 }
 

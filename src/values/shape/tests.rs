@@ -2,10 +2,12 @@
 
 mod generated;
 
+use rand::rngs::SmallRng;
+use rand::{RngExt, SeedableRng};
+
 use self::generated::{Kind, Type, Value};
 use super::record::TableShape;
 use super::{Shape, ShapeRecord, find_conflicts, read_resized};
-use crate::testkit::internals::Rng;
 use crate::values::codec::row_codec::decode_value;
 
 const PAIRS: u64 = 3_000;
@@ -18,7 +20,7 @@ fn record_of(of: &Type) -> ShapeRecord {
 }
 
 /// Whether `reader` may open a table of `writer`. If so, no row of it is misread, and with `reads_all` each is read.
-fn opens(writer: &Type, reader: &Type, reads_all: bool, rng: &mut Rng) -> bool {
+fn opens(writer: &Type, reader: &Type, reads_all: bool, rng: &mut SmallRng) -> bool {
     let records = [record_of(writer), record_of(reader)];
     if !find_conflicts(&records[1], &records).is_empty() {
         return false;
@@ -38,10 +40,10 @@ fn opens(writer: &Type, reader: &Type, reads_all: bool, rng: &mut Rng) -> bool {
 fn no_edit_makes_a_row_read_as_another_value() {
     let mut refused = 0;
     for seed in 0..PAIRS {
-        let mut rng = Rng::new(seed);
+        let mut rng = SmallRng::seed_from_u64(seed);
         let old = Type::draw(&mut rng);
         let mut new = old.clone();
-        for _ in 0..rng.between(1, 3) {
+        for _ in 0..rng.random_range(1..=3) {
             new.edit_somewhere(&mut rng);
         }
         let opens_forward = opens(&old, &new, false, &mut rng);
@@ -54,7 +56,7 @@ fn no_edit_makes_a_row_read_as_another_value() {
 #[test]
 fn no_safe_edit_is_refused() {
     for seed in 0..PAIRS / 3 {
-        let mut rng = Rng::new(seed);
+        let mut rng = SmallRng::seed_from_u64(seed);
         let old = Type::draw(&mut rng);
         let mut new = old.clone();
         new.rename_types();

@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use serde::de::DeserializeOwned;
 
-use super::probe::{Names, PartRequest, Probe, ProbeStep, Prober, SAMPLE_CHOICES};
+use super::probe::{Names, PartRequest, Probe, ProbeStep, Prober};
 use super::{NamedPart, PartId, Shape, ShapePart};
 
 /// Parts beyond this size are unknown, so that the shapes of a key and a value fit into one row.
@@ -46,15 +46,15 @@ impl Tracer {
         let mut choices = self.choices.clone();
         loop {
             let mut probe = Probe::with_choices(choices);
-            // A `Deserialize` may panic at a sample, or at the end of the walk.
-            let _ = catch_unwind(AssertUnwindSafe(|| (self.deserialize)(Prober::new(&mut probe, &self.path))));
+            // A `Deserialize` may panic at a sample, or at the end of the walk. It gets no other sample then.
+            let walked = catch_unwind(AssertUnwindSafe(|| (self.deserialize)(Prober::new(&mut probe, &self.path))));
             probe.choices.truncate(probe.used_choices);
             if probe.found.is_some() {
                 self.choices.clone_from(&probe.choices);
                 return probe;
             }
             match probe.choices.last_mut() {
-                Some(last) if *last + 1 < SAMPLE_CHOICES => *last += 1,
+                Some(last) if *last + 1 < probe.last_choice_count && walked.is_ok() => *last += 1,
                 _ => return probe,
             }
             choices = probe.choices;
@@ -151,6 +151,18 @@ mod tests {
         let shape = Shape::of::<Order>();
         let names: Vec<_> = shape.outer_fields().iter().map(|field| field.names.join(" ")).collect();
         assert_eq!(names, ["amount cents price", "items"], "serde has renamed `__Field`");
+    }
+
+    #[test]
+    fn the_sample_of_a_recursive_enum_is_a_variant_that_ends() {
+        #[derive(Deserialize)]
+        #[allow(dead_code, reason = "only its shape is used")]
+        enum Term {
+            Add(Box<Term>, Box<Term>),
+            Scale(i64, Box<Term>),
+            Number(i64),
+        }
+        assert!(!Shape::of::<(Term, u32)>().nodes.contains(&ShapePart::Unknown));
     }
 
     #[test]

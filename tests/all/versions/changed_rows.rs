@@ -3,6 +3,7 @@
 use std::io::Cursor;
 
 use unisono::error::{ImportError, RowError, TableError, TypeMismatch, WaitError, WriteError};
+use unisono::member::ReplicateTo;
 use unisono::table::{Set, TableValue};
 use unisono::testkit::NetworkRule;
 use unisono::{Lww, Table, TableConfig};
@@ -227,5 +228,44 @@ fn an_emptied_table_that_no_other_node_uses_takes_a_new_type() {
         cluster.node("old").leave().await.unwrap();
         cluster.advance(3 * SECOND).await;
         open::<Lww<String>>(&new).insert(&1, &"text".to_owned()).unwrap();
+    });
+}
+
+#[cfg(feature = "storage")]
+#[test]
+fn an_empty_durable_table_keeps_its_shape_for_the_rows_of_a_late_disk() {
+    TestCluster::run(1, async |cluster| {
+        let config = || TableConfig::new("orders").durable();
+        let old = crate::workloads::durable::start(&cluster, "n1").await;
+        let table = old.table::<u32, Lww<v1::Order>>(config()).unwrap();
+        table.insert(&1, &ORDER).unwrap();
+        table.clear().unwrap();
+        old.leave().await.unwrap();
+        let new = crate::workloads::durable::start(&cluster, "n1").await;
+        assert!(matches!(new.table::<u32, Lww<swapped::Order>>(config()), Err(TableError::TypesDiffer(_))));
+    });
+}
+
+#[test]
+fn two_types_of_one_program_are_compared_in_a_table_without_records() {
+    TestCluster::run(1, async |cluster| {
+        let node = join(&cluster, "n1", |it| it).await;
+        let _first = node.table::<u32, Lww<v1::Order>>(TableConfig::new("orders").local()).unwrap();
+        refusal::<Lww<swapped::Order>>(&node);
+    });
+}
+
+#[test]
+fn records_hold_up_no_wait_for_replication() {
+    TestCluster::run(1, async |cluster| {
+        let [writer, _] = cluster.start_all(["writer", "other"], |it| it).await.unwrap();
+        cluster.settle().await.unwrap();
+        for number in 0..100 {
+            writer.table::<u8, Lww<u8>>(format!("table {number}")).unwrap().insert(&1, &1).unwrap();
+            writer.wait_replicated(ReplicateTo::All, SECOND / 20).await.unwrap();
+        }
+        let _partition = cluster.partition(&[&["writer"], &["other"]]);
+        open::<Lww<u8>>(&writer).remove(&1).unwrap();
+        writer.wait_replicated(ReplicateTo::All, SECOND).await.unwrap();
     });
 }

@@ -124,6 +124,32 @@ fn a_type_that_writes_other_names_than_it_reads_loses_nothing() {
 }
 
 #[test]
+fn a_visitor_gets_the_integer_type_that_it_has_asked_for() {
+    #[derive(PartialEq, Debug, Serialize)]
+    struct Cents(i64);
+    struct CentsVisitor;
+    impl serde::de::Visitor<'_> for CentsVisitor {
+        type Value = Cents;
+
+        fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+            f.write_str("cents")
+        }
+
+        fn visit_i64<E>(self, cents: i64) -> Result<Cents, E> {
+            Ok(Cents(cents))
+        }
+    }
+    impl<'de> Deserialize<'de> for Cents {
+        fn deserialize<D: serde::Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+            from.deserialize_i64(CentsVisitor)
+        }
+    }
+    for cents in [-5, 5, i64::MAX] {
+        assert!(send(&Cents(cents), true).0);
+    }
+}
+
+#[test]
 fn the_forms_of_the_extensions_stay() {
     let encoded =
         MessageEncoder::encode_unmarked(&(Some(Some(None::<u8>)), vec![200_u8; 16]), ValueUsage::Message, true);

@@ -3,11 +3,11 @@
 use std::cell::RefCell;
 use std::fmt;
 
+use rand::RngExt;
+use rand::rngs::SmallRng;
 use serde::de::{
     Deserialize, DeserializeSeed, Deserializer, EnumAccess, Error, MapAccess, SeqAccess, VariantAccess, Visitor,
 };
-
-use crate::testkit::internals::Rng;
 
 const NAMES: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 const LEAVES: [Kind; 7] = [Kind::Bool, Kind::U8, Kind::U32, Kind::U64, Kind::I64, Kind::Text, Kind::Unit];
@@ -71,27 +71,27 @@ impl Value {
 }
 
 impl Type {
-    pub(super) fn leaf(rng: &mut Rng) -> Self {
+    pub(super) fn leaf(rng: &mut SmallRng) -> Self {
         // A unit takes no bytes, so it could not show that a row is longer.
-        Self::of(rng.pick(&LEAVES[..LEAVES.len() - 1]).clone())
+        Self::of(LEAVES[rng.random_range(0..LEAVES.len() - 1)].clone())
     }
 
     fn of(kind: Kind) -> Self {
         Self { name: "Old", id: 0, kind }
     }
 
-    pub(super) fn draw(rng: &mut Rng) -> Self {
+    pub(super) fn draw(rng: &mut SmallRng) -> Self {
         Self::draw_within(rng, &mut (MAX_CONTAINERS - 3), 100)
     }
 
-    fn draw_within(rng: &mut Rng, containers: &mut usize, percent: usize) -> Self {
-        if *containers == 0 || !rng.percent(percent) {
-            return Self::of(rng.pick(&LEAVES).clone());
+    fn draw_within(rng: &mut SmallRng, containers: &mut usize, percent: u32) -> Self {
+        if *containers == 0 || !rng.random_ratio(percent, 100) {
+            return Self::of(LEAVES[rng.random_range(0..LEAVES.len())].clone());
         }
         *containers -= 1;
-        let parts: Vec<_> = (0..rng.between(1, 3)).map(|_| Self::draw_within(rng, containers, 40)).collect();
+        let parts: Vec<_> = (0..rng.random_range(1..=3)).map(|_| Self::draw_within(rng, containers, 40)).collect();
         let members = NAMES.into_iter().zip(parts.clone()).collect();
-        Self::of(match rng.below(7) {
+        Self::of(match rng.random_range(0..7) {
             0 => Kind::Option(Box::new(parts[0].clone())),
             1 => Kind::List(Box::new(parts[0].clone())),
             2 => Kind::Tuple(parts),
@@ -114,7 +114,7 @@ impl Type {
         self.for_each_part(&mut |part| part.name = "New");
     }
 
-    pub(super) fn append_variants(&mut self, rng: &mut Rng) {
+    pub(super) fn append_variants(&mut self, rng: &mut SmallRng) {
         self.for_each_part(&mut |part| {
             if let Kind::Enum(variants) = &mut part.kind {
                 variants.push(("appended", Self::leaf(rng)));
@@ -122,11 +122,11 @@ impl Type {
         });
     }
 
-    pub(super) fn edit_somewhere(&mut self, rng: &mut Rng) {
-        let mut count = 0;
+    pub(super) fn edit_somewhere(&mut self, rng: &mut SmallRng) {
+        let mut count = 0_usize;
         self.for_each_part(&mut |_| count += 1);
         // The last part is the whole.
-        let mut left = if rng.percent(30) { count } else { rng.between(1, count) };
+        let mut left = if rng.random_ratio(30, 100) { count } else { rng.random_range(1..=count) };
         self.for_each_part(&mut |part| {
             left = left.wrapping_sub(1);
             if left == 0 {
@@ -135,14 +135,14 @@ impl Type {
         });
     }
 
-    fn edit(&mut self, rng: &mut Rng) {
-        let choice = rng.below(6);
+    fn edit(&mut self, rng: &mut SmallRng) {
+        let choice = rng.random_range(0..6);
         let (Kind::Struct(members) | Kind::Enum(members)) = &mut self.kind else {
             self.kind = if choice == 0 { Kind::Option(Box::new(self.clone())) } else { Self::leaf(rng).kind };
             return;
         };
         let unused = NAMES.into_iter().find(|name| members.iter().all(|(used, _)| used != name)).unwrap_or("g");
-        let [one, other] = [(); 2].map(|()| rng.below(members.len()));
+        let [one, other] = [(); 2].map(|()| rng.random_range(0..members.len()));
         match choice {
             0 => members.swap(one, other),
             1 => members.insert(one, (unused, members[other].1.clone().into_leaf(rng))),
@@ -152,7 +152,7 @@ impl Type {
         }
     }
 
-    fn into_leaf(self, rng: &mut Rng) -> Self {
+    fn into_leaf(self, rng: &mut SmallRng) -> Self {
         if self.is_container() { Self::leaf(rng) } else { self }
     }
 
@@ -161,13 +161,13 @@ impl Type {
     }
 
     /// Appends the positional bytes of a value to `row`.
-    pub(super) fn draw_value(&self, rng: &mut Rng, row: &mut Vec<u8>) -> Value {
+    pub(super) fn draw_value(&self, rng: &mut SmallRng, row: &mut Vec<u8>) -> Value {
         fn write<T: serde::Serialize + fmt::Debug>(value: T, row: &mut Vec<u8>) -> Value {
             row.extend(postcard::to_stdvec(&value).unwrap());
             leaf(value)
         }
         // Small numbers are valid for most types, so they are the ones that get misread.
-        let number = rng.below(3);
+        let number: usize = rng.random_range(0..3);
         match &self.kind {
             Kind::Bool => write(number == 1, row),
             Kind::U8 => write(u8::try_from(number * 100).unwrap(), row),
@@ -185,7 +185,7 @@ impl Type {
                 Value::Fields(fields.iter().map(|(name, field)| (*name, field.draw_value(rng, row))).collect())
             }
             Kind::Enum(variants) => {
-                let index = rng.below(variants.len());
+                let index = rng.random_range(0..variants.len());
                 write(index, row);
                 Value::Variant(variants[index].0, Box::new(variants[index].1.draw_value(rng, row)))
             }
