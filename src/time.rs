@@ -131,7 +131,7 @@ impl Now {
 }
 
 /// How far a wall clock may stray from the monotone clock between two readings without counting as set.
-const CLOCK_STEP_THRESHOLD_MS: u64 = 250;
+pub(crate) const CLOCK_STEP_THRESHOLD_MS: u64 = 250;
 
 /// A reading of the hybrid logical clock: milliseconds since the Unix epoch times 2^16, plus a counter.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]

@@ -44,10 +44,15 @@ async fn main() -> Result<(), Box<dyn Error>> {
         println!("{payer} pays {amount} to {payee}");
         cluster.saved_entity::<Account>("account", payer)?.call(Call::Pay { payee: payee.into(), amount }).await?;
     }
-    while cluster.saved_states::<Account>("account")?.iter().any(|(_, account)| !account.pending_debits.is_empty()) {
+    while cluster
+        .saved_states::<Account>("account")?
+        .iter()
+        .any(|(_, account)| !account.as_ref().is_ok_and(|it| it.pending_debits.is_empty()))
+    {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     for (name, account) in cluster.saved_states::<Account>("account")? {
+        let account = account?;
         println!("{name} has {}", account.balance);
     }
     cluster.leave().await?;

@@ -31,7 +31,10 @@ enum WallClock {
 impl Clock {
     /// A clock whose monotone time starts now.
     pub fn start() -> Self {
-        Self { start: tokio::time::Instant::now(), wall: WallClock::Host(Arc::new(HostClock::start())) }
+        Self {
+            start: tokio::time::Instant::now(),
+            wall: WallClock::Host(Arc::new(HostClock::start(host_suspended_ms))),
+        }
     }
 
     /// The clock of a process on a simulated host: monotone time since its `start` by tokio's clock, which tests pause,
@@ -43,12 +46,27 @@ impl Clock {
 
     /// Both clocks of this node.
     pub fn now(&self) -> Now {
-        let elapsed = self.start.elapsed();
-        Now { instant: instant_after(elapsed), wall_ms: self.wall.now_ms(elapsed) }
+        let running = self.start.elapsed();
+        let wall_ms = self.wall.now_ms(running);
+        Now { instant: instant_after(running + self.suspended()), wall_ms }
+    }
+
+    /// As [`now`](Self::now), which notices a suspension of the host only within 100 ms.
+    pub(crate) fn now_after_any_suspension(&self) -> Now {
+        if let Some(host) = self.wall.host() {
+            host.notice_suspension();
+        }
+        self.now()
+    }
+
+    /// Tokio's clock leaves this time out. The node counts it, so a suspension is like any other pause of its process.
+    #[inline]
+    fn suspended(&self) -> Duration {
+        Duration::from_millis(self.wall.host().map_or(0, HostClock::suspended_ms))
     }
 
     pub(crate) fn to_engine_instant(&self, instant: tokio::time::Instant) -> Instant {
-        instant_after(instant.saturating_duration_since(self.start))
+        instant_after(instant.saturating_duration_since(self.start) + self.suspended())
     }
 
     /// The monotone time by the host's clock, which no test pauses or advances. `None` on a simulated host.
@@ -59,7 +77,7 @@ impl Clock {
 
     /// The time at which the runtime's timer fires for an instant of this clock.
     pub(super) fn to_tokio_instant(&self, instant: Instant) -> tokio::time::Instant {
-        self.start + instant.since(Instant::ZERO)
+        self.start + instant.since(Instant::ZERO).saturating_sub(self.suspended())
     }
 }
 
@@ -85,7 +103,20 @@ fn time_of_day_ms() -> u64 {
     u64::try_from(wall.as_millis()).unwrap_or(u64::MAX).min(MAX_STARTUP_WALL_CLOCK_MS)
 }
 
-/// The host's time of day: monotone time, plus a base that steps when the clock is set or the host was suspended.
+/// For how long the host has been suspended since its boot. A pause between the two readings only lowers the result.
+#[cfg(target_os = "linux")]
+fn host_suspended_ms() -> u64 {
+    use rustix::time::{ClockId, clock_gettime};
+    let [with, without] = [ClockId::Boottime, ClockId::Monotonic].map(|id| Duration::try_from(clock_gettime(id)));
+    saturating_millis(with.unwrap_or_default().saturating_sub(without.unwrap_or_default()))
+}
+
+#[cfg(not(target_os = "linux"))]
+fn host_suspended_ms() -> u64 {
+    0
+}
+
+/// The host's time of day: monotone time, plus a base that steps when the clock is set.
 #[derive(Debug)]
 struct HostClock {
     /// Not tokio's instant: a test that advances that clock has not set the host's.
@@ -94,12 +125,34 @@ struct HostClock {
     base_ms: AtomicU64,
     /// The monotone time at which the host's clock is read again.
     next_read_ms: AtomicU64,
+    read_suspended_ms: fn() -> u64,
+    suspended_before_start_ms: u64,
+    suspended_ms: AtomicU64,
 }
 
 impl HostClock {
     #[expect(clippy::disallowed_methods, reason = "this is the clock that everything else is told")]
-    fn start() -> Self {
-        Self { start: std::time::Instant::now(), base_ms: time_of_day_ms().into(), next_read_ms: 0.into() }
+    fn start(read_suspended_ms: fn() -> u64) -> Self {
+        Self {
+            start: std::time::Instant::now(),
+            base_ms: time_of_day_ms().into(),
+            next_read_ms: 0.into(),
+            read_suspended_ms,
+            suspended_before_start_ms: read_suspended_ms().max(read_suspended_ms()),
+            suspended_ms: 0.into(),
+        }
+    }
+
+    #[inline]
+    fn suspended_ms(&self) -> u64 {
+        self.suspended_ms.load(Ordering::Relaxed)
+    }
+
+    fn notice_suspension(&self) {
+        let suspended_ms = (self.read_suspended_ms)().saturating_sub(self.suspended_before_start_ms);
+        if suspended_ms > self.suspended_ms() + MIN_HOST_CLOCK_STEP_MS {
+            self.suspended_ms.fetch_max(suspended_ms, Ordering::Relaxed);
+        }
     }
 
     fn now_ms(&self, elapsed_ms: u64) -> u64 {
@@ -107,12 +160,14 @@ impl HostClock {
             self.next_read_ms.store(elapsed_ms.saturating_add(HOST_CLOCK_READ_INTERVAL_MS), Ordering::Relaxed);
             self.read_host();
         }
-        elapsed_ms.saturating_add_signed(self.base_ms.load(Ordering::Relaxed).cast_signed())
+        (elapsed_ms + self.suspended_ms()).saturating_add_signed(self.base_ms.load(Ordering::Relaxed).cast_signed())
     }
 
     fn read_host(&self) {
         let before_ms = saturating_millis(self.start.elapsed());
-        let base_ms = time_of_day_ms().wrapping_sub(before_ms);
+        let time_of_day_ms = time_of_day_ms();
+        self.notice_suspension();
+        let base_ms = time_of_day_ms.wrapping_sub(before_ms + self.suspended_ms());
         // A pause between the two readings looks like a step.
         let pause_ms = saturating_millis(self.start.elapsed()) - before_ms;
         let step_ms = base_ms.wrapping_sub(self.base_ms.load(Ordering::Relaxed)).cast_signed().unsigned_abs();
@@ -123,6 +178,15 @@ impl HostClock {
 }
 
 impl WallClock {
+    #[inline]
+    fn host(&self) -> Option<&HostClock> {
+        match self {
+            Self::Host(host) => Some(host),
+            #[cfg(feature = "testkit")]
+            Self::Simulated(_) => None,
+        }
+    }
+
     fn now_ms(&self, elapsed: Duration) -> u64 {
         match self {
             Self::Host(host) => host.now_ms(saturating_millis(elapsed)),
@@ -164,6 +228,21 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+
+    #[test]
+    fn a_suspension_counts_as_elapsed_time_at_once() {
+        static SUSPENDED_MS: AtomicU64 = AtomicU64::new(7_000);
+        let host = Arc::new(HostClock::start(|| SUSPENDED_MS.load(Ordering::Relaxed)));
+        let clock = Clock { start: tokio::time::Instant::now(), wall: WallClock::Host(Arc::clone(&host)) };
+        let before = clock.now();
+        // The real time of day has not moved, so it must not be read again.
+        host.next_read_ms.store(u64::MAX, Ordering::Relaxed);
+        SUSPENDED_MS.store(607_000, Ordering::Relaxed);
+        let after = clock.now_after_any_suspension();
+        assert!((600..607).contains(&after.instant.since(before.instant).as_secs()));
+        assert_eq!(after.stepped_ms(before), None);
+        assert_eq!(clock.to_engine_instant(clock.to_tokio_instant(after.instant)), after.instant);
+    }
 
     #[tokio::test(start_paused = true)]
     async fn the_timer_of_an_instant_fires_at_that_instant() {

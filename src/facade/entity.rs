@@ -194,6 +194,10 @@
 //! (`Default`). The losing state is stored as a [conflicting version](crate::Cluster::kept_versions), which the doctor
 //! reports until you remove it.
 //!
+//! A side that has only moved the alarm or enqueued jobs causes no conflict. The other side's state wins, and gets
+//! those jobs, and that alarm unless it has set or cleared the alarm too. A moved alarm does conflict with a deletion.
+//! If both sides have changed the state, even equal states are a conflict: each side may have made an equal deposit.
+//!
 //! Every acknowledged change therefore survives in the winning or a conflicting version, unless its only replica is
 //! lost. Either version of a conflicted entity may also include changes from unacknowledged calls, or from calls
 //! retried on the partition's other side. A conflict may be reported even though nothing was lost, if a host saves an

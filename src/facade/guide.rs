@@ -37,10 +37,9 @@
 //!   and [`Cluster::wait_durable`] for the [local disk](crate::storage).
 //! - **Of two concurrent writes to an [`Lww`] (last-writer-wins) row, one is lost.** [`Table::update`] and
 //!   [`Table::insert_many`] are atomic only on the local node.
-//! - **A removed [`Counter`] can reappear**: a concurrent increment on another node restores everything that node ever
-//!   added. After removal, other CRDT values with per-replica state can also reappear.
+//! - **A removed [`Merge`](crate::table::Merge) value can reappear** with a concurrent update on another node.
 //! - **A removed row can reappear when an evicted node rejoins without having restarted.** A removed row stays removed
-//!   if the evicted node rejoins within ten days, and a process that saw the removal is still running. The cluster
+//!   if the evicted node rejoins within ten days, and the other nodes have not all been stopped at once. The cluster
 //!   *evicts* a member that has been Down for [an hour](TimingConfig::evict_after), or sooner if another process takes
 //!   its name or 250,000 tombstones accumulate.
 //! - **A role does not guarantee mutual exclusion.** By default, each side of a partition runs the role. Even without a

@@ -35,6 +35,23 @@
 //! does not count as a failure. Use `snooze` for a recurring job: **a job that enqueues its own unique key does not run
 //! again**, because the new job is dropped as a duplicate.
 //!
+//! # Sync the latest change
+//!
+//! A unique key lets many changes share one job, which reads the latest data when it runs. But a job that is already
+//! running may have read the data before your change, and a new job with its key is still a duplicate. So write the
+//! change first, and then enqueue another job unless the first one is waiting:
+//!
+//! ```
+//! # use unisono::job::{JobOptions, JobState, Jobs};
+//! # async fn f(jobs: Jobs<u64>, user: u64) -> Result<(), unisono::error::JobError> {
+//! let enqueued = jobs.enqueue_with(&user, JobOptions::new().key(format!("sync:{user}"))).await?;
+//! if enqueued.is_duplicate && !matches!(jobs.state(&enqueued.id).await?, JobState::Waiting { .. }) {
+//!     jobs.enqueue(&user).await?; // it may overlap with the running one
+//! }
+//! # Ok(())
+//! # }
+//! ```
+//!
 //! # Web nodes and workers
 //!
 //! A queue is sharded across the nodes that register it, and each job is managed by its *shard owner*. A node that also
@@ -98,7 +115,8 @@
 //! - **A poison job, which crashes its worker process within 90 s of starting, is dead-lettered after at most four
 //!   crashes**, given the default [`max_attempts`](QueueSpec::max_attempts) of 20.
 //! - **A retry prefers a worker on which the job has not yet failed**, and waits up to 3 s for one.
-//! - **A dead-lettered (permanently failed) job stays stored**, with its error, until you retry or discard it. A crash
+//! - **A dead-lettered (permanently failed) job stays stored**, with its error, until you retry or discard it. It
+//!   does not block its [unique key](JobOptions::key), of which only the last moved dead letter is kept. A crash
 //!   just before the handler starts also counts towards [`max_attempts`](QueueSpec::max_attempts).
 //! - **Once [`cancel`](Jobs::cancel) has removed or aborted a job, no new attempt starts**, unless a
 //!   [fault such as a partition](#when-a-job-runs-twice) revives the job. A running attempt is aborted when its worker

@@ -67,6 +67,20 @@
 //!   When the partition heals, both sides' counts are summed.
 //! - **If a node crashes**, the requests that it has replicated still count until their window expires.
 //!
+//! # Sessions
+//!
+//! A session ends 20 minutes after its last visit, and 12 hours after the login. Each write to a row overwrites
+//! concurrent ones, so the renewals have a table of their own.
+//!
+//! ```
+#![doc = include_str!("../../examples/recipes/sessions.rs")]
+//! ```
+//!
+//! - **A renewal undoes neither a logout nor an edit**, even across a partition.
+//! - **In a network partition**, the other side accepts a session until the logout reaches it.
+//! - **An edit that is concurrent with a logout** restores the data, so with a concurrent visit it restores the
+//!   session. If that matters, keep what users edit in another table, and never write `data` after the login.
+//!
 //! # A client pool
 //!
 //! Each server publishes its address and readiness through [presence](crate::presence), and a

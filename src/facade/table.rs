@@ -127,13 +127,13 @@
 //! - **The function passed to [`Table::index`] must be pure (deterministic)**, or the index keeps removed rows.
 //! - **A removed row can reappear when two clusters merge** that were bootstrapped separately or have evicted each
 //!   other's nodes. A row that only one of two merging clusters still holds is kept. Durable tables record removals, to
-//!   keep removed rows from reappearing. For non-durable tables, each process remembers removed rows for ten days after
+//!   keep removed rows from reappearing. For non-durable tables, the members remember removed rows for ten days after
 //!   a member's eviction, so that the member cannot resurrect them by rejoining.
 //! - **A table refuses key and value types that would misread its rows.** You can append variants and fields; see
 //!   [changing types](crate::versions). `Lww<V>` rows are invisible to `Lww<V, Named>`.
 //! - **Keys, and the elements of a [`Set`] or a [`Bag`], are compared by their serialized bytes.** In keys and
-//!   elements, use `BTreeSet` or `BTreeMap`: a `HashSet` or `HashMap` serializes in no fixed order, so lookups miss,
-//!   and writes log a warning.
+//!   elements, use `BTreeSet` or `BTreeMap`: a `HashSet` or `HashMap` serializes in no fixed order, so it is
+//!   rejected in a key or a set. In a bag it logs a warning, and `remove` may miss it.
 //! - **A slow watcher misses changes, receives [`Lagged`] with the number missed**, and should then reread the table.
 
 #[cfg(doc)]

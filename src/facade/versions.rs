@@ -20,10 +20,10 @@
 //! | remove a field, except from table rows | give it `#[serde(default)]` | remove it |
 //!
 //! A node ignores fields that it does not know, and its [doctor](crate::doctor) names them under `dropped_fields`.
-//! [`Table::update`] and saved entities keep such fields in what is stored; `insert` replaces the whole row. **A call to
-//! a saved entity fails with [`MessageError::NotUnderstood`] if its host would drop a value**: an unknown field that is
-//! not `None`, zero, `false` or empty. So fill a new field of a call only once all hosts know it, and stop filling one
-//! before you remove it.
+//! [`Table::update`] and saved entities keep such fields in what is stored; `insert` replaces the whole row. **A call
+//! to a saved entity fails with [`MessageError::NotUnderstood`] if its host would drop a value**: an unknown field that
+//! is not `None`, zero, `false` or empty. So fill a new field of a call only once all hosts know it, and stop filling
+//! one before you remove it.
 //!
 //! You cannot add a field to a tuple, to a type with `deny_unknown_fields`, or to a variant without braces: write
 //! `Ping {}` instead of `Ping`. Do not rename a field in one deployment: after a rollback, a value with names may hold
@@ -85,9 +85,9 @@
 //! # Messages by position
 //!
 //! Messages are MessagePack with names. For less size and more speed, choose postcard's positional encoding with
-//! [`RoleProtocol::NAMED`], [`NodeRef::positional`], [`Topic::positional`] or [`Presence::positional`]. Receivers accept
-//! both. **A positional message has no guard: a node with another version of its type may misread it.** A message that
-//! fits its size limit or round-trips only by position is sent that way, with one warning for each type.
+//! [`RoleProtocol::NAMED`], [`NodeRef::positional`], [`Topic::positional`] or [`Presence::positional`]. Receivers
+//! accept both. **A positional message has no guard: a node with another version of its type may misread it.** A
+//! message that fits its size limit or round-trips only by position is sent that way, with one warning for each type.
 //!
 //! # Values that do not round-trip
 //!

@@ -13,7 +13,7 @@
 
 use crate::crdt::CausalContext;
 use crate::id::ReplicaId;
-use crate::store::{MAX_KEY, MAX_VALUE, RepairSnapshot, Row, TombstoneGcGuard};
+use crate::store::{MAX_KEY, MAX_VALUE, RepairSnapshot, RetainedTombstonesPart, Row, TombstoneGcGuard};
 use crate::time::Instant;
 use crate::wire::MAX_FRAME_BYTES;
 
@@ -37,6 +37,8 @@ pub struct RepairResponder {
     /// `None` if the requester already has everything.
     snapshot: Option<RepairSnapshot>,
     context: CausalContext,
+    /// They are sent first.
+    pub(crate) retained_tombstones: Vec<RetainedTombstonesPart>,
     frame_bytes: usize,
     in_flight: usize,
     ended: bool,
@@ -45,6 +47,8 @@ pub struct RepairResponder {
 /// What the responder sends next.
 #[derive(Debug)]
 pub enum RepairFrame {
+    /// What keeps removed rows from returning with an evicted member.
+    RetainedTombstones(RetainedTombstonesPart),
     /// The next rows.
     Rows(Vec<Row>),
     /// The end: there are no more rows. Contains the context of the snapshot.
@@ -55,12 +59,19 @@ impl RepairResponder {
     /// Starts to serve a snapshot, with about `frame_bytes` in a frame, at most [`TARGET_ROW_FRAME_BYTES`].
     pub fn new(serving: RepairSnapshot, frame_bytes: usize) -> Self {
         let (context, frame_bytes) = (serving.context().clone(), frame_bytes.min(TARGET_ROW_FRAME_BYTES));
-        Self { snapshot: Some(serving), context, frame_bytes, in_flight: 0, ended: false }
+        Self {
+            snapshot: Some(serving),
+            context,
+            retained_tombstones: Vec::new(),
+            frame_bytes,
+            in_flight: 0,
+            ended: false,
+        }
     }
 
     /// Serves no rows: the session ends at once, with this context.
     pub fn without_rows(context: CausalContext) -> Self {
-        Self { snapshot: None, context, frame_bytes: 0, in_flight: 0, ended: false }
+        Self { snapshot: None, context, retained_tombstones: Vec::new(), frame_bytes: 0, in_flight: 0, ended: false }
     }
 
     /// The next frame to send, if the window has capacity.
@@ -69,6 +80,9 @@ impl RepairResponder {
             return None;
         }
         self.in_flight += 1;
+        if let Some(part) = self.retained_tombstones.pop() {
+            return Some(RepairFrame::RetainedTombstones(part));
+        }
         let rows = self.snapshot.as_mut().and_then(|serving| serving.next_rows(self.frame_bytes));
         Some(match rows {
             Some(rows) => RepairFrame::Rows(rows),

@@ -177,7 +177,14 @@ impl ClusterHandleParts {
             .event_log
             .set_dump_directory(&self.recorder.story_dir.unwrap_or_else(std::env::temp_dir), store.replica());
         let load = LoadTracker::new(&store, board, Arc::new(HardwareMonitor::new(self.monitor.history)));
-        let local = TableContext::new(store, clock.clone(), &node, driver.shutdown_state(), driver.spawner());
+        let local = TableContext::new(
+            store,
+            clock.clone(),
+            &node,
+            driver.shutdown_state(),
+            Some(driver.status()),
+            driver.spawner(),
+        );
         let here = LocalNodeView {
             node: node.clone(),
             statuses: driver.status(),

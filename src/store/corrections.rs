@@ -29,7 +29,12 @@ impl StoreState {
     }
 
     pub(super) fn set_stamp_time(&mut self, now: Now, time_ms: u64) {
-        self.clock.set_offset_ms(now, time_ms.wrapping_sub(now.wall_ms).cast_signed());
+        self.set_clock_offset_ms(now, time_ms.wrapping_sub(now.wall_ms).cast_signed());
+    }
+
+    pub(super) fn set_clock_offset_ms(&mut self, now: Now, offset_ms: i64) {
+        self.clock.set_offset_ms(now, offset_ms);
+        self.published_time.publish(now, self.clock.estimated_cluster_time(now));
     }
 
     /// The stamp time above all stamps that were drawn or seen, if a skip is needed to reach it.

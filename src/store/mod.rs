@@ -37,6 +37,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, RwLock};
 
 pub use collection::compaction::Compactor;
+pub(crate) use collection::expiry::ExpiredRows;
 pub use collection::grace::GRACE;
 pub use corrections::MIN_SKIP_MS;
 pub use disk::loaded_rows::LoadedRows;
@@ -62,6 +63,7 @@ pub use state::disk_log::{Checkpoint, DiskChange, DiskChanges, DiskWaker, DownDi
 pub(crate) use state::durable::DISK_LIST_TABLE;
 pub(crate) use state::journal_edit::JournalEdit;
 pub use state::outbox::OutboxBatch;
+pub use state::retained_tombstones::RetainedTombstonesPart;
 pub use state::row_groups::RowGroups;
 pub use state::stability::StabilityReport;
 pub(crate) use writes::journal::{Journal, JournalWrite};
@@ -161,6 +163,7 @@ pub struct Store {
     are_members_upgraded: Arc<AtomicBool>,
     pause_fence: Arc<PauseFence>,
     timeline: state::clock_jump_table::SharedTimeline,
+    published_time: Arc<state::published_time::PublishedTime>,
     tables: RwLock<BTreeMap<TableName, Arc<StoredTable>>>,
     core: Mutex<StoreState>,
     lock_queue: state::write_lock::LockQueue,
@@ -210,6 +213,7 @@ impl Store {
             are_members_upgraded: Arc::default(),
             pause_fence: Arc::default(),
             timeline: Arc::clone(&core.gaps.shared),
+            published_time: Arc::clone(&core.published_time),
             tables: RwLock::default(),
             core: Mutex::new(core),
             lock_queue: state::write_lock::LockQueue::default(),
@@ -272,7 +276,7 @@ impl Store {
 
     /// Sets the correction of the wall clock towards the median of the members, in milliseconds.
     pub fn set_clock_offset_ms(&self, now: Now, offset_ms: i64) {
-        self.lock().clock.set_offset_ms(now, offset_ms);
+        self.lock().set_clock_offset_ms(now, offset_ms);
     }
 
     /// The stamp time of the cluster: the wall clock of this host plus the correction.

@@ -1,6 +1,6 @@
 //! The schemas that the application declares for its tables. The engine sends them to the other members.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Mutex;
 
 use super::{Store, TableName, split_owner_key};
@@ -34,16 +34,22 @@ impl Store {
         schemas.1 = true;
     }
 
-    /// The tables that the chosen members have announced as open. This takes no lock that writers hold.
-    pub(crate) fn tables_declared_by(&self, is_chosen: impl Fn(ReplicaId) -> bool) -> BTreeSet<String> {
+    /// The tables that each member has announced as open. This takes no lock that writers hold.
+    pub(crate) fn declared_tables(&self) -> impl Iterator<Item = (ReplicaId, String)> + use<> {
         let rows = self.table(&TableName::system(SCHEMAS_TABLE)).snapshot().iter();
-        let chosen = rows.filter(|(key, _)| split_owner_key(key).is_some_and(|(owner, _)| is_chosen(owner)));
-        let declarations = chosen.filter_map(|(_, row)| postcard::from_bytes::<BTreeMap<String, String>>(&row).ok());
-        declarations.flat_map(BTreeMap::into_keys).collect()
+        let decoded = rows.filter_map(|(key, row)| {
+            Some((split_owner_key(&key)?.0, postcard::from_bytes::<BTreeMap<String, String>>(&row).ok()?))
+        });
+        decoded.flat_map(|(member, tables)| tables.into_keys().map(move |table| (member, table)))
+    }
+
+    /// Whether a replica is in the roster, and not absent.
+    pub(crate) fn is_present(&self, replica: ReplicaId) -> bool {
+        self.lock().is_present(replica)
     }
 
     /// Removes the declaration of a table.
-    pub(super) fn remove_schema(&self, table: &str) {
+    pub(crate) fn remove_schema(&self, table: &str) {
         let mut schemas = self.schemas.0.lock().ignore_poison();
         schemas.1 |= schemas.0.remove(table).is_some();
     }

@@ -61,7 +61,9 @@ impl Store {
             let name = table.name().application_name();
             if with_rows.contains(name)
                 || self.is_durable(name)
-                || open.get_or_insert_with(|| self.tables_declared_by(|_| true)).contains(name)
+                || open
+                    .get_or_insert_with(|| BTreeSet::from_iter(self.declared_tables().map(|(_, table)| table)))
+                    .contains(name)
             {
                 continue;
             }

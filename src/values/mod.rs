@@ -40,6 +40,7 @@ pub use schema::describe_schema;
 pub(crate) use schema::strip_module_paths;
 pub use shape::{AppendedFields, Shape, TypeMismatch};
 pub use shares::lineage::ReplicaSharesOfKey;
+pub use shares::runs::RunStart;
 pub(crate) use shares::share::part_of_row_key;
 pub use shares::share::{
     DecodedReplicaShare, MAX_REPLICA_SHARE_KEY_BYTES, ReplicaShareAuthor, ReplicaShareLayout, ReplicaShareRows,

@@ -65,6 +65,9 @@ fn a_gap_is_filled_by_a_nack_or_else_by_a_session() {
         TestCluster::run(1, |cluster| async move {
             let [author, reader] = cluster.start_all(["author", "reader"], |builder| builder).await.unwrap();
             let [written, read] = [&author, &reader].map(|node| node.table::<u8, Lww<u8>>("rows").unwrap());
+            cluster.settle().await.unwrap();
+            // The first write of a table also records its shape, without which no later row is taken.
+            written.insert(&1, &0).unwrap();
             cluster.advance(10 * SECOND).await;
             let before = repair_sessions(&cluster);
             let lose = |from| cluster.network().add(NetworkRule::no_datagrams().from(&[cluster.index(from)]));
@@ -75,7 +78,7 @@ fn a_gap_is_filled_by_a_nack_or_else_by_a_session() {
             written.insert(&2, &2).unwrap();
             let _loss = is_nack_lost.then(|| lose("reader"));
             cluster.advance(Duration::from_millis(if is_nack_lost { 120 } else { 60 })).await;
-            assert_eq!((read.len(), repair_sessions(&cluster) - before), (2, u64::from(is_nack_lost)));
+            assert_eq!((read.get(&1), repair_sessions(&cluster) - before), (Some(1), u64::from(is_nack_lost)));
         });
     }
 }

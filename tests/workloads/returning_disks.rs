@@ -36,8 +36,9 @@ fn passages(node: &Cluster) -> Table<u32, Counter> {
 pub async fn leave_a_disk_behind(cluster: &TestCluster) -> Cluster {
     cluster.set_engine_options("new", NodeOptions::named("new").departed_authors(0));
     let new = start(cluster, "new").await;
-    passages(&new);
-    settings(&new);
+    // The first writer records the shapes, and its rows would keep `old` from being forgotten.
+    passages(&new).remove(&0).unwrap();
+    settings(&new).remove(&0).unwrap();
     let old = start(cluster, "old").await;
     settings(&old).insert(&0, &0).unwrap();
     passages(&old).add(&0, 7).unwrap();

@@ -37,7 +37,8 @@ pub(crate) fn sum_at_rest(node: &Cluster) -> Option<u64> {
     if node.jobs::<Transfer>("transfers").unwrap().status().unwrap() != QueueStatus::default() {
         return None;
     }
-    let accounts = node.saved_states::<Account>("account").unwrap();
+    let states = node.saved_states::<Account>("account").unwrap();
+    let accounts: Vec<_> = states.into_iter().map(|(name, account)| (name, account.unwrap())).collect();
     let is_at_rest = accounts.iter().all(|(_, it)| it.pending_debits.is_empty() && it.answered_credits.is_empty());
     is_at_rest.then(|| accounts.iter().map(|(_, account)| account.balance).sum())
 }

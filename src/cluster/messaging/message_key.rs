@@ -14,7 +14,7 @@ use crate::driver::panic_guard::catch_panic;
 use crate::roles::shard_of_hash;
 use crate::util::text::excerpt;
 use crate::values::codec::message::MessageEncoding::Positions;
-use crate::values::codec::message_encoder::encode_by_position;
+use crate::values::codec::message_encoder::encode_entity_key;
 use crate::values::to_json;
 
 /// Maximum length of an encoded key, in bytes.
@@ -29,7 +29,7 @@ pub(crate) struct MessageKey {
 
 impl MessageKey {
     pub(crate) fn encode<K: Serialize + ?Sized>(key: &K) -> Result<Self, MessageError> {
-        let bytes = encode_by_position(key).map_err(|why| MessageError::NotUnderstood { why })?;
+        let bytes = encode_entity_key(key).map_err(|why| MessageError::NotUnderstood { why })?;
         if bytes.len() > MAX_ENTITY_KEY_BYTES.into() {
             return Err(MessageError::TooLarge { bytes: bytes.len(), limit: MAX_ENTITY_KEY_BYTES.into() });
         }
@@ -47,7 +47,7 @@ impl MessageKey {
     /// The value. Other bytes than those that the value encodes to are refused: they would give it a second entity.
     pub(crate) fn decode<K: Serialize + DeserializeOwned>(&self) -> Result<K, String> {
         let key = Positions.decode_unmarked(&self.bytes).map_err(|why| format!("invalid entity key: {why}"))?;
-        if encode_by_position(&key)? != self.bytes {
+        if encode_entity_key(&key)? != self.bytes {
             return Err(format!("the entity key is not the canonical encoding of a {}", std::any::type_name::<K>()));
         }
         Ok(key)

@@ -32,8 +32,8 @@ use crate::values::codec::message_encoder::MessageEncoder;
 pub trait RoleProtocol: 'static {
     /// Whether messages carry the names of their fields and variants.
     ///
-    /// With `false`, they use postcard's positional encoding, which is smaller and faster. **A node with another version
-    /// of the types may then misread them**, for example as another variant.
+    /// With `false`, they use postcard's positional encoding, which is smaller and faster. **A node with another
+    /// version of the types may then misread them**, for example as another variant.
     const NAMED: bool = true;
 
     /// The request type of a call. Use an enum if the role accepts several kinds of calls.

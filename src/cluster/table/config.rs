@@ -66,6 +66,7 @@ pub struct TableConfig {
     pub(crate) scope: Option<Scope>,
     pub(crate) quota: Option<u64>,
     pub(crate) ttl: Option<Duration>,
+    pub(crate) has_no_ttl: bool,
     pub(crate) schema: Option<String>,
     pub(crate) is_durable: bool,
     pub(crate) accepted_types: Vec<String>,
@@ -95,6 +96,7 @@ impl TableConfig {
             scope: None,
             quota: None,
             ttl: None,
+            has_no_ttl: false,
             schema: None,
             is_durable: false,
             accepted_types: Vec::new(),
@@ -158,8 +160,22 @@ impl TableConfig {
     /// its own TTL. Default: rows do not expire.
     ///
     /// Only [`Lww`](crate::Lww) tables support this setting. Opening any other table with a TTL fails.
+    ///
+    /// Each node sets it for its own writes. While a live member has set a TTL, a node that has set neither `ttl` nor
+    /// [`no_ttl`](Self::no_ttl) cannot write a row that never expires.
     pub fn ttl(mut self, ttl: Duration) -> Self {
         self.ttl = Some(ttl);
+        self.has_no_ttl = false;
+        self
+    }
+
+    /// Declares that the rows which this node writes do not expire, even if other members have set a
+    /// [TTL](Self::ttl).
+    ///
+    /// To add a TTL to a running cluster, first deploy `no_ttl`. To remove one, replace `ttl` with `no_ttl`.
+    pub fn no_ttl(mut self) -> Self {
+        self.ttl = None;
+        self.has_no_ttl = true;
         self
     }
 

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use super::error::{WaitError, WriteError};
+use super::error::{TableError, WaitError, WriteError};
 use super::open_tables::OpenTables;
 use crate::driver::channels::end_state::NodeShutdownState;
 use crate::driver::{Clock, Ended, NodeSpawner, WatchReceiver};
+use crate::engine::Status;
 use crate::id::NodeId;
 use crate::store::{Store, StoreTransaction};
 use crate::time::Now;
@@ -19,6 +20,8 @@ pub(crate) struct TableContext {
     author: ReplicaShareAuthor,
     clock: Clock,
     end: NodeShutdownState,
+    /// It changes after the store has become ready. `None` in unit tests, which have no engine.
+    statuses: Option<WatchReceiver<Arc<Status>>>,
 }
 
 impl TableContext {
@@ -33,11 +36,12 @@ impl TableContext {
         clock: Clock,
         node: &NodeId,
         end: NodeShutdownState,
+        statuses: Option<WatchReceiver<Arc<Status>>>,
         spawner: NodeSpawner,
     ) -> Self {
         let author = ReplicaShareAuthor::new(store.replica(), node);
-        let tables = OpenTables::new(Arc::clone(&store), spawner);
-        Self { store, tables, author, clock, end }
+        let tables = OpenTables::new(Arc::clone(&store), clock.clone(), spawner);
+        Self { store, tables, author, clock, end, statuses }
     }
 
     /// The author of the shares that `writer` puts.
@@ -52,6 +56,22 @@ impl TableContext {
 
     pub(crate) fn now(&self) -> Now {
         self.clock.now()
+    }
+
+    /// Fails until this node has the rows of the cluster.
+    pub(crate) fn check_synced(&self) -> Result<(), TableError> {
+        if self.store.is_ready() { Ok(()) } else { Err(TableError::NotReady) }
+    }
+
+    pub(super) async fn wait_synced(&self) -> Result<(), WaitError> {
+        let Some(statuses) = &self.statuses else { return Ok(()) };
+        let gone = self.membership_end_signal();
+        tokio::select! {
+            biased;
+            _ = statuses.wait_for(|_| self.store.is_ready()) => {}
+            _ = gone.wait_for(|gone| *gone) => {}
+        }
+        self.check_synced().map_err(|_| self.stopped_error())
     }
 
     pub(crate) fn is_node_stopped(&self) -> bool {

@@ -6,9 +6,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::{Table, WriteError};
+use crate::store::StoreWriteError;
 use crate::values::{
-    BorrowKey, Counter, decode_replica_shares, decode_value, encode_key_inline, encode_value, replica_share_row_key,
-    replica_share_row_value,
+    BorrowKey, Counter, RunStart, decode_replica_shares, decode_value, encode_key_inline, replica_share_row_key,
 };
 
 /// # Counters
@@ -91,18 +91,20 @@ impl<K: Serialize + DeserializeOwned> Table<K, Counter> {
         K: BorrowKey<Q>,
         Q: Serialize + ?Sized,
     {
-        let shares = self.replica_shares_of_key(&encode_key_inline(key).ok()?);
+        let shares = self.unexpired_shares(&encode_key_inline(key).ok()?);
         let timeline = self.shared.store.timeline();
-        let end = shares.live.keys().filter_map(|row| self.stored_table().expiry_of(row, &timeline)).min()?;
+        let end = shares.keys().filter_map(|row| self.stored_table().expiry_of(row, &timeline)).min()?;
         Some(timeline.time_of_day(end).into())
     }
 
     /// Removes a counter, and returns its previous value. The next addition starts from 0.
     ///
-    /// If another node adds to the counter concurrently, that node's whole contribution to the counter reappears.
+    /// The removal subtracts exactly the value that it returns: what other nodes add concurrently remains. If two nodes
+    /// remove a counter concurrently, both return what they saw, and that is subtracted once.
     ///
     /// In a [durable](crate::TableConfig::durable) table, the removal leaves a small marker row for ten days, so that
-    /// an outdated disk cannot restore the count. Counters that expire leave no marker.
+    /// an outdated disk cannot restore the count. Other removals leave one for a few seconds. Markers
+    /// count towards a [quota](crate::TableConfig::quota) only beyond its size.
     ///
     /// # Errors
     ///
@@ -114,6 +116,13 @@ impl<K: Serialize + DeserializeOwned> Table<K, Counter> {
         Q: Serialize + ?Sized,
     {
         self.remove_replica_shares(key)
+    }
+
+    /// The records have as much room again as the quota, so that a removal makes room at once.
+    fn fits_without_removal_records(&self, error: &StoreWriteError) -> bool {
+        let StoreWriteError::Quota { needed, bytes, quota, .. } = error else { return false };
+        let records = self.shared.groups.as_ref().map_or(0, |groups| groups.removal_record_bytes());
+        bytes + needed <= quota + records.min(*quota)
     }
 
     pub(super) fn add_to_own_share(
@@ -135,7 +144,7 @@ impl<K: Serialize + DeserializeOwned> Table<K, Counter> {
                     count = counted;
                 }
             }
-            let count = encode_value(&count.checked_add(amount).ok_or(WriteError::Overflow)?)?;
+            let count = count.checked_add(amount).ok_or(WriteError::Overflow)?;
             let row = replica_share_row_key(key, &[], own.replica)?;
             let expires = if live.contains_key(&row) {
                 writer.expiry_of(table, &row)
@@ -145,12 +154,22 @@ impl<K: Serialize + DeserializeOwned> Table<K, Counter> {
                 live.keys().filter_map(|row| writer.expiry_of(table, row)).min()
             };
             let lineage = all.lineage_for_new_share(key, (table, &mut *writer), |_| false);
-            writer.put_until(
-                table,
-                &row,
-                &replica_share_row_value(own, &lineage.encode_with_payload(&count)?),
-                expires,
-            )?;
+            let start = if live.contains_key(&row) {
+                RunStart::Continued
+            } else if expires.is_none()
+                && (writer.has_value_or_tombstone(table, &row) || all.is_in_removal_record(own.replica))
+            {
+                RunStart::Again
+            } else {
+                RunStart::First
+            };
+            let share = all.next_counter_share((&row, own.replica), lineage.clone(), count, start)?;
+            match writer.put_until(table, &row, &share, expires) {
+                Err(error) if self.fits_without_removal_records(&error) => {
+                    writer.put_beyond_quota(table, &row, &share, expires)?;
+                }
+                result => result?,
+            }
             // What this share replaces would count again after its expiry.
             for replaced in all.rows_replaced_by(&lineage).into_iter().filter(|_| expires.is_some()) {
                 writer.remove(table, &replaced)?;

@@ -11,8 +11,8 @@ use super::watch::{Change, UndecodedTableChange, Watch, WatchDetail};
 use super::{Rows, Table, WriteError};
 use crate::store::{RowChange, StoreTransaction};
 use crate::values::{
-    Bag, BorrowKey, RowError, Set, TableValue, WatchedElements, decode_key, encode_element, encode_key_for_layout,
-    encode_key_inline, encode_value_inline,
+    Bag, BorrowKey, RowError, Set, TableValue, ValueUsage, WatchedElements, decode_key, encode_element,
+    encode_key_for_layout, encode_key_inline, encode_value_inline,
 };
 
 impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
@@ -113,7 +113,7 @@ where
         K: BorrowKey<Q>,
         Q: Serialize + ?Sized,
     {
-        let element = encode_element(element)?;
+        let element = encode_element(element, ValueUsage::SetElement)?;
         self.update_elements(key, |key, writer| self.put_replica_share(writer, key, &element, &[]))
     }
 
@@ -128,7 +128,7 @@ where
         K: BorrowKey<Q>,
         Q: Serialize + ?Sized,
     {
-        let element = encode_element(element)?;
+        let element = encode_element(element, ValueUsage::SetElement)?;
         self.update_elements(key, |key, writer| self.remove_element_rows(writer, key, Some(&element)))
     }
 
@@ -236,7 +236,7 @@ where
         K: BorrowKey<Q>,
         Q: Serialize + ?Sized,
     {
-        let value = encode_element(value)?;
+        let value = encode_element(value, ValueUsage::BagElement)?;
         self.update_elements(key, |key, writer| {
             self.put_replica_share(writer, key, &multiset_element_hash(&value), &value)
         })
@@ -253,7 +253,7 @@ where
         K: BorrowKey<Q>,
         Q: Serialize + ?Sized,
     {
-        let value = encode_element(value)?;
+        let value = encode_element(value, ValueUsage::BagElement)?;
         self.update_elements(key, |key, writer| self.remove_element_rows(writer, key, Some(&value)))
     }
 

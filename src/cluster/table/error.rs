@@ -60,6 +60,9 @@ pub enum TableError {
         /// The name of the table.
         name: String,
     },
+    /// The node has not finished its initial sync, so it does not know the rows yet.
+    #[error("this node has not joined yet; await `Cluster::wait_ready` before the first read")]
+    NotReady,
     /// The key or value type would misread the rows of the table.
     #[error(transparent)]
     TypesDiffer(#[from] Box<TypeMismatch>),
@@ -89,6 +92,15 @@ pub enum WriteError {
     /// are rejected until then, because other nodes could mistake them for newer than their own data.
     #[error("this node has not joined yet; await `Cluster::wait_ready` before the first write")]
     NotReady,
+    /// The row would never expire, although another member has opened the table with a TTL.
+    #[error(
+        "another member has opened the table {table:?} with a TTL, and this node without; open it with the same \
+         `TableConfig::ttl`, or with `TableConfig::no_ttl`"
+    )]
+    MissingTtl {
+        /// The name of the table.
+        table: String,
+    },
     /// The node has stopped: it left the cluster, was dropped, or lost its name to another process; see
     /// [`Event::NameTaken`](crate::Event::NameTaken).
     #[error("this node has stopped: {0}; start a new node to write")]

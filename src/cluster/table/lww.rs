@@ -8,7 +8,8 @@ use serde::de::DeserializeOwned;
 use super::row_reader::RowReader;
 use super::{Table, WriteError};
 use crate::crdt::Value;
-use crate::store::RowUpdate;
+use crate::store::{RowUpdate, StoreTransaction};
+use crate::time::Stamp;
 use crate::values::{BorrowKey, EncodedBytes, Encoding, Lww, RowError, ValueUsage, encode_key_inline};
 
 /// # Writing `Lww` rows
@@ -54,7 +55,8 @@ where
     /// Inserts a value, like [`Table::insert`], that expires after `ttl` unless the key is written again.
     ///
     /// The row expires on all nodes within milliseconds of each other, as far as their clocks agree. Readers and
-    /// watchers see the expiry as a removal.
+    /// watchers see the expiry as a removal. No read returns the row after its end, even on a node that is frozen or
+    /// has stopped.
     ///
     /// # Errors
     ///
@@ -89,6 +91,9 @@ where
         let (mut key_bytes, mut value_bytes) = (EncodedBytes::new(), EncodedBytes::new());
         self.encode_row(key, value, &mut key_bytes, &mut value_bytes)?;
         let (key, value) = (&*key_bytes, &*value_bytes);
+        if ttl.is_none() {
+            self.shared.check_permanent_row()?;
+        }
         if self.creation.strong_count() > 0 {
             return self.transact(|writer| Ok(writer.put(self.stored_table(), key, value, ttl)?));
         }
@@ -166,6 +171,7 @@ where
             Ok((key_bytes.to_vec(), value_bytes.to_vec()))
         };
         let rows: Vec<_> = rows.into_iter().map(encode).collect::<Result<_, RowError>>()?;
+        self.shared.check_permanent_row()?;
         self.transact(|writer| {
             for (key, value) in &rows {
                 writer.put(self.stored_table(), key, value, self.shared.config.ttl)?;
@@ -203,8 +209,8 @@ where
         Q: Serialize + ?Sized,
     {
         let key = encode_key_inline(key)?;
-        let old = if self.creation.strong_count() > 0 {
-            self.transact(|writer| Ok(writer.remove(self.stored_table(), &key)?))?
+        let old = if self.creation.strong_count() > 0 || self.shared.expiry.expired_rows().is_some() {
+            self.transact(|writer| self.remove_unexpired(writer, &key))?
         } else {
             self.shared.store.remove_from_table(self.now_if_writable()?, &self.shared.stored, &key)?
         };
@@ -237,10 +243,15 @@ where
     {
         let keys: Vec<_> = keys.into_iter().map(encode_key_inline).collect::<Result<_, RowError>>()?;
         self.transact(|writer| {
-            keys.iter().try_fold(0, |removed, key| {
-                Ok(removed + usize::from(writer.remove(self.stored_table(), key)?.is_some()))
-            })
+            keys.iter()
+                .try_fold(0, |removed, key| Ok(removed + usize::from(self.remove_unexpired(writer, key)?.is_some())))
         })
+    }
+
+    /// Removes a row in any case, since other members may hold it for longer. Returns its value unless it has expired.
+    fn remove_unexpired(&self, writer: &mut StoreTransaction<'_>, key: &[u8]) -> Result<Option<Value>, WriteError> {
+        let is_expired = writer.is_expired(self.stored_table(), key);
+        Ok(writer.remove(self.stored_table(), key)?.filter(|_| !is_expired))
     }
 
     /// Replaces the value of a key with the result of `change`, and returns the new value.
@@ -283,7 +294,9 @@ where
 
     /// Updates the value of a key, like [`Table::update`], and makes the row expire after `ttl`.
     ///
-    /// The value is written even if it is unchanged, which renews the TTL.
+    /// The value is written even if it is unchanged, which renews the TTL. **Like any write, a renewal overwrites a
+    /// concurrent edit or removal on another node.** For a sliding expiry that cannot undo a logout, see the recipe for
+    /// [sessions](crate::recipes#sessions).
     ///
     /// # Errors
     ///
@@ -296,12 +309,11 @@ where
     /// # unisono::internal::example::with_node(async |cluster| {
     /// use std::time::Duration;
     ///
-    /// let sessions = cluster.table::<u32, unisono::Lww<String>>("sessions")?;
-    /// sessions.insert_for(&1, &"harry".into(), Duration::from_secs(60))?;
-    /// let before = sessions.expires_at(&1);
-    /// // Renews the session, unless it has already expired.
-    /// assert!(sessions.update_for(&1, Duration::from_secs(600), |session| session)?.is_some());
-    /// assert!(sessions.expires_at(&1) > before);
+    /// let strikes = cluster.table::<String, unisono::Lww<u32>>("strikes")?;
+    /// // The count is forgotten ten minutes after the last strike.
+    /// let count = strikes.update_for("harry", Duration::from_secs(600), |count| Some(count.unwrap_or(0) + 1))?;
+    /// assert_eq!(count, Some(1));
+    /// assert!(strikes.expires_at("harry").is_some());
     /// # Ok(()) }).unwrap();
     /// ```
     #[doc(alias = "update_with_ttl")]
@@ -345,10 +357,8 @@ where
         K: BorrowKey<Q>,
         Q: Serialize + ?Sized,
     {
-        let timeline = self.shared.store.timeline();
-        let end = self.stored_table().expiry_of(&encode_key_inline(key).ok()?, &timeline)?;
-        self.reader.check_types().ok()?;
-        Some(timeline.time_of_day(end).into())
+        let end = self.future_expiry_of(key)?;
+        Some(self.shared.store.timeline().time_of_day(end).into())
     }
 
     /// Returns a row's remaining time to live, or `None` if the row does not exist or has no TTL.
@@ -361,10 +371,14 @@ where
         K: BorrowKey<Q>,
         Q: Serialize + ?Sized,
     {
-        let end = self.stored_table().expiry_of(&encode_key_inline(key).ok()?, &self.shared.store.timeline())?;
-        self.reader.check_types().ok()?;
+        let end = self.future_expiry_of(key)?;
         let now = self.shared.store.estimated(self.context.now());
         Some(Duration::from_millis(end.as_millis().saturating_sub(now.as_millis())))
+    }
+
+    fn future_expiry_of(&self, key: &(impl Serialize + ?Sized)) -> Option<Stamp> {
+        let key = encode_key_inline(key).ok().filter(|key| !self.shared.expiry.hides(key))?;
+        self.stored_table().expiry_of(&key, &self.shared.store.timeline()).filter(|_| self.reader.check_types().is_ok())
     }
 
     fn read_modify_write(
@@ -377,14 +391,17 @@ where
         let key = encode_key_inline(key)?;
         self.check_key(&key, true)?;
         let stored = self.stored_table();
+        let permanent_row = self.shared.check_permanent_row();
         self.transact(|writer| {
-            // A row that has expired is not renewed, even if it is still present for a moment.
-            let old: Option<Value> = writer.get(stored, &key).filter(|_| !(renews && writer.is_expired(stored, &key)));
+            let old: Option<Value> = writer.get(stored, &key).filter(|_| !writer.is_expired(stored, &key));
             // A record may have arrived since the write was admitted.
             self.reader.check_types()?;
             let (mut update, new) = compute_row_update::<V, E>(&self.reader, old.as_deref(), change)?;
             if let (true, RowUpdate::Keep, Some(old)) = (renews, &update, &old) {
                 update = RowUpdate::Put(old.to_vec());
+            }
+            if permanent_row.is_err() && ttl.is_none() && update.is_permanent_put(writer, stored, &key) {
+                permanent_row?;
             }
             writer.apply_update(stored, &key, update, ttl)?;
             Ok(new)

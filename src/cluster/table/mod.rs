@@ -18,7 +18,9 @@ mod reads;
 mod lww;
 
 mod counter;
+mod declared_ttls;
 mod elements;
+mod expiry;
 mod merge;
 mod shares;
 
@@ -257,6 +259,8 @@ impl<K, T: TableValue> Table<K, T> {
         &self,
         write: impl FnOnce(&mut StoreTransaction<'_>) -> Result<R, WriteError>,
     ) -> Result<R, WriteError> {
+        // The time of the write must include a suspension that has ended rows.
+        self.shared.expiry.expired_rows();
         self.shared.store.transact(self.now_if_writable()?, |writer| {
             writer.creation = self.creation.upgrade();
             write(writer)

@@ -8,14 +8,16 @@ use serde::de::DeserializeOwned;
 
 use super::closed_tables::{ClosedTables, TableDeclaration, TableTypes};
 use super::config::{Scope, TableConfig};
-use super::error::{MAX_TABLES, TableError};
+use super::declared_ttls::{DeclaredTtls, TtlCheck, ttl_declaration};
+use super::error::{MAX_TABLES, TableError, WriteError};
+use super::expiry::ExpiryFilter;
 use super::key_watchers::KeyWatchers;
 use super::pending_effects_index::PendingEffectsIndex;
 use super::row_checks::{KeyCheck, RowChecker, check_rows};
 use super::row_reader::RowReader;
 use super::shape_guard::ShapeGuard;
 use super::shape_source::{GuardedTypes, KeyOwner, ShapeSource};
-use crate::driver::NodeSpawner;
+use crate::driver::{Clock, NodeSpawner};
 use crate::store::{ChangeSink, RowTypes, Store, StoredTable, SweepSchedule, TableName, thread_holds_store_lock};
 use crate::time::Now;
 use crate::util::sync::IgnorePoison as _;
@@ -58,6 +60,9 @@ pub(crate) struct OpenTable {
     key_watchers: OnceLock<Arc<KeyWatchers>>,
     /// It has the guard of the first types.
     pub(super) reader: RowReader,
+    pub(super) expiry: ExpiryFilter,
+    /// `None` if the table is local, or its configuration decides.
+    ttl_check: Option<TtlCheck>,
     shapes: ShapeSource,
     /// One for each pair of types. Two modules may have different types with one name.
     pub(super) guards: Mutex<Vec<Arc<ShapeGuard>>>,
@@ -69,6 +74,8 @@ pub(crate) struct OpenTable {
 pub(crate) struct OpenTables {
     pub(super) store: Arc<Store>,
     spawner: NodeSpawner,
+    clock: Clock,
+    declared_ttls: Arc<DeclaredTtls>,
     slots: Mutex<TableSlots>,
     /// By the name of the entity type or the presence.
     pub(super) key_guards: Mutex<BTreeMap<String, Vec<KeyGuard>>>,
@@ -108,8 +115,15 @@ impl TableSlots {
 }
 
 impl OpenTables {
-    pub(crate) fn new(store: Arc<Store>, spawner: NodeSpawner) -> Self {
-        Self { store, spawner, slots: Mutex::default(), key_guards: Mutex::default() }
+    pub(crate) fn new(store: Arc<Store>, clock: Clock, spawner: NodeSpawner) -> Self {
+        Self {
+            declared_ttls: DeclaredTtls::new(&store),
+            store,
+            clock,
+            spawner,
+            slots: Mutex::default(),
+            key_guards: Mutex::default(),
+        }
     }
 
     /// The table of that name; set up if it is not in use yet.
@@ -225,12 +239,18 @@ impl OpenTables {
         let elements = layout.filter(|form| !form.has_lineage).map(|form| ElementIndex::attach(form, store, &stored));
         if config.scope.unwrap_or_default() == Scope::Replicated {
             store.declare(&config.name, &schema);
+            if config.ttl.is_some() {
+                store.declare(&ttl_declaration(&config.name), "");
+            }
         }
+        let is_ttl_open = config.ttl.is_none() && !config.has_no_ttl && !store.is_local();
         let accepted: Vec<_> = config.accepted_types.iter().map(|it| split_stored_types(it).0.to_owned()).collect();
         store.declare_types(&config.name, RowTypes { in_store, text }, &accepted);
         store.register_compactor(Arc::clone(&stored), Arc::clone(&guard) as _);
         let name = config.name.as_str().into();
         Arc::new(OpenTable {
+            expiry: ExpiryFilter { store: Arc::clone(store), table: Arc::clone(&stored), clock: self.clock.clone() },
+            ttl_check: is_ttl_open.then(|| self.declared_ttls.new_check()),
             name,
             schema,
             layout,
@@ -311,6 +331,15 @@ impl OpenTable {
         Ok(guard)
     }
 
+    /// Fails if a row without an expiry would make an expiring table grow for ever.
+    #[inline]
+    pub(super) fn check_permanent_row(&self) -> Result<(), WriteError> {
+        if self.ttl_check.as_ref().is_some_and(|check| check.is_declared(&self.store, &self.name)) {
+            return Err(WriteError::MissingTtl { table: self.name.to_string() });
+        }
+        Ok(())
+    }
+
     /// Whether the table has no rows, no handle and no watch.
     fn is_unused(self: &Arc<Self>) -> bool {
         let keyed = self.key_watchers.get();
@@ -330,6 +359,7 @@ impl OpenTable {
     /// Detaches an unused table from its store.
     fn close(&self) -> TableDeclaration {
         self.store.release_table(&self.stored, &self.name);
+        self.store.remove_schema(&ttl_declaration(&self.name));
         TableDeclaration {
             config: self.config.clone(),
             schema: self.schema.clone(),
@@ -407,6 +437,9 @@ fn check_same_config(
     }
     if config.ttl.is_some() && config.ttl != first.ttl {
         return differs("ttl", format!("{:?}", first.ttl), format!("{:?}", config.ttl));
+    }
+    if config.has_no_ttl && !first.has_no_ttl {
+        return differs("ttl", format!("{:?}", first.ttl), "`no_ttl`".to_owned());
     }
     Ok(())
 }

@@ -3,12 +3,14 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::expiry::without_expired;
 use super::rows::Rows;
 use super::snapshot::TableSnapshot;
 use super::{Scope, Table};
 use crate::store::StoredTable;
 use crate::values::{
-    BorrowKey, RowError, TableValue, decode_key, encode_key_for_layout, encode_key_inline, merge_replica_shares,
+    BorrowKey, ReplicaShareRows, RowError, TableValue, decode_key, encode_key_for_layout, encode_key_inline,
+    merge_replica_shares,
 };
 
 /// # Reading rows
@@ -17,6 +19,9 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     ///
     /// Also returns `None` if the key is too long to be stored, or if the value fails to deserialize as this table's
     /// type. [`Table::skipped`] counts deserialization failures, and [`Table::try_get`] returns them as errors.
+    ///
+    /// **Until the node is [ready](crate::Cluster::wait_ready), a replicated table is empty or incomplete**, so this
+    /// method may return `None` for a row that exists. `try_get` fails meanwhile, and the waits of a table wait.
     ///
     /// Reading a whole `Set` or `Bag` of n elements takes O(n log n) time, with this or any other method, because the
     /// elements are stored by hash and returned sorted. `contains` takes constant time.
@@ -46,12 +51,16 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     /// # Errors
     ///
     /// Returns a [`RowError`] if the key cannot be encoded or is too long, or if the stored value fails to deserialize
-    /// as this table's type, or would be [misread](crate::versions) by it.
+    /// as this table's type, or would be [misread](crate::versions) by it. Returns [`RowError::NotReady`] until the
+    /// node has synced a replicated table.
     pub fn try_get<Q>(&self, key: &Q) -> Result<Option<T::Value>, RowError>
     where
         K: BorrowKey<Q>,
         Q: Serialize + ?Sized,
     {
+        if !self.is_synced() {
+            return Err(RowError::NotReady);
+        }
         let value = self.read(&encode_key_for_layout(key, T::SHARES)?);
         self.reader.check_types().and(value)
     }
@@ -63,16 +72,18 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
         Q: Serialize + ?Sized,
     {
         encode_key_inline(key).is_ok_and(|key| match (&self.shared.groups, &self.shared.elements) {
-            (Some(groups), _) => groups.contains(&key),
+            (Some(groups), _) if self.shared.expiry.expired_rows().is_none() => groups.contains(&key),
+            (Some(_), _) => !self.unexpired_shares(&key).is_empty(),
             (_, Some(elements)) => elements.get(&key).is_some(),
-            _ => self.stored_table().contains(&key),
+            _ => !self.shared.expiry.hides(&key) && self.stored_table().contains(&key),
         }) && self.reader.check_types().is_ok()
     }
 
     fn read(&self, key: &[u8]) -> Result<Option<T::Value>, RowError> {
         match (&self.shared.groups, &self.shared.elements) {
-            (Some(groups), _) => merge_replica_shares::<T>(&groups.live_crdt_shares_of_key(key)),
+            (Some(_), _) => merge_replica_shares::<T>(&self.unexpired_shares(key)),
             (_, Some(elements)) => elements.get(key).map(|elements| elements.decode::<T>()).transpose(),
+            _ if self.shared.expiry.hides(key) => Ok(None),
             _ => self.stored_table().read(key, |row| self.reader.read_row::<T>(row)).transpose(),
         }
     }
@@ -165,6 +176,9 @@ impl<K, T: TableValue> Table<K, T> {
     }
 
     /// Returns the number of keys that have a value, including values that fail to deserialize as this table's type.
+    ///
+    /// The number may lag: it counts an expired row until the node has removed it. So do `is_empty`, and the `len` of
+    /// snapshots and indexes.
     pub fn len(&self) -> usize {
         match (&self.shared.groups, &self.shared.elements) {
             (Some(groups), _) => groups.len(),
@@ -205,6 +219,16 @@ impl<K, T: TableValue> Table<K, T> {
     #[doc(alias = "panicked_rows")]
     pub fn left_out(&self) -> u64 {
         self.reader.panic_count()
+    }
+
+    pub(super) fn is_synced(&self) -> bool {
+        self.shared.store.is_local() || self.shared.store.is_ready()
+    }
+
+    pub(super) fn unexpired_shares(&self, key: &[u8]) -> ReplicaShareRows {
+        let expired = self.shared.expiry.expired_rows();
+        let live = self.shared.groups.as_ref().map(|groups| groups.live_crdt_shares_of_key(key));
+        without_expired(live.unwrap_or_default(), expired.as_ref())
     }
 
     pub(super) fn stored_table(&self) -> &StoredTable {

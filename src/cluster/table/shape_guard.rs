@@ -236,7 +236,8 @@ impl ShapeGuard {
             return (is_due && self.check_recordable(store).is_ok()).then_some(Upkeep::Record);
         }
         let name = self.records.name().application_name();
-        let is_used_elsewhere = || store.tables_declared_by(|member| member != store.replica()).contains(name);
+        let is_used_elsewhere =
+            || store.declared_tables().any(|(member, table)| member != store.replica() && table == name);
         // The disk of another node may still bring rows.
         let is_drained = store.is_local() || !store.is_durable(name);
         (self.check().is_err() && is_drained && !is_used_elsewhere()).then_some(Upkeep::RemoveRecords)

@@ -116,8 +116,10 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
         key: &(impl Serialize + ?Sized),
     ) -> Result<Option<T::Value>, WriteError> {
         self.update_replica_shares(key, |key, writer, shares| {
+            let mut live = shares.live.clone();
+            live.retain(|row, _| !writer.is_expired(self.stored_table(), row));
             self.remove_live_replica_shares(writer, key, shares)?;
-            Ok(self.reader.decode_removed_value(|| merge_replica_shares::<T>(&shares.live)).flatten())
+            Ok(self.reader.decode_removed_value(|| merge_replica_shares::<T>(&live)).flatten())
         })
     }
 

@@ -6,10 +6,11 @@ use std::marker::PhantomData;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::expiry::without_expired;
 use super::open_tables::OpenTable;
 use super::row_reader::RowReader;
 use super::rows::Rows;
-use crate::store::{Record, RowsSnapshot};
+use crate::store::{ExpiredRows, Record, RowsSnapshot};
 use crate::values::{
     BorrowKey, ElementSnapshot, ReplicaShareSnapshot, TableValue, decode_key, encode_key, merge_replica_shares,
 };
@@ -17,6 +18,8 @@ use crate::values::{
 /// An immutable, point-in-time view of a table, returned by [`Table::snapshot`](super::Table::snapshot).
 pub struct TableSnapshot<K, T> {
     state: SnapshotRows,
+    /// As of the snapshot.
+    expired: Option<ExpiredRows>,
     reader: RowReader,
     types: PhantomData<fn() -> (K, T)>,
 }
@@ -27,6 +30,11 @@ enum SnapshotRows {
     Elements(ElementSnapshot),
 }
 
+#[inline]
+fn unexpired_value<'a>(row: &'a Record, expired: Option<&ExpiredRows>) -> Option<&'a [u8]> {
+    row.value().filter(|_| !expired.is_some_and(|expired| expired.has_ended(row.meta())))
+}
+
 impl<K, T> TableSnapshot<K, T> {
     pub(super) fn capture(opened: &OpenTable, reader: RowReader) -> Self {
         Self::capture_with(opened, reader, || opened.store.consistent_snapshot(&opened.stored))
@@ -34,12 +42,13 @@ impl<K, T> TableSnapshot<K, T> {
 
     /// As [`capture`](Self::capture). Calls `rows` for the snapshot if each value is a single row.
     pub(super) fn capture_with(opened: &OpenTable, reader: RowReader, rows: impl FnOnce() -> RowsSnapshot) -> Self {
+        let expired = opened.expiry.expired_rows();
         let state = match (&opened.groups, &opened.elements) {
             (Some(groups), _) => SnapshotRows::Shares(groups.snapshot()),
             (_, Some(elements)) => SnapshotRows::Elements(elements.snapshot()),
             _ => SnapshotRows::Rows(rows()),
         };
-        Self { state, reader, types: PhantomData }
+        Self { state, expired, reader, types: PhantomData }
     }
 
     /// Returns the number of keys in the snapshot, including those whose values fail to deserialize.
@@ -66,8 +75,13 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> TableSnapshot<K, T> {
     {
         let key = encode_key(key).ok()?;
         self.reader.ok_or_skip(match &self.state {
-            SnapshotRows::Rows(snapshot) => snapshot.get(&key).map(|row| self.reader.read_row::<T>(&row)).transpose(),
-            SnapshotRows::Shares(groups) => merge_replica_shares::<T>(&groups.live_crdt_shares_of_key(&key)),
+            SnapshotRows::Rows(snapshot) => {
+                let row = snapshot.record(&key).and_then(|row| unexpired_value(row, self.expired.as_ref()));
+                row.map(|row| self.reader.read_row::<T>(row)).transpose()
+            }
+            SnapshotRows::Shares(groups) => {
+                merge_replica_shares::<T>(&without_expired(groups.live_crdt_shares_of_key(&key), self.expired.as_ref()))
+            }
             SnapshotRows::Elements(elements) => elements.get(&key).map(|elements| elements.decode::<T>()).transpose(),
         })?
     }
@@ -75,22 +89,30 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> TableSnapshot<K, T> {
     /// Returns an iterator over the snapshot's keys and values, in arbitrary order; see
     /// [`Table::iter`](super::Table::iter).
     pub fn iter(&self) -> Rows<K, T::Value> {
-        Self { state: self.state.shallow_clone(), reader: self.reader.clone(), types: PhantomData }.into_rows()
+        Self {
+            state: self.state.shallow_clone(),
+            expired: self.expired.clone(),
+            reader: self.reader.clone(),
+            types: PhantomData,
+        }
+        .into_rows()
     }
 
     pub(super) fn into_rows(self) -> Rows<K, T::Value> {
+        let expired = self.expired;
         match self.state {
             SnapshotRows::Rows(snapshot) => {
                 let reader = self.reader.clone();
                 let decoded = move |row: &Record| {
-                    let value = row.value()?;
+                    let value = unexpired_value(row, expired.as_ref())?;
                     Some(decode_key(row.key()).and_then(|key| Ok((key, reader.read_row::<T>(value)?))))
                 };
                 Rows::new(snapshot.into_filter_map(decoded), self.reader)
             }
             SnapshotRows::Shares(groups) => {
-                let rows = groups.live_entries().filter_map(|(key, shares)| {
-                    let value = merge_replica_shares::<T>(&shares.live).transpose()?;
+                let rows = groups.live_entries().filter_map(move |(key, shares)| {
+                    let unexpired = expired.as_ref().map(|expired| without_expired(shares.live.clone(), Some(expired)));
+                    let value = merge_replica_shares::<T>(unexpired.as_ref().unwrap_or(&shares.live)).transpose()?;
                     Some(value.and_then(|value| Ok((decode_key(&key)?, value))))
                 });
                 Rows::new(rows, self.reader)

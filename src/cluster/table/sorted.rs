@@ -9,6 +9,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::Table;
+use super::expiry::ExpiryFilter;
 use super::panic_guard::PanicGuardSink;
 use super::row_reader::RowReader;
 use super::rows::Rows;
@@ -97,7 +98,13 @@ where
             );
             Some(of(&key, &value))
         });
-        Index { view, reader: self.reader.clone(), decode: RowReader::read_row::<Lww<V, E>>, types: PhantomData }
+        Index {
+            view,
+            expiry: self.shared.expiry.clone(),
+            reader: self.reader.clone(),
+            decode: RowReader::read_row::<Lww<V, E>>,
+            types: PhantomData,
+        }
     }
 
     fn attach_sorted_view<I>(
@@ -166,7 +173,8 @@ where
     /// # Ok(()) }).unwrap();
     /// ```
     pub fn range(&self, range: impl RangeBounds<K>) -> Rows<K, V> {
-        let decoder = row_decoder(self.table.reader.clone(), RowReader::read_row::<Lww<V, E>>);
+        let decoder =
+            row_decoder(&self.table.shared.expiry, self.table.reader.clone(), RowReader::read_row::<Lww<V, E>>);
         Rows::new(self.view.range(range, decoder), self.table.reader.clone())
     }
 
@@ -240,6 +248,7 @@ impl<K, V, E: Encoding> fmt::Debug for Ordered<K, V, E> {
 /// The index is kept up to date until it and all its clones are dropped.
 pub struct Index<K, V, I> {
     view: Arc<SortedView<I>>,
+    expiry: ExpiryFilter,
     reader: RowReader,
     decode: fn(&RowReader, &[u8]) -> Result<V, RowError>,
     types: PhantomData<fn() -> K>,
@@ -276,14 +285,20 @@ where
     {
         let owned = |bound: Bound<&&'a I>| bound.map(|of| (*of).clone());
         let range = (owned(range.start_bound()), owned(range.end_bound()));
-        Rows::new(self.view.range(range, row_decoder(self.reader.clone(), self.decode)), self.reader.clone())
+        Rows::new(
+            self.view.range(range, row_decoder(&self.expiry, self.reader.clone(), self.decode)),
+            self.reader.clone(),
+        )
     }
 
     /// Returns the distinct index keys, in ascending order.
     ///
     /// Takes O(k log n) time for k distinct index keys among n rows.
     pub fn keys(&self) -> Vec<I> {
-        let keys = self.view.distinct_sort_keys();
+        let mut keys = self.view.distinct_sort_keys();
+        if self.expiry.expired_rows().is_some() {
+            keys.retain(|key| self.get(key).next().is_some());
+        }
         if self.reader.check_types().is_ok() { keys } else { Vec::new() }
     }
 
@@ -307,7 +322,13 @@ where
 
 impl<K, V, I> Clone for Index<K, V, I> {
     fn clone(&self) -> Self {
-        Self { view: Arc::clone(&self.view), reader: self.reader.clone(), decode: self.decode, types: PhantomData }
+        Self {
+            view: Arc::clone(&self.view),
+            expiry: self.expiry.clone(),
+            reader: self.reader.clone(),
+            decode: self.decode,
+            types: PhantomData,
+        }
     }
 }
 
@@ -319,8 +340,13 @@ impl<K, V, I> fmt::Debug for Index<K, V, I> {
 
 /// Decodes a row of a view.
 fn row_decoder<I, K: DeserializeOwned, V>(
+    expiry: &ExpiryFilter,
     reader: RowReader,
     value: fn(&RowReader, &[u8]) -> Result<V, RowError>,
-) -> impl Fn(&SortedViewRow<I>) -> Option<Result<(K, V), RowError>> + Send {
-    move |((_, key), row)| Some(decode_key(key).and_then(|key| Ok((key, value(&reader, row)?))))
+) -> impl Fn(&SortedViewRow<I>) -> Option<Result<(K, V), RowError>> + Send + use<I, K, V> {
+    let expired = expiry.expired_rows();
+    move |((_, key), row)| {
+        let is_live = !expired.as_ref().is_some_and(|expired| expired.contains_key(key));
+        is_live.then(|| decode_key(key).and_then(|key| Ok((key, value(&reader, row)?))))
+    }
 }

@@ -16,6 +16,7 @@ fn table_context() -> Arc<TableContext> {
         Clock::start(),
         &node_id(),
         NodeShutdownState::new(),
+        None,
         Default::default(),
     ))
 }
@@ -138,6 +139,7 @@ fn writes_fail_before_the_node_is_ready_and_after_it_ended() {
         Clock::start(),
         &node_id(),
         NodeShutdownState::new(),
+        None,
         Default::default(),
     ));
     let table = vehicles_table(&local);

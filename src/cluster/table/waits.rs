@@ -273,7 +273,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
         K: BorrowKey<Q>,
         Q: Serialize + ?Sized,
     {
-        if let Some(value) = self.get(key) {
+        if let Some(value) = self.get(key).filter(|_| self.is_synced()) {
             return Ok(value);
         }
         let (watch, mut sink) = Watch::new(
@@ -287,6 +287,9 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
         let bytes = encode_key(key).unwrap_or_default();
         let ((), mut watch) = self.attach_key_watch(bytes, watch.with_capacity(1), sink, drop);
         let wait = async {
+            if !self.is_synced() {
+                self.context.wait_synced().await?;
+            }
             loop {
                 if let Some(value) = self.get(key) {
                     return Ok(value);
@@ -335,6 +338,9 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
         let gone = self.context.membership_end_signal();
         self.shared.watch(Arc::new(NotifyOnChange(Arc::downgrade(&changed))));
         let wait = async {
+            if !self.is_synced() {
+                self.context.wait_synced().await?;
+            }
             loop {
                 if let Some(found) = Some(self.snapshot()).filter(&mut condition) {
                     return Ok(found);

@@ -13,6 +13,9 @@ use crate::engine::transport::stream_table::{Stream, StreamPhase};
 use crate::engine::{Engine, StreamId};
 use crate::membership::{Identity, MemberRecord};
 
+/// The first protocol version that knows [`StreamMessage::RetainedTombstones`].
+const RETAINED_TOMBSTONES_VERSION: u8 = 2;
+
 impl Engine {
     /// Handles a hello. If a joining node wants a name that is in use,
     /// it waits until the replica that holds the name was checked.
@@ -87,6 +90,8 @@ impl Engine {
         let Some(state) = self.streams.open.get_mut(&stream) else { return };
         state.peer = Some(peer);
         state.purpose = hello.purpose;
+        state.takes_retained_tombstones =
+            hello.purpose == StreamPurpose::Join && version >= RETAINED_TOMBSTONES_VERSION;
         state.phase = match hello.purpose {
             StreamPurpose::Join => StreamPhase::AwaitingPull(Some(Box::new((hello.identity, proved)))),
             StreamPurpose::Repair => StreamPhase::AwaitingPull(None),

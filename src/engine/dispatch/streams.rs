@@ -223,6 +223,9 @@ impl Engine {
             (StreamMessage::End { context, floor }, StreamPhase::Pulling(_)) => {
                 self.on_session_end(stream, &context, floor);
             }
+            (StreamMessage::RetainedTombstones(part), StreamPhase::Pulling(_)) => {
+                self.cx.store.adopt_retained_tombstones(self.cx.now, &part);
+            }
             #[cfg(feature = "sabotage")]
             (StreamMessage::EarlyContext(context), StreamPhase::Pulling(_)) => self.cx.store.join_context(&context),
             (

@@ -16,6 +16,7 @@ use crate::id::{NodeId, ReplicaId};
 use crate::membership::{Identity, MemberRecord};
 use crate::replication::MAX_PUSHERS_IN_REPAIR_REQUEST;
 use crate::roles::Balance;
+use crate::store::RetainedTombstonesPart;
 use crate::store::{BucketHashes, Digest, StabilityReport, TableName};
 use crate::time::{Instant, Stamp};
 use crate::wire::{self, Malformed, Versions};
@@ -248,6 +249,8 @@ pub(in crate::engine) enum StreamMessage {
         /// The responder has collected tombstones up to this stamp. No new write may have a lower one.
         floor: Stamp,
     },
+    /// Before the rows of an initial sync, in protocol version 2.
+    RetainedTombstones(RetainedTombstonesPart),
     /// The responder's context, sent before the last row. This breaks a rule on purpose.
     #[cfg(feature = "sabotage")]
     EarlyContext(CausalContext),

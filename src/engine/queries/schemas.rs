@@ -111,7 +111,7 @@ impl Queries {
 fn truncate_schemas_to_row_size(declared: &DeclaredTableSchemas) -> DeclaredTableSchemas {
     let mut room = MAX_VALUE - 16;
     let fits = |(name, schema): &(&String, &String)| {
-        let bytes = name.len() + schema.len() + 8;
+        let bytes = name.len() + schema.len() + 4;
         let fits = bytes <= room;
         room = room.saturating_sub(bytes);
         fits

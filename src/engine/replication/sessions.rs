@@ -183,6 +183,7 @@ impl Replication {
                 .then(|| StreamMessage::EarlyContext(serve.context().clone()));
             let bytes: Bytes = match next {
                 RepairFrame::Rows(rows) => replication::pack_rows_in_frame(kind::ROWS, &rows),
+                RepairFrame::RetainedTombstones(part) => encode_message_frame(&StreamMessage::RetainedTombstones(part)),
                 RepairFrame::End(context) => {
                     encode_message_frame(&StreamMessage::End { context, floor: cx.store.floor() })
                 }
@@ -437,7 +438,7 @@ impl Replication {
             peer.context_of_pull.get_or_insert_with(|| Box::new((net.cx.now.instant, have.clone())));
         }
         let frame = self.packing.frame;
-        let serve = match have {
+        let mut serve = match have {
             // There are no rows to send, so no snapshot is taken. `End` then claims only what the requester has.
             PullRequesterState::Context(have) if net.cx.store.context().is_subset_ignoring(have, expected) => {
                 RepairResponder::without_rows(have.clone())
@@ -455,6 +456,9 @@ impl Replication {
                 }
             }
         };
+        if state.takes_retained_tombstones {
+            serve.retained_tombstones = net.cx.store.retained_tombstones(net.cx.now);
+        }
         state.phase = StreamPhase::Serving(Box::new(serve));
         if *knows != net.members.roster.fingerprint() && !is_broken(Rule::BareSession) {
             net.cx.transmit_frames(

@@ -107,7 +107,7 @@ impl<'a> Attempt<'a> {
                 return self.report(AttemptEnd::Interrupted).await;
             }
         };
-        let JobReply::Begun { job, attempt, is_rescue, trace_context } = reply else {
+        let JobReply::Begun { job, attempt, is_rescue, trace_context, former_id } = reply else {
             queue.refused.fetch_add(1, Ordering::Relaxed);
             return Some(reply);
         };
@@ -117,9 +117,11 @@ impl<'a> Attempt<'a> {
         let mut end = AttemptEnd::Interrupted;
         if permit.is_some() && !cluster.node.is_leaving.get() {
             queue.rescued.fetch_add(is_rescue.into(), Ordering::Relaxed);
+            let context =
+                JobContext { id: former_id.unwrap_or_else(|| self.id.clone()), attempt, cluster: cluster.clone() };
             end = tokio::select! {
                 biased;
-                end = self.run_in_span(shard, &job, attempt, trace_context) => end?,
+                end = self.run_in_span(shard, &job, context, trace_context) => end?,
                 never = self.report_survival(shard), if is_rescue => match never {},
             };
         }
@@ -179,14 +181,20 @@ impl<'a> Attempt<'a> {
     }
 
     /// `None` if the job was cancelled, or has another attempt.
-    async fn run_in_span(&self, shard: u32, job: &Payload, attempt: u32, trace: Option<Bytes>) -> Option<AttemptEnd> {
+    async fn run_in_span(
+        &self,
+        shard: u32,
+        job: &Payload,
+        context: JobContext,
+        trace: Option<Bytes>,
+    ) -> Option<AttemptEnd> {
         let endpoint = EndpointKind::Queue.named(self.worker.queue.name());
         let span = trace.map(|context| MessageSpan::process(&context, endpoint)).unwrap_or_default();
         span.set_message_id(&self.id);
         let _listed = RunningJob::list(self);
         let end = tokio::select! {
             biased;
-            end = span.instrument(self.run_handler(job, attempt)) => Some(end),
+            end = span.instrument(self.run_handler(job, context)) => Some(end),
             () = self.wait_until_interrupted(shard) => Some(AttemptEnd::Interrupted),
             () = self.wait_until_replaced() => None,
         };
@@ -198,9 +206,9 @@ impl<'a> Attempt<'a> {
         end
     }
 
-    async fn run_handler(&self, job: &Payload, attempt: u32) -> AttemptEnd {
-        let Worker { cluster, queue, handler, .. } = self.worker;
-        let context = JobContext { id: self.id.clone(), attempt, cluster: cluster.clone() };
+    async fn run_handler(&self, job: &Payload, context: JobContext) -> AttemptEnd {
+        let Worker { queue, handler, .. } = self.worker;
+        let attempt = context.attempt;
         let handled = async {
             let error = match handler(job, context) {
                 Ok(handled) => handled.await.err(),

@@ -30,6 +30,17 @@ pub(crate) enum JobCall {
     Rescue,
     /// From a worker: this attempt has not ended its process.
     Survived(u64),
+    /// From the record of a key that has a new job. It replaces a former dead letter of that key, and nothing else.
+    KeepDeadLetter(DeadLetter),
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct DeadLetter {
+    pub(super) key: String,
+    pub(super) job: Payload,
+    pub(super) attempts: u32,
+    pub(super) error: String,
+    pub(super) trace_context: Option<Bytes>,
 }
 
 /// An attempt and its worker. Data directories and backups have these names.
@@ -84,6 +95,8 @@ pub(crate) enum JobReply {
         attempt: u32,
         is_rescue: bool,
         trace_context: Option<Bytes>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        former_id: Option<String>,
     },
     /// The job has no attempt left, with this error.
     GaveUp(String),

@@ -16,6 +16,7 @@ mod calls;
 mod checks;
 mod concurrency_limit;
 mod context;
+mod dead_letter;
 mod deaths;
 mod direct_start;
 mod due_job;

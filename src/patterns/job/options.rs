@@ -48,8 +48,12 @@ impl JobOptions {
         Self::default()
     }
 
-    /// Sets a unique key, which becomes the job's id. While a job with this id is waiting, running or dead-lettered,
-    /// another job with the same key is dropped as a duplicate.
+    /// Sets a unique key, which becomes the job's id. While a job with this id is waiting or running, another job with
+    /// the same key is dropped as a duplicate.
+    ///
+    /// A dead letter does not hold its key. When a new job takes the key, the dead letter moves to the id `KEY#failed`,
+    /// where it replaces the previous dead letter of that key. If you retry it, its handler still sees the key as
+    /// its [id](super::JobContext::id).
     ///
     /// A running job therefore cannot enqueue its own key; use [`snooze`](super::JobContext::snooze) to repeat a job.
     #[doc(alias("unique", "id"))]

@@ -294,23 +294,23 @@ impl<J: Serialize + DeserializeOwned> Jobs<J> {
     ///
     /// # Errors
     ///
-    /// Returns [`JobError::Table`] if the queue's table cannot be opened.
+    /// Returns [`JobError::Table`] if the queue's table cannot be opened, or this node has not synced yet.
     pub fn status(&self) -> Result<QueueStatus, JobError> {
-        Ok(JobTable::open(&self.cluster, &self.entity)?.status())
+        Ok(synced_jobs(&self.cluster, &self.entity)?.status())
     }
 
     /// Returns up to `most` dead-lettered jobs, oldest first, read from the local replica.
     ///
     /// # Errors
     ///
-    /// Returns [`JobError::Table`] if the queue's table cannot be opened.
+    /// Returns [`JobError::Table`] if the queue's table cannot be opened, or this node has not synced yet.
     pub fn failed(&self, most: usize) -> Result<Vec<FailedJob<J>>, JobError> {
-        Ok(JobTable::open(&self.cluster, &self.entity)?.failed_jobs(most, Payload::decode))
+        Ok(synced_jobs(&self.cluster, &self.entity)?.failed_jobs(most, Payload::decode))
     }
 
     #[cfg(feature = "inspector")]
     pub(crate) fn failed_as_json(&self, most: usize) -> Result<Vec<FailedJob<serde_json::Value>>, JobError> {
-        Ok(JobTable::open(&self.cluster, &self.entity)?.failed_jobs(most, Payload::to_json))
+        Ok(synced_jobs(&self.cluster, &self.entity)?.failed_jobs(most, Payload::to_json))
     }
 
     #[cfg(feature = "inspector")]
@@ -370,7 +370,7 @@ impl<E: SavedEntity> SavedContext<E> {
 
 /// Returns the number of jobs that the call has changed.
 async fn call_failed_jobs(cluster: &Cluster, entity: &str, call: fn() -> JobCall) -> Result<usize, JobError> {
-    let table = JobTable::open(cluster, entity)?;
+    let table = synced_jobs(cluster, entity)?;
     let mut ids = table.failed_ids().into_iter();
     let mut calls = JoinSet::new();
     let mut changed = 0;
@@ -387,6 +387,11 @@ async fn call_failed_jobs(cluster: &Cluster, entity: &str, call: fn() -> JobCall
         let Some(Ok(reply)) = calls.join_next().await else { return Ok(changed) };
         changed += usize::from(!matches!(reply?, JobReply::Unchanged));
     }
+}
+
+fn synced_jobs<'a>(cluster: &'a Cluster, entity: &'a str) -> Result<JobTable<'a>, JobError> {
+    cluster.node.context.check_synced()?;
+    Ok(JobTable::open(cluster, entity)?)
 }
 
 fn checked_entity_type(queue: &str) -> Result<String, JobError> {

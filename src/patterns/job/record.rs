@@ -12,7 +12,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::calls::{AttemptEnd, JobAssignment, JobCall, JobReply, NewJob, is_default};
+use super::calls::{AttemptEnd, DeadLetter, JobAssignment, JobCall, JobReply, NewJob, is_default};
+use super::dead_letter::move_dead_letter;
 use super::deaths::SUSPECT_TURN_WAIT;
 use super::direct_start::reserve_worker;
 use super::due_job::DirectStart;
@@ -69,6 +70,9 @@ pub(crate) struct JobRecord {
     /// The workers of its last failures, oldest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     failed_on: Vec<ReplicaId>,
+    /// Of a dead letter that was moved. Its handler still sees this id, which it may use as an idempotency key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    former_id: Option<String>,
 }
 
 type RecordContext = SavedContext<JobRecord>;
@@ -80,11 +84,19 @@ impl SavedEntity for JobRecord {
 
     async fn call(&mut self, call: JobCall, context: &mut RecordContext) -> Result<JobReply, RoleError> {
         let queue = HostedQueues::of(&context.cluster().node).get(&context.entity).ok_or("this queue is not open")?;
+        let mut is_moved = false;
+        if matches!(&call, JobCall::Enqueue(new) | JobCall::Post(new) if new.has_key)
+            && let Some(letter) = self.movable_dead_letter(&queue, context)
+        {
+            move_dead_letter::<Self>(context.cluster().clone(), &queue.saved.name, letter).await?;
+            *self = Self::default();
+            is_moved = true;
+        }
         let status = context.cluster().status();
         let members = QueueMembers { status: &status, entity: &queue.saved.name };
         let reply = match call {
-            JobCall::Enqueue(new) => self.enqueue(new, &queue, context),
-            JobCall::Post(new) => match self.enqueue(new, &queue, context) {
+            JobCall::Enqueue(new) => self.enqueue(new, is_moved, &queue, context),
+            JobCall::Post(new) => match self.enqueue(new, is_moved, &queue, context) {
                 JobReply::Full { capacity } => return Err(format!("the queue is full ({capacity} jobs)").into()),
                 reply => reply,
             },
@@ -96,6 +108,7 @@ impl SavedEntity for JobRecord {
             JobCall::Confirm(run) => self.confirm(run, &queue, members, context),
             JobCall::Survived(run) => self.clear_deaths(run, &queue, context),
             JobCall::End(run, end) => self.end(run, end, &queue, members, context),
+            JobCall::KeepDeadLetter(letter) => self.keep_dead_letter(letter, context),
             JobCall::Rescue => self.rescue(&queue, members, context),
         };
         // The last grant may be from before a freeze, during which a successor has finished or cancelled this job.
@@ -144,17 +157,41 @@ impl JobRecord {
         }
     }
 
-    fn enqueue(&mut self, new: NewJob, queue: &HostedQueue, context: &mut RecordContext) -> JobReply {
-        if self.job.is_some() {
-            context.changes.must_save = true;
+    /// Release 0.1.6 cannot keep a moved one, and a full queue has no room for the new job.
+    fn movable_dead_letter(&self, queue: &HostedQueue, context: &RecordContext) -> Option<DeadLetter> {
+        let is_movable = context.alarm().is_none() && context.cluster().node.router.are_members_upgraded();
+        let job = self.job.clone().filter(|_| is_movable && !is_full(queue))?;
+        let error = self.error.clone().unwrap_or_default();
+        Some(DeadLetter {
+            key: context.key().clone(),
+            job,
+            attempts: self.attempts,
+            error,
+            trace_context: self.trace_context.clone(),
+        })
+    }
+
+    fn keep_dead_letter(&mut self, letter: DeadLetter, context: &mut RecordContext) -> JobReply {
+        if self.job.is_some() && (self.has_key || context.alarm().is_some()) {
             return JobReply::Unchanged;
         }
-        let capacity = queue.spec.capacity;
-        if queue.saved.states.with_pending_effects(|pending_effects| {
-            pending_effects.len(WorkKind::Alarm) + pending_effects.len(WorkKind::Failed)
-        }) >= capacity
-        {
-            return JobReply::Full { capacity: capacity as u64 };
+        let DeadLetter { key, job, attempts, error, trace_context } = letter;
+        *self = Self { job: Some(job), attempts, trace_context, former_id: Some(key), ..Self::default() };
+        self.give_up(error, context);
+        JobReply::Done
+    }
+
+    /// With `is_moved`, the room for the job was checked before the dead letter of its key was moved.
+    fn enqueue(&mut self, new: NewJob, is_moved: bool, queue: &HostedQueue, context: &mut RecordContext) -> JobReply {
+        let is_dead_letter = self.job.is_some() && context.alarm().is_none();
+        // A dead letter that is still here could not be moved.
+        let needs_room = self.job.is_none() || (is_dead_letter && new.has_key);
+        if needs_room && !is_moved && is_full(queue) {
+            return JobReply::Full { capacity: queue.spec.capacity as u64 };
+        } else if self.job.is_some() {
+            context.changes.must_save = true;
+            context.changes.confirms_state = true;
+            return JobReply::Unchanged;
         }
         *self = Self { job: Some(new.job), has_key: new.has_key, trace_context: new.trace_context, ..Self::default() };
         match new.start {
@@ -245,7 +282,7 @@ impl JobRecord {
 
     fn begun(&self, job: Payload, attempt: u32) -> JobReply {
         let trace_context = self.trace_context.clone();
-        JobReply::Begun { job, attempt, is_rescue: self.deaths > 0, trace_context }
+        JobReply::Begun { job, attempt, is_rescue: self.deaths > 0, trace_context, former_id: self.former_id.clone() }
     }
 
     fn mark_running(&mut self, run: u64, queue: &HostedQueue, context: &mut RecordContext) {
@@ -408,6 +445,11 @@ impl JobRecord {
         context.replace_alarm(Some(RetryState { failures: 1, ..RetryState::new(Due::Never) }));
         JobReply::GaveUp(error)
     }
+}
+
+fn is_full(queue: &HostedQueue) -> bool {
+    let jobs = queue.saved.states.with_pending_effects(|work| work.len(WorkKind::Alarm) + work.len(WorkKind::Failed));
+    jobs >= queue.spec.capacity
 }
 
 fn is_running(context: &RecordContext) -> bool {

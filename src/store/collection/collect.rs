@@ -11,6 +11,7 @@ use crate::store::Store;
 use crate::store::rows::changes::Origin;
 use crate::store::rows::row::{self, TableName};
 use crate::store::state::core::{HashedTableKey, StoreState, TimeIndexEntry};
+use crate::store::state::retained_tombstones::RetainedTombstonesPart;
 use crate::store::state::stability::StabilityReport;
 use crate::store::state::write_lock::ROWS_PER_HOLD;
 use crate::time::{Now, Stamp};
@@ -121,6 +122,18 @@ impl Store {
         let mut core = self.lock();
         let stamp = core.clock.estimated_cluster_time(now).max(core.clock.last_plus_max_drift());
         core.retained_tombstones.extend_horizon(stamp, now.instant + span);
+    }
+
+    /// The notes, for a joining node.
+    pub(crate) fn retained_tombstones(&self, now: Now) -> Vec<RetainedTombstonesPart> {
+        self.lock().retained_tombstones.parts(now.instant)
+    }
+
+    /// Does nothing once the store is open: its own notes would be lost.
+    pub(crate) fn adopt_retained_tombstones(&self, now: Now, part: &RetainedTombstonesPart) {
+        if !self.is_open() {
+            self.lock().retained_tombstones.adopt(part, now.instant, crate::store::GRACE);
+        }
     }
 
     /// For how much longer removals are noted.

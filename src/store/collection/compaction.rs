@@ -55,10 +55,14 @@ impl Store {
         let needing_compaction = self.tables_needing_compaction();
         if self.journaled_read(|| !needing_compaction.is_empty()) {
             self.run_with_journaled_writes(now, || {
-                for (table, compactor) in needing_compaction {
-                    // What fails now is done later, by another node if this one is about to leave.
-                    let _ = self.transact(now, |writer| compactor.compact(&table, writer));
-                }
+                // One transaction, because a replay sends the rows as one group.
+                let _ = self.transact(now, |writer| {
+                    for (table, compactor) in needing_compaction {
+                        // What fails now is done later, by another node if this one is about to leave.
+                        let _ = compactor.compact(&table, writer);
+                    }
+                    Ok::<_, StoreWriteError>(())
+                });
             });
         }
         self.drop_unused_tables();

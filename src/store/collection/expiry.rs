@@ -20,9 +20,29 @@ use crate::crdt::{EntryMeta, Record};
 use crate::store::Store;
 use crate::store::rows::changes::Origin;
 use crate::store::rows::row::Row;
+use crate::store::rows::table::StoredTable;
 use crate::store::state::core::{HashedTableKey, StoreState};
 use crate::store::state::write_lock::ROWS_PER_HOLD;
-use crate::time::{Instant, Now, Stamp};
+use crate::time::{Instant, Now, Stamp, Timeline};
+
+/// Tells which rows of a table are past their end, while the engine has not removed all of them.
+#[derive(Clone)]
+pub(crate) struct ExpiredRows {
+    table: Arc<StoredTable>,
+    timeline: Arc<Timeline>,
+    now: Stamp,
+}
+
+impl ExpiredRows {
+    /// Also if the engine has expired the row since.
+    pub(crate) fn contains_key(&self, key: &[u8]) -> bool {
+        self.table.meta(self.table.key_hash(key), key).is_some_and(|meta| self.has_ended(meta))
+    }
+
+    pub(crate) fn has_ended(&self, meta: EntryMeta) -> bool {
+        meta.expiry(&self.timeline).is_some_and(|end| end <= self.now)
+    }
+}
 
 impl Store {
     /// Expires the rows whose time is over, those with the earliest expiry first; returns how many. More may be due:
@@ -54,6 +74,13 @@ impl Store {
             self.let_waiters_in();
         }
         of_unsent + due.len()
+    }
+
+    /// `None` if no row is overdue, as usual. This does not take the store's lock.
+    pub(crate) fn expired_rows(&self, now: Now, table: &Arc<StoredTable>) -> Option<ExpiredRows> {
+        let now = self.published_time.at(now);
+        let is_any_due = self.earliest_expiry.load(Ordering::Relaxed) <= now.0;
+        is_any_due.then(|| ExpiredRows { table: Arc::clone(table), timeline: self.timeline(), now })
     }
 
     /// Orders a batch of the index by the present timeline, and returns its size. A new gap only extends rows, so this
@@ -152,6 +179,7 @@ impl StoreState {
     ) {
         let place = (end, slot.table.name().clone(), record.key_handle());
         if present {
+            slot.table.has_had_expiring_rows.store(true, Ordering::Relaxed);
             self.expiring.insert(place);
         } else if !self.expiring.remove(&place)
             && let Some((former, unmigrated)) = &mut self.unmigrated

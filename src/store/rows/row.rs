@@ -85,7 +85,7 @@ impl TableName {
     }
 
     /// The name of a system table, which is known to be valid.
-    pub(in crate::store) fn system(name: &'static str) -> Self {
+    pub(crate) fn system(name: &'static str) -> Self {
         Self(name.into())
     }
 

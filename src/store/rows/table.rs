@@ -6,7 +6,7 @@
 //!    write (holds the write lock) ──write lock of one shard──▶ change      copies the shard if a snapshot holds it
 //! ```
 
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 
 use super::batch_lock::ChangeBatchLock;
@@ -65,6 +65,7 @@ pub struct StoredTable {
     /// Limit for `bytes` when this replica writes.
     quota: AtomicU64,
     pub(in crate::store) tombstones: AtomicU64,
+    pub(in crate::store) has_had_expiring_rows: AtomicBool,
 }
 
 impl StoredTable {
@@ -83,6 +84,7 @@ impl StoredTable {
             batch_lock: ChangeBatchLock::default(),
             conflict_sinks: Mutex::default(),
             tombstones: AtomicU64::new(0),
+            has_had_expiring_rows: AtomicBool::new(false),
             quota: AtomicU64::new(u64::MAX),
         })
     }
@@ -123,6 +125,12 @@ impl StoredTable {
     /// When the value of a key expires; `None` if there is no value, or if it does not expire.
     pub fn expiry_of(&self, key: &[u8], timeline: &Timeline) -> Option<Stamp> {
         self.meta(self.key_hash(key), key).filter(|meta| !meta.is_tombstone)?.expiry(timeline)
+    }
+
+    /// If not, its readers need no clock.
+    #[inline]
+    pub(crate) fn may_have_expiring_rows(&self) -> bool {
+        self.has_had_expiring_rows.load(Ordering::Relaxed)
     }
 
     /// How many keys have a value.
@@ -346,7 +354,12 @@ impl RowsSnapshot {
 
     /// The value that a key had.
     pub fn get(&self, key: &[u8]) -> Option<Value> {
-        self.shards[shard_of(hash::key_hash(self.hash, key))].get(key)?.value_handle()
+        self.record(key)?.value_handle()
+    }
+
+    /// The row or the tombstone that a key had.
+    pub(crate) fn record(&self, key: &[u8]) -> Option<&Record> {
+        self.shards[shard_of(hash::key_hash(self.hash, key))].get(key)
     }
 
     /// Iterates over the records, including tombstones, mapped by `take`, in no particular order.

@@ -14,6 +14,7 @@ use super::ended::FoldSchedule;
 use super::journal_edit::JournalEdit;
 use super::outbox::OutboxQueue;
 use super::pending_changes::PendingChangeNotifications;
+use super::published_time::PublishedTime;
 use super::retained_tombstones::RetainedTombstones;
 use super::stability::StableTimeTracker;
 use crate::crdt::{CausalContext, Dot, Entry, EntryMeta, RowKey};
@@ -111,6 +112,7 @@ pub(in crate::store) struct StoreState {
     pub(in crate::store) durability: Durability,
     pub(in crate::store) creations: Creations,
     pub(in crate::store) retained_tombstones: RetainedTombstones,
+    pub(in crate::store) published_time: Arc<PublishedTime>,
     /// The authors that gave one dot to two writes: see `reused_dots`.
     pub(in crate::store) authors_with_reused_dots: BTreeSet<ReplicaId>,
     /// The sorted dots of all entries, from the first need in a comparison of buckets until the next collection.
@@ -175,6 +177,7 @@ impl StoreState {
             durability: Durability::default(),
             creations: Creations::default(),
             retained_tombstones: RetainedTombstones::new(config.hash_seed),
+            published_time: Arc::default(),
             authors_with_reused_dots: BTreeSet::new(),
             held_dots: None,
             last_application_seq: 0,

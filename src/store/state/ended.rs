@@ -41,6 +41,11 @@ pub(in crate::store) struct FoldSchedule {
 }
 
 impl Store {
+    /// Whether a process is known to have ended, so that it cannot return as an evicted member.
+    pub(in crate::store) fn has_ended(&self, replica: ReplicaId) -> bool {
+        self.table(&TableName::system(ENDED_REPLICAS_TABLE)).contains(&replica.0.to_be_bytes())
+    }
+
     /// Notes that these replicas have ended, unless the store has no counters.
     pub fn record_ended(&self, now: Now, replicas: impl Iterator<Item = ReplicaId>) {
         let mut replicas = replicas.filter(|replica| *replica != self.replica()).peekable();

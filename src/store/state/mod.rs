@@ -11,6 +11,7 @@ pub(super) mod ended;
 pub(super) mod journal_edit;
 pub(super) mod outbox;
 pub(super) mod pending_changes;
+pub(super) mod published_time;
 pub(super) mod retained_tombstones;
 pub(super) mod row_groups;
 pub(super) mod set_record;

@@ -1,14 +1,17 @@
 //! Retained tombstones: what is left of collected tombstones while an evicted member may return with the removed rows.
 //!
 //! A note says that each put of a key below some rank was replaced. This replica has seen that happen, and infers
-//! nothing from an absence. So a note removes only what the tombstone would have removed. Notes are local and in
-//! memory: the other members get an ordinary tombstone when such a put returns.
+//! nothing from an absence. So a note removes only what the tombstone would have removed. Notes are in memory, and
+//! a joining node gets those of its contact node. The other members get an ordinary tombstone when such a put returns.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::crdt::{EntryMeta, Rank};
+use crate::id::ReplicaId;
 use crate::store::rows::row::TableName;
 use crate::time::{Instant, Stamp};
 
@@ -17,6 +20,25 @@ const MAX_RETAINED_TOMBSTONES: usize = 250_000;
 
 /// So many further notes are dropped together.
 const NOTE_TRIM_BATCH: usize = MAX_RETAINED_TOMBSTONES / 8;
+
+/// About 160 kB.
+const NOTES_PER_PART: usize = 4_096;
+
+/// Some of the notes of a member, for a joining node. The wire has these fields in this order.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct RetainedTombstonesPart {
+    seed: u64,
+    horizon: Stamp,
+    span: Duration,
+    notes: Vec<SentNote>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+struct SentNote {
+    key_hash: u64,
+    rank: (Stamp, ReplicaId, bool),
+    seconds_left: u32,
+}
 
 #[derive(Clone, Copy, Debug)]
 struct Note {
@@ -52,7 +74,12 @@ pub(in crate::store) struct RetainedTombstones {
 
 impl RetainedTombstones {
     pub(in crate::store) fn new(seed: u64) -> Self {
-        Self { seed, horizon: None, by_key_hash: BTreeMap::new(), next_expiry: None }
+        Self {
+            seed: xxh3_64_with_seed(b"sent to other members", seed),
+            horizon: None,
+            by_key_hash: BTreeMap::new(),
+            next_expiry: None,
+        }
     }
 
     /// Until when notes are taken.
@@ -86,10 +113,40 @@ impl RetainedTombstones {
 
     pub(in crate::store) fn insert(&mut self, table: &TableName, key: &[u8], rank: Rank) {
         let Some(until) = self.deadline() else { return };
-        let hash = self.hash(table, key);
+        self.insert_by_hash(self.hash(table, key), rank, until);
+    }
+
+    pub(in crate::store) fn parts(&self, now: Instant) -> Vec<RetainedTombstonesPart> {
+        let Some(Horizon { stamp: horizon, until }) = self.horizon else { return Vec::new() };
+        let to_send = |(key_hash, Note { rank, until }): (&u64, &Note)| SentNote {
+            key_hash: *key_hash,
+            rank: (rank.time, rank.author, rank.is_tombstone),
+            seconds_left: u32::try_from(until.since(now).as_secs()).unwrap_or(u32::MAX),
+        };
+        let mut notes = self.by_key_hash.iter().map(to_send);
+        let mut next_part = |_| {
+            let notes = notes.by_ref().take(NOTES_PER_PART).collect();
+            RetainedTombstonesPart { seed: self.seed, horizon, span: until.since(now), notes }
+        };
+        (0..=self.by_key_hash.len() / NOTES_PER_PART).map(&mut next_part).collect()
+    }
+
+    /// Notes with another seed are those of a contact node that was lost.
+    pub(in crate::store) fn adopt(&mut self, part: &RetainedTombstonesPart, now: Instant, max_span: Duration) {
+        if std::mem::replace(&mut self.seed, part.seed) != part.seed {
+            self.by_key_hash.clear();
+        }
+        self.extend_horizon(part.horizon, now + part.span.min(max_span));
+        for SentNote { key_hash, rank: (time, author, is_tombstone), seconds_left } in part.notes.iter().cloned() {
+            let until = now + Duration::from_secs(seconds_left.into()).min(max_span);
+            self.insert_by_hash(key_hash, Rank { time, author, is_tombstone }, until);
+        }
+    }
+
+    fn insert_by_hash(&mut self, hash: u64, rank: Rank, until: Instant) {
         let note = self.by_key_hash.entry(hash).or_insert(Note { rank, until });
         *note = Note { rank: note.rank.max(rank), until };
-        self.next_expiry.get_or_insert(until);
+        self.next_expiry = Some(self.next_expiry.map_or(until, |next| next.min(until)));
         if self.by_key_hash.len() > MAX_RETAINED_TOMBSTONES + NOTE_TRIM_BATCH {
             self.trim(MAX_RETAINED_TOMBSTONES);
         }

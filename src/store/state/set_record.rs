@@ -66,7 +66,7 @@ impl StoreState {
             slot.table.name()
         );
         let name = slot.table.name();
-        if let Some(own) = record.filter(|record| record.author() == self.replica && name.has_application_rows()) {
+        if let Some(own) = record.filter(|record| record.author() == self.replica && !name.is_reserved()) {
             self.last_application_seq = self.last_application_seq.max(own.dot().seq);
         }
         if name.is_reserved() {

@@ -16,6 +16,7 @@ use crate::time::{Now, Stamp};
 
 /// Reads and writes without another write of this node in between; see [`Store::transact`].
 pub struct StoreTransaction<'a> {
+    store: &'a Store,
     core: &'a mut StoreState,
     now: Now,
     rows: Vec<Row>,
@@ -36,10 +37,23 @@ impl Store {
             return Err(StoreWriteError::NotReady.into());
         }
         self.run_local_write(now, |core| {
-            let mut writer = StoreTransaction { core, now, rows: Vec::new(), creation: None };
+            let mut writer = StoreTransaction { store: self, core, now, rows: Vec::new(), creation: None };
             let result = write(&mut writer);
             (result, writer.rows)
         })?
+    }
+}
+
+impl RowUpdate {
+    /// Whether it would leave a row that never expires, if it is applied without a TTL.
+    pub(crate) fn is_permanent_put(&self, writer: &StoreTransaction<'_>, table: &StoredTable, key: &[u8]) -> bool {
+        matches!(self, Self::Put(_)) && writer.future_expiry_of(table, key).is_none()
+    }
+}
+
+impl StoreState {
+    pub(in crate::store) fn is_present(&self, replica: ReplicaId) -> bool {
+        self.roster.contains(&replica) && !self.stability.absent().contains(&replica)
     }
 }
 
@@ -160,7 +174,7 @@ impl StoreTransaction<'_> {
     }
 
     /// Applies a [`RowUpdate`] to a key. With a `ttl`, a written row expires after that time; without one, it keeps
-    /// the expiry of the former row.
+    /// the expiry of the former row, unless that has passed.
     ///
     /// # Errors
     /// Those of [`Store::put_in_table`].
@@ -174,14 +188,20 @@ impl StoreTransaction<'_> {
         match update {
             RowUpdate::Keep => Ok(()),
             RowUpdate::Put(value) if ttl.is_some() => self.put(table, key, &value, ttl),
-            RowUpdate::Put(value) => self.put_checked(table, key, &value, self.expiry_of(table, key), false),
+            RowUpdate::Put(value) => self.put_checked(table, key, &value, self.future_expiry_of(table, key), false),
             RowUpdate::Remove => self.remove(table, key).map(drop),
         }
     }
 
+    /// When a live row expires, unless it has.
+    pub(crate) fn future_expiry_of(&self, table: &StoredTable, key: &[u8]) -> Option<Stamp> {
+        self.expiry_of(table, key).filter(|end| *end > self.core.clock.estimated_cluster_time(self.now))
+    }
+
     /// Whether a row has expired but is still present.
     pub fn is_expired(&self, table: &StoredTable, key: &[u8]) -> bool {
-        self.expiry_of(table, key).is_some_and(|end| end <= self.core.clock.estimated_cluster_time(self.now))
+        table.may_have_expiring_rows()
+            && self.expiry_of(table, key).is_some_and(|end| end <= self.core.clock.estimated_cluster_time(self.now))
     }
 
     /// The replica that writes.
@@ -208,7 +228,16 @@ impl StoreTransaction<'_> {
 
     /// Whether a replica is in the roster, and not absent.
     pub(crate) fn is_present(&self, replica: ReplicaId) -> bool {
-        self.is_member(replica) && !self.core.stability.absent().contains(&replica)
+        self.core.is_present(replica)
+    }
+
+    pub(crate) fn are_members_upgraded(&self) -> bool {
+        self.store.are_members_upgraded()
+    }
+
+    /// Whether a process is known to have ended.
+    pub(crate) fn has_ended(&self, replica: ReplicaId) -> bool {
+        self.store.has_ended(replica)
     }
 
     pub(crate) fn is_member(&self, replica: ReplicaId) -> bool {

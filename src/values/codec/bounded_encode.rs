@@ -22,6 +22,14 @@ use super::value_path::{PathLink, PathStep, ValuePath};
 /// count the levels that an encoding leaves out, such as an option within an untagged enum.
 const MAX_ENCODE_NESTING_DEPTH: usize = 2 * MAX_DECODE_NESTING_DEPTH;
 
+/// What becomes of a `HashSet` or `HashMap`, with which equal values have different bytes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum HashCollections {
+    Allowed,
+    Logged,
+    Refused,
+}
+
 /// Watches one value while it is serialized. It keeps the reason of a refusal: postcard drops the text of an error.
 pub(super) struct EncodeGuard {
     type_name: &'static str,
@@ -30,8 +38,7 @@ pub(super) struct EncodeGuard {
     extensions: AllowedExtTypes,
     /// Without extensions, `Some(None)` and `Some(())` are written as `None` is. Unless that is refused, it is logged.
     pub(super) refuses_null_in_option: bool,
-    /// Whether equal values must have equal bytes, as keys and elements do. A hash map in it is logged.
-    pub(super) needs_fixed_order: bool,
+    pub(super) hash_collections: HashCollections,
     pub(super) round_trip_cache: RoundTripCache,
     /// If set, the sum of the hashes of the variants' names.
     pub(super) variants: Option<Cell<u64>>,
@@ -55,7 +62,7 @@ impl EncodeGuard {
             form,
             extensions: if has_names { extensions } else { AllowedExtTypes::None },
             refuses_null_in_option: false,
-            needs_fixed_order: false,
+            hash_collections: HashCollections::Allowed,
             round_trip_cache: RoundTripCache::default(),
             variants: None,
             form_requests: Cell::new(0),
@@ -171,12 +178,16 @@ impl<'a> EncodeBudget<'a> {
         GuardedValue { value, budget: Self { in_option: InOption::NO, path: link.path(), ..self } }
     }
 
-    #[cold]
-    fn check_order(self, part_type: &str) {
+    fn check_order<E: Error>(self, part_type: &str) -> Result<(), E> {
         let path = part_type.split('<').next().unwrap_or_default();
-        if path.ends_with("HashSet") || path.ends_with("HashMap") {
-            ValueError { path: self.path.describe(), cause: ValueCause::Unordered }.warn_once(self.guard.type_name);
+        let name = path.strip_suffix("HashSet").or(path.strip_suffix("HashMap"));
+        if name.is_none_or(|name| name.ends_with("Linked")) {
+            return Ok(());
+        } else if self.guard.hash_collections == HashCollections::Refused {
+            return Err(self.guard.refuse(ValueCause::Unordered));
         }
+        ValueError { path: self.path.describe(), cause: ValueCause::Unordered }.warn_once(self.guard.type_name);
+        Ok(())
     }
 
     /// Writes, refuses or logs a null right inside a `Some`.
@@ -395,8 +406,8 @@ impl<'a, S: Serializer> Serializer for GuardedSerializer<'a, S> {
     }
 
     fn collect_seq<I: IntoIterator<Item: Serialize>>(self, elements: I) -> Result<S::Ok, S::Error> {
-        if self.budget.guard.needs_fixed_order {
-            self.budget.check_order(type_name::<I>());
+        if self.budget.guard.hash_collections != HashCollections::Allowed {
+            self.budget.check_order(type_name::<I>())?;
         }
         let elements = elements.into_iter();
         let len = exact_len(elements.size_hint());
@@ -417,8 +428,8 @@ impl<'a, S: Serializer> Serializer for GuardedSerializer<'a, S> {
         self,
         entries: I,
     ) -> Result<S::Ok, S::Error> {
-        if self.budget.guard.needs_fixed_order {
-            self.budget.check_order(type_name::<I>());
+        if self.budget.guard.hash_collections != HashCollections::Allowed {
+            self.budget.check_order(type_name::<I>())?;
         }
         let entries = entries.into_iter();
         let mut map = self.serialize_map(exact_len(entries.size_hint()))?;

@@ -189,9 +189,12 @@ where
 }
 
 /// Encodes an element of a set or a bag.
-pub(crate) fn encode_element<V: Serialize + DeserializeOwned>(element: &V) -> Result<EncodedBytes, RowError> {
+pub(crate) fn encode_element<V: Serialize + DeserializeOwned>(
+    element: &V,
+    usage: ValueUsage,
+) -> Result<EncodedBytes, RowError> {
     let mut bytes = EncodedBytes::new();
-    encode_row_value::<V, Postcard>(element, ValueUsage::Element.into(), &mut bytes)?;
+    encode_row_value::<V, Postcard>(element, usage.into(), &mut bytes)?;
     Ok(bytes)
 }
 

@@ -18,7 +18,7 @@ use super::form::Form;
 use super::format::{MessagePack, Postcard};
 use super::message::{MessageEncoding, mark_if_ambiguous};
 use super::msgpack::{is_binary, mix_forms};
-use super::round_trip::{EncodeRules, ValueUsage, encode_checked, encode_unchecked};
+use super::round_trip::{EncodeRules, ValueUsage, encode_as_key, encode_checked, encode_unchecked};
 use super::value_error::ValueError;
 use crate::util::deferred_log::log_once;
 use crate::util::log::log;
@@ -181,6 +181,12 @@ pub(crate) fn encode_by_position<T: Serialize + ?Sized>(value: &T) -> Result<Vec
     let mut bytes = EncodedBytes::new();
     let result = encode_unchecked::<T, Postcard>(value, Form::Compact, AllowedExtTypes::None, &mut bytes);
     result.map_err(|error| describe_refusal(type_name::<T>(), &error))?;
+    Ok(bytes.into_vec())
+}
+
+pub(crate) fn encode_entity_key<K: Serialize + ?Sized>(key: &K) -> Result<Vec<u8>, String> {
+    let mut bytes = EncodedBytes::new();
+    encode_as_key(key, &mut bytes).map_err(|error| describe_refusal(type_name::<K>(), &error))?;
     Ok(bytes.into_vec())
 }
 

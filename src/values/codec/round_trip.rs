@@ -25,7 +25,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::bounded_decode::{DecodeState, ValueDecodeError};
-use super::bounded_encode::EncodeGuard;
+use super::bounded_encode::{EncodeGuard, HashCollections};
 use super::encoded_bytes::EncodedBytes;
 use super::extension::AllowedExtTypes;
 use super::form::Form;
@@ -42,8 +42,10 @@ pub enum ValueUsage {
     Stored,
     /// The same, but each is also compared, and refused if it differs.
     Compared,
-    /// An element of a set or a bag. It is compared, and found again by its bytes.
-    Element,
+    /// It is compared, and found again by its bytes.
+    SetElement,
+    /// The same, but only a removal looks for it.
+    BagElement,
     /// A message whose reader reports a failure. Only new shapes are decoded.
     Message,
     /// A message whose reader cannot do that, or that stays on its node. Each is decoded.
@@ -56,7 +58,7 @@ impl ValueUsage {
     }
 
     fn is_compared(self) -> bool {
-        matches!(self, Self::Compared | Self::Element)
+        matches!(self, Self::Compared | Self::SetElement | Self::BagElement)
     }
 
     /// The type of a message may have had positions, which keep `Some(None)` and `None` apart.
@@ -91,7 +93,11 @@ where
     let usage = rules.usage;
     let mut guard = F::guard::<T>(Form::Compact, rules.extensions);
     guard.refuses_null_in_option = usage.refuses_null_in_option();
-    guard.needs_fixed_order = usage == ValueUsage::Element;
+    guard.hash_collections = match usage {
+        ValueUsage::SetElement => HashCollections::Refused,
+        ValueUsage::BagElement => HashCollections::Logged,
+        _ => HashCollections::Allowed,
+    };
     if usage == ValueUsage::StandardRow {
         return F::write(value, &guard, bytes);
     }
@@ -126,6 +132,14 @@ where
     Ok(guard.has_structured_compact_form())
 }
 
+/// Encodes the key of a row or an entity, or the group of a presence.
+#[inline]
+pub(super) fn encode_as_key<K: Serialize + ?Sized>(key: &K, bytes: &mut EncodedBytes) -> Result<(), ValueError> {
+    let mut guard = Postcard::guard::<K>(Form::Compact, AllowedExtTypes::None);
+    guard.hash_collections = HashCollections::Refused;
+    Postcard::write(key, &guard, bytes)
+}
+
 /// Encodes a value that was read, only to compare it with others. So it need not come back.
 pub(super) fn encode_for_comparison<T, F>(value: &T, extensions: AllowedExtTypes) -> Result<EncodedBytes, ValueError>
 where
@@ -149,8 +163,7 @@ pub(super) fn check_key<K: Serialize + DeserializeOwned>(bytes: &[u8], is_compar
     if !is_compared && !state.has_variant.get() {
         return Ok(());
     }
-    let mut guard = Postcard::guard::<K>(Form::Compact, AllowedExtTypes::None);
-    guard.needs_fixed_order = is_compared;
+    let guard = Postcard::guard::<K>(Form::Compact, AllowedExtTypes::None);
     let mut again = EncodedBytes::new();
     Postcard::write(&key, &guard, &mut again)?;
     if is_byte_permutation(bytes, &again) {

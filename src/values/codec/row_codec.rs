@@ -10,7 +10,7 @@ use super::encoded_bytes::EncodedBytes;
 use super::extension::AllowedExtTypes;
 use super::form::Form;
 use super::format::{Format, Postcard};
-use super::round_trip::encode_unchecked;
+use super::round_trip::{encode_as_key, encode_unchecked};
 use super::value_error::{ValueCause, ValueError};
 use crate::store::{MAX_KEY, MAX_VALUE};
 use crate::util::text::Escaped;
@@ -69,6 +69,9 @@ pub enum RowError {
     )]
     #[doc(alias = "UnknownFields")]
     Unknown,
+    /// The node has not finished its initial sync, so it does not know whether the row exists.
+    #[error("this node has not joined yet; await `Cluster::wait_ready` before the first read")]
+    NotReady,
     /// This program's types would misread the rows of the table, so the rows are hidden and writes fail.
     #[error(transparent)]
     TypesDiffer(#[from] Box<TypeMismatch>),
@@ -131,7 +134,7 @@ impl EncodedBytes {
     /// Replaces the bytes by those of [`encode_key`].
     #[inline]
     pub(crate) fn set_key<K: Serialize + ?Sized>(&mut self, key: &K) -> Result<(), RowError> {
-        self.set_by_position("key", key)?;
+        encode_as_key(key, self).map_err(|error| RowError::not_written("key", &error))?;
         match self.len() {
             0 => Err(RowError::KeyEmpty),
             bytes if bytes > MAX_KEY => Err(RowError::KeyTooLong { bytes, most: MAX_KEY }),

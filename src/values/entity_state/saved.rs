@@ -10,6 +10,7 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::origins::{AlarmOrigin, Origins, VersionId};
 use super::pending_effects::{Due, OutboxEntry, PendingEffects, RetryState};
 use crate::id::{MemberSetId, ReplicaId};
 use crate::sabotage::{Rule, is_broken};
@@ -78,17 +79,17 @@ pub(crate) struct SavedVersion {
     /// Known when it is read from its row.
     #[serde(skip)]
     pub(crate) id: Option<VersionId>,
+    /// They are stored among the ancestors.
+    #[serde(skip)]
+    pub(crate) origins: Origins,
 }
-
-/// The author of a version, and the stamp in its lineage.
-type VersionId = (ReplicaId, Stamp);
 
 impl SavedVersion {
     /// The version with which an operator replaces these shares. It wins over versions that are written meanwhile. The
     /// alarm stays, unless the entity is deleted.
     pub(crate) fn by_operator(replaced: &ReplicaShareRows, state: Option<Bytes>) -> Self {
         let replaced = ranked_versions(replaced).unwrap_or_default();
-        let mut version = Self { state, writer: None, ..Self::after(&replaced) };
+        let mut version = Self { state, writer: None, origins: Origins::default(), ..Self::after(&replaced) };
         if version.state.is_none() {
             version.pending_effects.alarm = None;
         }
@@ -119,7 +120,7 @@ impl SavedVersion {
     }
 
     /// A copy of the first of these ranked versions, with all of them as its ancestors. It gets the entries of all
-    /// that may have been acknowledged.
+    /// that may have been acknowledged, and the alarm of one that yields to it.
     pub(crate) fn after(versions: &[Self]) -> Self {
         let mut next = versions.first().cloned().unwrap_or_default();
         for id in versions.iter().rev().filter_map(|version| version.id) {
@@ -127,13 +128,77 @@ impl SavedVersion {
             next.ancestors.insert(0, id);
         }
         next.ancestors.truncate(MAX_ANCESTORS);
-        for loser in versions.iter().skip(1).filter(|other| !versions[0].rules_out(other)) {
+        let Some((winner, id)) = versions.first().zip(next.id) else { return next };
+        let recent = &next.ancestors[..next.ancestors.len().min(MAX_ANCESTORS - 1)];
+        next.origins.forget_unless(|author| recent.iter().any(|(named, _)| *named == author));
+        next.note_written_as(id);
+        // Of several new alarms, that of the highest rank stays.
+        for loser in versions.iter().skip(1).rev().filter(|other| !winner.rules_out(other)) {
+            if loser.yields_to(winner) && winner.takes_alarm_of(loser) {
+                next.set_alarm(loser.pending_effects.alarm.clone());
+            }
+        }
+        for loser in versions.iter().skip(1).filter(|other| !winner.rules_out(other)) {
             next.post(loser.outbox.iter().cloned(), Due::AT_ONCE);
         }
         next
     }
 
+    /// This version is now the draft of the one that follows `id`.
+    pub(crate) fn note_written_as(&mut self, id: VersionId) {
+        self.origins = self.origins.inherited_from(id, self.pending_effects.alarm.is_some());
+    }
+
+    pub(crate) fn set_alarm(&mut self, alarm: Option<RetryState>) {
+        if alarm != self.pending_effects.alarm {
+            self.origins.alarm = if alarm.is_some() { AlarmOrigin::Implied } else { AlarmOrigin::ClearedHere };
+            self.pending_effects.alarm = alarm;
+        }
+    }
+
+    /// Whether its state is one from which `other` has gone on, so that nothing is lost if `other` wins. But a moved
+    /// alarm may have been meant to prevent a deletion.
+    pub(crate) fn yields_to(&self, other: &Self) -> bool {
+        let is_deleted_by_other = self.state.is_some() && other.state.is_none();
+        self.origins.state.is_some_and(|origin| other.includes_id(origin))
+            && other.writer.is_some()
+            && (!is_deleted_by_other || self.has_alarm_of_ancestor(other))
+    }
+
+    /// Whether only `other` has changed the alarm since their common ancestor.
+    fn takes_alarm_of(&self, other: &Self) -> bool {
+        self.state.is_some() && self.has_alarm_of_ancestor(other) && !other.has_alarm_of_ancestor(self)
+    }
+
+    /// Whether its alarm was last set or cleared in a version that `other` includes.
+    fn has_alarm_of_ancestor(&self, other: &Self) -> bool {
+        match self.origins.alarm {
+            AlarmOrigin::Implied => self.pending_effects.alarm.is_none(),
+            AlarmOrigin::ClearedHere => false,
+            AlarmOrigin::Earlier(origin) => other.includes_id(origin),
+        }
+    }
+
+    /// An alarm that has fired is no change: one that the other side of a split has moved is still due.
+    pub(crate) fn note_alarm_fired(&mut self) {
+        if matches!(self.origins.alarm, AlarmOrigin::Earlier(_)) {
+            self.pending_effects.alarm = None;
+        }
+    }
+
+    /// Any other writer has another token.
+    fn writer_tag(&self) -> Option<Stamp> {
+        self.writer.map(|Ballot { token, .. }| Stamp(token.stamp.0 ^ token.replica.0))
+    }
+
     pub(crate) fn encode(&self) -> Result<Vec<u8>, RowError> {
+        // With an ancestor, release 0.1.6 would not take the version of a lone node for fresh.
+        let is_lone = || self.is_fresh() && self.writer.is_some_and(|it| it.members.has_only(it.token.replica));
+        if let Some(tag) = self.writer_tag().filter(|_| self.origins != Origins::default() && !is_lone()) {
+            let mut plain = Self { origins: Origins::default(), ..self.clone() };
+            self.origins.append_to(&mut plain.ancestors, tag);
+            return plain.encode();
+        }
         let content_bytes = self.state.as_ref().map_or(0, Bytes::len) + self.calls.len();
         let bytes = wire::encode_append(Vec::with_capacity(USUAL_HEADER_BYTES + content_bytes), self);
         check_value_len(&bytes)?;
@@ -147,8 +212,11 @@ impl SavedVersion {
 
     /// Whether `other` is known to be this version, or one that it was made from.
     pub(in crate::values) fn includes(&self, other: &Self) -> bool {
-        let is_own_earlier = self.id.zip(other.id).is_some_and(|(own, other)| own.0 == other.0 && own.1 >= other.1);
-        is_own_earlier || self.descends_from(other)
+        other.id.is_some_and(|id| self.includes_id(id))
+    }
+
+    fn includes_id(&self, (author, written): VersionId) -> bool {
+        self.id.iter().chain(&self.ancestors).any(|known| known.0 == author && written <= known.1)
     }
 
     fn descends_from(&self, other: &Self) -> bool {
@@ -173,11 +241,16 @@ impl SavedVersion {
 
     fn rank(&self, all: &[Self]) -> VersionRank {
         let Some(Ballot { token, .. }) = self.writer else { return VersionRank::ByOperator };
-        let is_ruled_out = all.iter().any(|other| other.id != self.id && other.rules_out(self));
-        if is_ruled_out && !is_broken(Rule::RuledOutVersionRanks) {
+        let is_ruled_out = |version: &Self| all.iter().any(|other| other.id != version.id && other.rules_out(version));
+        let others = || all.iter().filter(|other| other.id != self.id && !is_ruled_out(other));
+        // A version that shares its history with an established one has missed no cluster.
+        let is_fresh = self.is_fresh() && !others().any(|other| other.yields_to(self) && !other.is_fresh());
+        if is_ruled_out(self) && !is_broken(Rule::RuledOutVersionRanks) {
             VersionRank::RuledOut(token)
-        } else if self.is_fresh() {
+        } else if is_fresh {
             VersionRank::Fresh(Reverse(token))
+        } else if others().any(|other| self.yields_to(other)) {
+            VersionRank::Unchanged(token)
         } else {
             VersionRank::Established(token)
         }
@@ -190,6 +263,7 @@ enum VersionRank {
     RuledOut(StoredToken),
     /// The older one wins: the long history may have had only one host too.
     Fresh(Reverse<StoredToken>),
+    Unchanged(StoredToken),
     Established(StoredToken),
     ByOperator,
 }
@@ -206,7 +280,11 @@ pub(crate) fn ranked_versions(live: &ReplicaShareRows) -> Result<Vec<SavedVersio
 fn rank_shares(shares: &[DecodedReplicaShare<'_>]) -> Result<Vec<SavedVersion>, RowError> {
     let mut versions = Vec::with_capacity(shares.len());
     for share in shares {
-        versions.push(SavedVersion { id: Some((share.author.replica, share.version)), ..decode_value(share.payload)? });
+        let mut version =
+            SavedVersion { id: Some((share.author.replica, share.version)), ..decode_value(share.payload)? };
+        let tag = version.writer_tag();
+        version.origins = Origins::take_from(&mut version.ancestors, tag);
+        versions.push(version);
     }
     versions.sort_by_key(|version| Reverse(version.id.map(|(_, written)| written)));
     if versions.len() > 1 && !is_broken(Rule::LaterVersionWins) {
@@ -218,6 +296,13 @@ fn rank_shares(shares: &[DecodedReplicaShare<'_>]) -> Result<Vec<SavedVersion>, 
         versions[..=heir].rotate_right(1);
     }
     Ok(versions)
+}
+
+/// The id of the only version in these rows.
+pub(crate) fn sole_version_id(rows: &ReplicaShareRows) -> Option<VersionId> {
+    let (key, value) = rows.first_key_value()?;
+    let share = ReplicaShareLineage::strip_from(decode_replica_share(key, value).ok()?).ok()?;
+    Some((share.author.replica, share.version))
 }
 
 /// What the pending effects needs of a version. It is read without a copy of the state.
@@ -297,6 +382,7 @@ mod tests {
             ancestors: vec![(ReplicaId(2), Stamp(4))],
             calls: Bytes::from_static(b"calls"),
             id: None,
+            origins: Origins::default(),
         };
         let hash = |member: u64| xxhash_rust::xxh3::xxh3_64(&member.to_be_bytes());
         let ballot = (3_u64, 1_u64, hash(1).wrapping_add(hash(2)));

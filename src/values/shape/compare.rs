@@ -65,7 +65,7 @@ impl ShapeComparison<'_> {
             (ShapePart::Primitive(old), ShapePart::Primitive(new)) if encoding_of(old) == encoding_of(new) => {}
             _ if self.old.is_bytes(old_id) && self.new.is_bytes(new_id) => {}
             (ShapePart::Option(old), ShapePart::Option(new)) | (ShapePart::List(old), ShapePart::List(new)) => {
-                self.enqueue(*old, *new, "")
+                self.enqueue(*old, *new, "");
             }
             (ShapePart::Map(old_key, old_value), ShapePart::Map(new_key, new_value)) => {
                 self.enqueue(*old_key, *new_key, "key");

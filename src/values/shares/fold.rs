@@ -14,6 +14,7 @@
 
 use std::collections::BTreeMap;
 
+use super::runs::Removed;
 use super::share::{ReplicaShareAuthor, decode_replica_share, replica_share_row_value};
 use crate::id::ReplicaId;
 use crate::time::Stamp;
@@ -25,8 +26,9 @@ pub(super) const MAX_FOLDED_AUTHORS: usize = 1_500;
 /// What a fold has in place of the hash of a node's name.
 const FOLD_NODE_HASH: u64 = u64::MAX;
 
-/// In a fold's lineage, the first entry of this author has the horizon. Each later one has the amount of the next entry.
-const NO_REPLICA: ReplicaId = ReplicaId(0);
+/// In a fold's lineage, the first entry of this author has the horizon. Later ones describe the next entry: its
+/// removed part, if they have a version, and else its amount.
+pub(super) const NO_REPLICA: ReplicaId = ReplicaId(0);
 
 /// A lineage as it is encoded: version, whether it is a removal marker, and (author, up to, since) of replaced shares.
 type EncodedLineage = (Stamp, bool, Vec<(ReplicaId, u64, u64)>);
@@ -44,6 +46,7 @@ pub(super) struct Absorbed {
     pub(super) since: Stamp,
     /// `None` for another fold, whose content is listed instead.
     pub(super) amount: Option<i64>,
+    pub(super) removed: Removed,
 }
 
 /// The content of a fold.
@@ -63,12 +66,18 @@ impl Fold {
         let ((version, _, entries), total) = postcard::take_from_bytes::<EncodedLineage>(share.payload).ok()?;
         let (&(NO_REPLICA, 0, horizon), entries) = entries.split_first()? else { return None };
         let (mut absorbed, mut amount) = (BTreeMap::new(), None);
+        let mut removed = Removed::default();
         for &(author, version, since) in entries {
-            if author == NO_REPLICA {
+            if author == NO_REPLICA && version != 0 {
+                removed = Removed { up_to: Stamp(version), amount: since.cast_signed() };
+            } else if author == NO_REPLICA {
                 amount = Some(since.cast_signed());
             } else {
-                absorbed
-                    .insert(author, Absorbed { version: Stamp(version), since: Stamp(since), amount: amount.take() });
+                let removed = std::mem::take(&mut removed);
+                absorbed.insert(
+                    author,
+                    Absorbed { version: Stamp(version), since: Stamp(since), amount: amount.take(), removed },
+                );
             }
         }
         let mut fold = Self { horizon: Stamp(horizon), base: 0, absorbed };
@@ -81,6 +90,9 @@ impl Fold {
         let unfit = |why: &dyn ToString| RowError::Encode { what: "value", why: why.to_string() };
         let mut entries = vec![(NO_REPLICA, 0, self.horizon.0)];
         for (author, absorbed) in &self.absorbed {
+            if absorbed.removed != Removed::default() {
+                entries.push((NO_REPLICA, absorbed.removed.up_to.0, absorbed.removed.amount.cast_unsigned()));
+            }
             entries.extend(absorbed.amount.map(|amount| (NO_REPLICA, 0, amount.cast_unsigned())));
             entries.push((*author, absorbed.version.0, absorbed.since.0));
         }
@@ -135,7 +147,15 @@ mod tests {
 
     fn fold_of(shares: &[(u64, u64, i64)]) -> Fold {
         let absorbed = |&(author, since, amount): &(u64, u64, i64)| {
-            (ReplicaId(author), Absorbed { version: Stamp(since - 1), since: Stamp(since), amount: Some(amount) })
+            (
+                ReplicaId(author),
+                Absorbed {
+                    version: Stamp(since - 1),
+                    since: Stamp(since),
+                    amount: Some(amount),
+                    removed: Removed::default(),
+                },
+            )
         };
         Fold { absorbed: shares.iter().map(absorbed).collect(), ..Fold::default() }
     }

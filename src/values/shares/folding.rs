@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use super::fold::{Absorbed, Fold, MAX_FOLDED_AUTHORS, fold_author};
 use super::lineage::ReplicaSharesOfKey;
+use super::runs::Removed;
 use super::share::replica_share_row_key;
 use crate::id::ReplicaId;
 use crate::store::{StoreTransaction, StoreWriteError, StoredTable};
@@ -22,7 +23,8 @@ pub(super) fn fold_shares_of_key(
     if foldable.is_empty() && content.is_none() {
         return shares.folds.rows().try_for_each(|row| writer.remove(table, &row.key).map(drop));
     }
-    let mut is_changed = !matches!(content, Some(Cow::Borrowed(_)));
+    let mut is_changed = !matches!(content, Some(Cow::Borrowed(_)))
+        || shares.folds.rows().any(|row| row.has_unwritten_removal && shares.folds.is_live(row, &replaced));
     let mut fold = content.map_or_else(Fold::default, Cow::into_owned);
     let (author, version) = (fold_author(writer.replica()), writer.next_stamp());
     // An author is named at least until its row is gone.
@@ -34,15 +36,20 @@ pub(super) fn fold_shares_of_key(
     fold.absorbed.retain(|other, absorbed| {
         absorbed.amount.is_some() || !shares.is_row_gone_on_all(key, (table, writer), *other, absorbed.version)
     });
-    for (other, share, amount) in foldable.into_iter().take(MAX_FOLDED_AUTHORS.saturating_sub(fold.absorbed.len())) {
-        fold.absorbed.insert(other, Absorbed { version: share, since: version, amount: Some(amount) });
+    for (other, share, amount, removed) in
+        foldable.into_iter().take(MAX_FOLDED_AUTHORS.saturating_sub(fold.absorbed.len()))
+    {
+        fold.absorbed.insert(other, Absorbed { version: share, since: version, amount: Some(amount), removed });
         is_changed = true;
     }
     if !is_changed {
         return Ok(());
     }
     for row in shares.folds.rows().filter(|row| shares.folds.is_live(row, &replaced)) {
-        fold.absorbed.insert(row.author, Absorbed { version: row.version, since: version, amount: None });
+        fold.absorbed.insert(
+            row.author,
+            Absorbed { version: row.version, since: version, amount: None, removed: Removed::default() },
+        );
     }
     fold.absorbed.remove(&author);
     // The shares stay as they are if their total is beyond 64 bits, or if they do not fit into a row.

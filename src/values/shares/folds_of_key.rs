@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::fold::{Absorbed, Fold};
+use super::runs::SeenShare;
 use crate::crdt::Value;
 use crate::id::ReplicaId;
 use crate::store::RowKey;
@@ -16,7 +17,7 @@ use crate::time::Stamp;
 pub(super) type ReplacedVersions = BTreeMap<ReplicaId, Stamp>;
 
 /// The row of a fold.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct FoldRow {
     pub(super) key: RowKey,
     pub(super) value: Value,
@@ -25,6 +26,8 @@ pub(super) struct FoldRow {
     pub(super) fold: Fold,
     /// [`Fold::total`], so that an addition does not cost more for each absorbed author.
     total: i128,
+    /// Whether `fold` differs from `value`, because a removal was subtracted.
+    pub(super) has_unwritten_removal: bool,
 }
 
 impl FoldRow {
@@ -74,9 +77,31 @@ impl FoldsOfKey {
         else {
             return false;
         };
-        let row = FoldRow { key: key.clone(), value: value.clone(), author, version, total: fold.total(), fold };
+        let row = FoldRow {
+            key: key.clone(),
+            value: value.clone(),
+            author,
+            version,
+            total: fold.total(),
+            fold,
+            has_unwritten_removal: false,
+        };
         self.0.insert(self.0.partition_point(|other| other.key < *key), Arc::new(row));
         true
+    }
+
+    /// Subtracts what a removal saw of an earlier share than the absorbed one.
+    pub(super) fn subtract(&mut self, author: ReplicaId, seen: SeenShare) {
+        for row in &mut self.0 {
+            let Some(absorbed) = row.fold.absorbed.get(&author).copied() else { continue };
+            let subtracted = absorbed.amount.and_then(|it| seen.subtract_from(absorbed.version, it, absorbed.removed));
+            if let Some((left, removed)) = subtracted {
+                let row = Arc::make_mut(row);
+                row.fold.absorbed.insert(author, Absorbed { amount: Some(left), removed, ..absorbed });
+                row.total = row.fold.total();
+                row.has_unwritten_removal = true;
+            }
+        }
     }
 
     pub(super) fn rows(&self) -> impl Iterator<Item = &FoldRow> {

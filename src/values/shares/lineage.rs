@@ -14,8 +14,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::fold::fold_author;
+use super::fold::{NO_REPLICA, fold_author};
 use super::folds_of_key::{FoldRow, FoldsOfKey, ReplacedVersions};
+use super::runs::{Removed, SeenShare, SeenShares, run_of};
 use super::share::{
     self, DecodedReplicaShare, ReplicaShareAuthor, ReplicaShareRows, replica_share_row_key, replica_share_row_value,
 };
@@ -35,6 +36,9 @@ pub struct ReplicaShareLineage {
     gone: bool,
     /// The shares that it replaces, by author.
     replaced: BTreeMap<ReplicaId, ReplacedReplicaShares>,
+    /// Only in a counter. It is encoded as a replaced share of [`NO_REPLICA`], which release 0.1.6 ignores.
+    #[serde(skip)]
+    pub(super) removed: Removed,
 }
 
 /// The shares of one author that were replaced.
@@ -80,14 +84,24 @@ impl ReplicaShareLineage {
 
     /// Splits a share into its lineage and its payload.
     pub(in crate::values) fn split_from_payload(bytes: &[u8]) -> Result<(Self, &[u8]), RowError> {
-        postcard::take_from_bytes(bytes).map_err(|error| RowError::Decode {
+        let (mut lineage, payload) = postcard::take_from_bytes::<Self>(bytes).map_err(|error| RowError::Decode {
             what: "value",
             why: format!("the row is not a valid CRDT share: {error}"),
-        })
+        })?;
+        if let Some(ReplacedReplicaShares { up_to, since }) = lineage.replaced.remove(&NO_REPLICA) {
+            lineage.removed = Removed { up_to, amount: since.0.cast_signed() };
+        }
+        Ok((lineage, payload))
     }
 
     /// The bytes of a share: this lineage, then the payload.
     pub fn encode_with_payload(&self, payload: &[u8]) -> Result<Vec<u8>, RowError> {
+        if self.removed != Removed::default() {
+            let mut plain = Self { removed: Removed::default(), ..self.clone() };
+            let since = Stamp(self.removed.amount.cast_unsigned());
+            plain.replaced.insert(NO_REPLICA, ReplacedReplicaShares { up_to: self.removed.up_to, since });
+            return plain.encode_with_payload(payload);
+        }
         let bytes = Vec::with_capacity(wire::encoded_len(self) + payload.len());
         let mut bytes = postcard::to_extend(self, bytes)
             .map_err(|error| RowError::Encode { what: "value", why: error.to_string() })?;
@@ -112,7 +126,7 @@ impl ReplicaShareLineage {
         for (author, up_to, since) in replacements {
             replaced.entry(author).or_default().join(ReplacedReplicaShares { up_to, since });
         }
-        Self { version, gone: false, replaced }
+        Self { version, gone: false, replaced, removed: Removed::default() }
     }
 
     /// What it replaces, as [`replacing`](Self::replacing) takes it.
@@ -164,6 +178,7 @@ impl ReplicaSharesOfKey {
         if self.sole_plain_share().is_some() {
             return;
         }
+        self.subtract_removals();
         let lineages: Vec<_> =
             self.ordinary_rows().map(|(key, value)| decode_replica_share_lineage(key, value)).collect();
         let records: Vec<_> = self.recorded_lineages().collect();
@@ -182,6 +197,25 @@ impl ReplicaSharesOfKey {
         obsolete.extend(self.folds.rows().filter(|row| !counts(row)).map(|row| (row.key.clone(), row.value.clone())));
         live.extend(self.folds.rows().find(counts).and_then(|row| Some((row.key.clone(), share_for_folds(total?)?))));
         (self.live, self.obsolete) = (live, obsolete);
+    }
+
+    /// What the removal records have seen of each author, the oldest first.
+    pub(super) fn seen_shares(&self) -> Vec<(ReplicaId, SeenShare)> {
+        let records = self.removal_records.iter().map(|(row, value)| decode_seen_shares(row, value));
+        let mut seen: Vec<_> = records.flatten().collect();
+        seen.sort_unstable();
+        seen
+    }
+
+    /// Gives each share that has survived a removal the form that its author will write.
+    fn subtract_removals(&mut self) {
+        for (author, seen) in self.seen_shares() {
+            self.folds.subtract(author, seen);
+            let subtract =
+                |(row, value): (&RowKey, &Value)| Some((row.clone(), without_seen(row, value, author, seen)?));
+            let survivor = self.live.iter().find_map(subtract);
+            self.live.extend(survivor);
+        }
     }
 
     /// The author of the only row, if that is live and replaces nothing. Most keys are like this.
@@ -226,14 +260,14 @@ impl ReplicaSharesOfKey {
         self.folds.content(&self.replaced_versions())?.0.absorbed.get(&author)?.amount
     }
 
-    /// The author, version and amount of each share of a counter that a fold can absorb: its replica has ended, it does
-    /// not expire, and no row that it replaces is left.
+    /// The author, version, amount and removed part of each share of a counter that a fold can absorb: its replica has
+    /// ended, it does not expire, and no row that it replaces is left.
     pub(in crate::values) fn foldable_shares(
         &self,
         key: &[u8],
         (table, writer): (&StoredTable, &StoreTransaction<'_>),
         ended: &BTreeSet<ReplicaId>,
-    ) -> Vec<(ReplicaId, Stamp, i64)> {
+    ) -> Vec<(ReplicaId, Stamp, i64, Removed)> {
         let foldable = |(row, value): (&RowKey, &Value)| {
             let share = share::decode_replica_share(row, value).ok()?;
             let author = Some(share.author.replica).filter(|it| ended.contains(it) && writer.has_departed(*it))?;
@@ -244,6 +278,7 @@ impl ReplicaSharesOfKey {
                 author,
                 lineage.version,
                 decode_value(amount).ok()?,
+                lineage.removed,
             ))
         };
         self.live.iter().filter_map(foldable).collect()
@@ -272,7 +307,7 @@ impl ReplicaSharesOfKey {
         let (own, version) = (writer.replica(), writer.next_stamp());
         let mut replaced = BTreeMap::new();
         if self.sole_plain_share() == Some(own) {
-            return ReplicaShareLineage { version, gone: false, replaced };
+            return ReplicaShareLineage { version, gone: false, replaced, removed: Removed::default() };
         }
         let mut add = |author: ReplicaId, said: ReplacedReplicaShares| {
             if author != own {
@@ -296,7 +331,7 @@ impl ReplicaSharesOfKey {
             left.for_each(|(author, absorbed)| add_new(*author, absorbed.version));
         }
         replaced.retain(|author, said| !self.is_gone_on_all(key, (table, writer), *author, said.up_to));
-        ReplicaShareLineage { version, gone: false, replaced }
+        ReplicaShareLineage { version, gone: false, replaced, removed: Removed::default() }
     }
 
     /// The rows that this replica has to remove, because every member knows that they are obsolete.
@@ -396,6 +431,23 @@ fn replaced_versions<'a>(shares: impl IntoIterator<Item = &'a (ReplicaId, Replic
         }
     }
     versions
+}
+
+/// What a removal record has seen. It is empty if release 0.1.6 wrote the record, or was a member.
+pub(super) fn decode_seen_shares(row: &[u8], record: &[u8]) -> SeenShares {
+    let share = share::decode_replica_share(row, record).and_then(ReplicaShareLineage::strip_from);
+    share.and_then(|share| decode_value(share.payload)).unwrap_or_default()
+}
+
+/// The share after this removal; `None` if the removal does not change it.
+pub(super) fn without_seen(row: &[u8], value: &[u8], author: ReplicaId, seen: SeenShare) -> Option<Value> {
+    let share = share::decode_replica_share(row, value).ok().filter(|share| share.author.replica == author)?;
+    let (mut lineage, amount) = ReplicaShareLineage::split_from_payload(share.payload).ok()?;
+    let amount = decode_value(amount).ok().filter(|_| run_of(row, value) == Some(seen.run))?;
+    let (left, removed) = seen.subtract_from(lineage.version, amount, lineage.removed)?;
+    lineage.removed = removed;
+    let payload = lineage.encode_with_payload(&encode_value(&left).ok()?).ok()?;
+    Some(replica_share_row_value(share.author, &payload)[..].into())
 }
 
 /// The value of an ordinary share with the total of all folds.

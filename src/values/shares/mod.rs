@@ -7,6 +7,7 @@ mod folds_of_key;
 pub(super) mod lineage;
 mod removal_record;
 pub(crate) mod restored_shares;
+pub(super) mod runs;
 pub(super) mod share;
 pub(super) mod share_index;
 mod share_rows;

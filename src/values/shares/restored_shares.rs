@@ -3,6 +3,9 @@
 //! Each share is written under its former author with a new version, which no earlier removal names. Under another
 //! author, a counter would count a share twice if its author adds to it meanwhile, or if two nodes restore at once.
 //! One of the new shares replaces those of all other authors, also within folds that this node has not seen.
+//!
+//! Once all members are upgraded, a counter's authors that may still add keep their rows for that. Their amounts in the
+//! backup go to a fixed author, and a removal record subtracts what was present.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,6 +14,7 @@ use super::backup_shares::{holds, merged};
 use super::fold::MAX_FOLDED_AUTHORS;
 use super::folds_of_key::ReplacedVersions;
 use super::lineage::{ReplicaShareLineage, ReplicaSharesOfKey};
+use super::runs::Removed;
 use super::share::{
     RESTORED_NODE_HASH, ReplicaShareAuthor, ReplicaShareRows, decode_replica_share, replica_share_row_key,
     replica_share_row_value, user_key_of_row_key,
@@ -88,7 +92,11 @@ pub(crate) fn restore_shares(
     let Some(key) = held.iter().chain(wanted).find_map(|row| user_key_of_row_key(&row.key)) else { return Ok(()) };
     let present = merged(&held);
     let backup = merged(wanted);
-    let mut shares = shares_by_author(&backup, wanted)?;
+    let may_add = |author| {
+        let has_share = replica_share_row_key(key, &[], author).is_ok_and(|row| present.live.contains_key(&row));
+        writer.are_members_upgraded() && holds::<Counter>(table.name()) && (has_share || writer.is_member(author))
+    };
+    let mut shares = shares_by_author(&backup, wanted, &may_add)?;
     if shares.is_empty() && present.live.is_empty() {
         return Ok(());
     }
@@ -127,15 +135,22 @@ fn winning_version(live: &ReplicaShareRows) -> SavedVersion {
 }
 
 /// The shares that make up the value of a backup. Leaves out rows that are no shares.
-fn shares_by_author(backup: &ReplicaSharesOfKey, rows: &[Row]) -> Result<BTreeMap<ReplicaId, RestoredShare>, RowError> {
+fn shares_by_author(
+    backup: &ReplicaSharesOfKey,
+    rows: &[Row],
+    may_add: &dyn Fn(ReplicaId) -> bool,
+) -> Result<BTreeMap<ReplicaId, RestoredShare>, RowError> {
     let mut shares = BTreeMap::<ReplicaId, RestoredShare>::new();
     for row in rows {
         let Some(value) = backup.live.get(&row.key) else { continue };
         let Ok(share) = decode_replica_share(&row.key, value) else { continue };
         let Ok((_, payload)) = ReplicaShareLineage::split_from_payload(share.payload) else { continue };
-        let author = if backup.folds.contains(&row.key) { RESTORED_FOLDS_AUTHOR } else { share.author.replica };
+        let mut author = share.author.replica;
+        if backup.folds.contains(&row.key) || may_add(author) {
+            author = ReplicaId(RESTORED_FOLDS_AUTHOR.0 ^ row.entry.expires.unwrap_or_default().0);
+        }
         let mut payload = payload.to_vec();
-        // The backup has folds, and the share of an earlier restore.
+        // Several shares go to one author.
         if let Some(other) = shares.get(&author) {
             let sum = decode_value::<i64>(&other.payload)?.saturating_add(decode_value(&payload)?);
             payload = encode_value(&sum)?;
@@ -161,7 +176,11 @@ fn put_shares(
     for (&replica, share) in ordered {
         let version = next_version(writer, known, replica);
         let encode = |replaced: &ReplacedVersions| -> Result<Vec<u8>, RowError> {
-            let payload = lineage_replacing(version, replaced).encode_with_payload(&share.payload)?;
+            let mut lineage = lineage_replacing(version, replaced);
+            if share.node == RESTORED_NODE_HASH {
+                lineage.removed = Removed::before(version);
+            }
+            let payload = lineage.encode_with_payload(&share.payload)?;
             Ok(replica_share_row_value(ReplicaShareAuthor { replica, node: share.node }, &payload))
         };
         let mut value = encode(&others)?;

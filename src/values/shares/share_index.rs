@@ -6,6 +6,7 @@ use std::ops::Bound;
 use std::slice;
 use std::sync::{Arc, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::task::Waker;
+use std::time::Duration;
 
 use super::folding::fold_shares_of_key;
 use super::lineage::{ReplicaShareLineage, ReplicaSharesOfKey, decode_replica_share_lineage};
@@ -28,6 +29,8 @@ const KEYS_PER_COMPACTION_BATCH: usize = 10_000;
 /// How many keys are checked for shares to fold at a time.
 const KEYS_PER_FOLD_BATCH: usize = 1_000;
 
+const SETTLE_MARGIN: Duration = Duration::from_secs(1);
+
 /// An index over the values of keys. It changes under the same lock as the shares, so both always agree.
 pub(crate) trait SecondaryIndex: Any + Send + Sync {
     /// The key is about to change.
@@ -49,14 +52,35 @@ pub struct ReplicaShareIndex {
 #[derive(Default)]
 struct ReplicaShareIndexState {
     snapshot: ReplicaShareSnapshot,
-    /// The keys with obsolete shares that wait for their removal.
+    /// The keys with obsolete shares that wait for their removal, or with removal records to look after.
     keys_to_compact: BTreeSet<Box<[u8]>>,
+    settled: SettledTime,
+    removal_record_bytes: usize,
     /// The last of these keys that was checked.
     compaction_cursor: Box<[u8]>,
     /// The present pass of folding has yet to check the keys below this one. It goes downwards.
     fold_cursor: Option<Arc<[u8]>>,
     secondary: Option<Box<dyn SecondaryIndex>>,
     actors: BTreeMap<Box<[u8]>, ActorOfShare>,
+}
+
+/// Follows stable time in two steps. Once a removal is stable, every author has seen it. Once the moment at which that
+/// was learned is stable too, so is all that they wrote before.
+#[derive(Clone, Copy, Default)]
+struct SettledTime {
+    up_to: Stamp,
+    /// A stable time, and a stamp from a second after it was learned, which covers the difference of clocks.
+    pending: Option<(Stamp, Stamp)>,
+}
+
+impl SettledTime {
+    fn advance(&mut self, writer: &StoreTransaction<'_>) -> Stamp {
+        if let Some((stable, _)) = self.pending.take_if(|(_, learned)| writer.is_stable(*learned)) {
+            self.up_to = stable;
+        }
+        self.pending = self.pending.or_else(|| Some((writer.confirmed_time()?, writer.expiry_for_ttl(SETTLE_MARGIN))));
+        self.up_to
+    }
 }
 
 /// An actor of this process, and the share that holds all its operations. It is dropped when that share is not live.
@@ -97,6 +121,11 @@ impl ReplicaShareIndex {
     /// How many keys have a value.
     pub fn len(&self) -> usize {
         self.read_lock().snapshot.len()
+    }
+
+    /// The bytes of the keys and values of all removal records.
+    pub(crate) fn removal_record_bytes(&self) -> u64 {
+        self.read_lock().removal_record_bytes as u64
     }
 
     /// Whether no key has a value.
@@ -183,16 +212,25 @@ impl ReplicaShareIndexState {
         key: &[u8],
         changes: &[(&[u8], &RowChange)],
     ) -> Option<RowChange<ReplicaShareRows>> {
-        let Self { snapshot: gathered, keys_to_compact: needing_compaction, actors, secondary, .. } = self;
+        let Self {
+            snapshot: gathered,
+            keys_to_compact: needing_compaction,
+            actors,
+            secondary,
+            removal_record_bytes,
+            ..
+        } = self;
         let mut is_only_folded = true;
         let (old, new) = gathered.modify_crdt_shares_of_key(key, |held_key, shares| {
             let old = is_watched.then(|| shares.live.clone());
             if let Some(index) = secondary {
                 index.before_change(&shares.live);
             }
+            *removal_record_bytes -= shares.removal_record_bytes();
             for (_, change) in changes {
                 is_only_folded &= shares.set_row(&change.key, change.new.as_ref());
             }
+            *removal_record_bytes += shares.removal_record_bytes();
             shares.partition_live_and_obsolete();
             if let Some(index) = secondary {
                 index.after_change(held_key, &shares.live);
@@ -200,7 +238,7 @@ impl ReplicaShareIndexState {
             if actors.get(key).is_some_and(|held| !held.is_among(&shares.live)) && !is_broken(Rule::ActorsReused) {
                 actors.remove(key);
             }
-            if shares.obsolete.is_empty() {
+            if shares.obsolete.is_empty() && shares.removal_records.is_empty() {
                 needing_compaction.remove(key);
             } else if !needing_compaction.contains(key) {
                 needing_compaction.insert(key.into());
@@ -279,9 +317,19 @@ impl Compactor for ReplicaShareIndex {
             cursor.clone_from(needing_compaction.last().unwrap_or(&Box::default()));
             needing_compaction
         };
+        let settled = self.state.write().ignore_poison().settled.advance(writer);
         for key in needing_compaction {
-            for row in self.all_crdt_shares_of_key(&key).removable_rows(&key, table, writer) {
+            let shares = self.all_crdt_shares_of_key(&key);
+            for row in shares.removable_rows(&key, table, writer) {
                 writer.remove(table, &row)?;
+            }
+            let has_records = !shares.removal_records.is_empty();
+            if has_records
+                && !shares.tend_removal_records(&key, (table, writer), settled)?
+                && shares.obsolete.is_empty()
+            {
+                // The next change of the key brings it back.
+                self.state.write().ignore_poison().keys_to_compact.remove(&key);
             }
         }
         Ok(())

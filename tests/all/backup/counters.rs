@@ -90,7 +90,11 @@ fn a_backup_holds_no_replaced_share() {
         passages(&gary).add(&0, 30).unwrap();
         cluster.assert_converged().await;
         passages(&larry).remove(&0).unwrap();
-        assert_eq!((rows(&larry), larry.export(Vec::new(), &[]).await.unwrap().1.rows), (2, 0));
+        assert_eq!(
+            (rows(&larry), larry.export(Vec::new(), &[]).await.unwrap().1.rows),
+            (3, 1),
+            "only the record is exported"
+        );
     });
 }
 

@@ -19,6 +19,7 @@ mod saved_states;
 mod saved_uses;
 #[cfg(feature = "storage")]
 mod transfers;
+mod unchanged_versions;
 
 use std::time::Duration;
 

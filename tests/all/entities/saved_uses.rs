@@ -5,7 +5,6 @@ use std::io::Cursor;
 use serde::{Deserialize, Serialize};
 use unisono::Builder;
 use unisono::entity::{SavedContext, SavedEntity};
-use unisono::error::SavedStateError;
 use unisono::role::RoleError;
 
 use super::*;
@@ -68,8 +67,8 @@ fn states_are_read_on_any_node_without_a_start() {
             let [one, deleted, unknown] = [1, 2, 3].map(|key| node.saved_state::<Ledger>("ledger", &key).unwrap());
             let one = one.unwrap();
             assert_eq!((&one.deposits[..], deleted, unknown), (&[7][..], None, None));
-            assert_eq!(node.saved_states::<Ledger>("ledger"), Ok(vec![(1, one)]));
-            assert!(matches!(node.saved_states::<Client>("ledger"), Err(SavedStateError::Row(_))));
+            assert_eq!(node.saved_states::<Ledger>("ledger"), Ok(vec![(1, Ok(one))]));
+            assert!(matches!(node.saved_states::<Client>("ledger").as_deref(), Ok([(1, Err(_))])));
         }
         assert_eq!(nodes[0].metrics().await.unwrap().get("unisono_entities_active", &["ledger"]), Some(0.0));
         assert_eq!(nodes[0].doctor().await.unwrap(), []);

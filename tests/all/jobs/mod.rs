@@ -2,6 +2,7 @@
 
 mod choice_of_worker;
 mod control;
+mod dead_letters;
 #[cfg(feature = "slow-tests")]
 mod deaths;
 mod faults;

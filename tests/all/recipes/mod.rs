@@ -4,6 +4,7 @@ mod cache;
 mod client_pool;
 mod leader_election;
 mod rate_limiter;
+mod sessions;
 
 use unisono::testkit::{NodeOptions, Skew, TestCluster};
 use unisono::{Builder, Cluster};

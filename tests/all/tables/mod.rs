@@ -1,8 +1,11 @@
 //! Tables as applications use them: whole nodes on virtual time, through the public interface.
 
 mod atomic_writes;
+mod counter_removals;
 mod counters;
+mod early_reads;
 mod elements;
+mod expired_rows;
 mod keys;
 mod operations;
 mod panicking_types;

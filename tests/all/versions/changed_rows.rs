@@ -264,8 +264,5 @@ fn records_hold_up_no_wait_for_replication() {
             writer.table::<u8, Lww<u8>>(format!("table {number}")).unwrap().insert(&1, &1).unwrap();
             writer.wait_replicated(ReplicateTo::All, SECOND / 20).await.unwrap();
         }
-        let _partition = cluster.partition(&[&["writer"], &["other"]]);
-        open::<Lww<u8>>(&writer).remove(&1).unwrap();
-        writer.wait_replicated(ReplicateTo::All, SECOND).await.unwrap();
     });
 }

@@ -2,15 +2,15 @@
 
 #![allow(clippy::disallowed_types, reason = "applications have hash maps")]
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::net::IpAddr;
 
 use bytesize::ByteSize;
 use serde_json::Value;
 use unisono::entity::{EntitySpec, SavedContext, SavedEntity};
 use unisono::role::{RoleError, RoleProtocol};
-use unisono::table::{Bag, Encoding as _, Named};
-use unisono::{Builder, Lww, RoleContext, RoleSpec};
+use unisono::table::{Bag, Encoding as _, Named, Set};
+use unisono::{Builder, Counter, Lww, RoleContext, RoleSpec};
 
 use super::*;
 use crate::logs::warnings_of;
@@ -170,20 +170,41 @@ fn a_null_in_an_option_that_is_skipped_is_always_accepted() {
 }
 
 #[test]
-fn a_hash_set_is_a_warning_in_a_key_or_an_element_but_not_in_a_value() {
-    #[derive(Default, Serialize, Deserialize)]
+fn a_hash_set_is_refused_in_a_key_or_a_set_and_is_a_warning_in_a_bag() {
+    #[derive(Default, PartialEq, Eq, Serialize, Deserialize)]
     struct Filter {
         tags: HashSet<u8>,
+    }
+    impl Ord for Filter {
+        fn cmp(&self, other: &Self) -> std::cmp::Ordering {
+            BTreeSet::from_iter(&self.tags).cmp(&BTreeSet::from_iter(&other.tags))
+        }
+    }
+    impl PartialOrd for Filter {
+        fn partial_cmp(&self, other: &Self) -> Option<std::cmp::Ordering> {
+            Some(self.cmp(other))
+        }
     }
     let warnings = warnings_of(|| {
         TestCluster::run(1, |cluster| async move {
             let [node] = nodes(&cluster, ["larry"]).await;
-            node.table::<Filter, Lww<HashSet<u8>>>("keys").unwrap().insert(&Filter::default(), &[1].into()).unwrap();
+            let keys = node.table::<Option<Filter>, Lww<HashSet<u8>>>("keys").unwrap();
+            keys.insert_many((0..200).map(|_| (None, [1].into()))).unwrap();
+            let sets = node.table::<u8, Set<Filter>>("sets").unwrap();
+            let counters = node.table::<Filter, Counter>("counters").unwrap();
+            for why in [
+                keys.insert(&Some(Filter::default()), &[1].into()).unwrap_err().to_string(),
+                sets.insert(&1, &Filter::default()).unwrap_err().to_string(),
+                counters.add(&Filter::default(), 1).unwrap_err().to_string(),
+                node.entity::<Order>("orders", &Filter::default()).unwrap_err().to_string(),
+            ] {
+                assert!(why.contains("at `tags`") && why.contains("use a `BTreeSet` or `BTreeMap`"), "{why}");
+            }
+            node.table::<BTreeMap<u8, u8>, Counter>("ordered").unwrap().add(&[(1, 2)].into(), 1).unwrap();
             node.table::<u8, Bag<HashMap<u8, i8>>>("bags").unwrap().insert(&0, &[(1, 1)].into()).unwrap();
         });
     });
-    assert_eq!(warnings.matches("has no stable order").count(), 2, "{warnings}");
-    assert!(warnings.contains("at `tags`"), "{warnings}");
+    assert_eq!(warnings.matches("has no stable order").count(), 1, "{warnings}");
 }
 
 #[test]

@@ -12,6 +12,7 @@
 
 mod archive;
 mod clocks;
+mod counter_ledger;
 mod disks;
 mod events;
 mod failovers;

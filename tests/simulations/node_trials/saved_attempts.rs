@@ -28,7 +28,7 @@ impl SavedEntity for StoredJob {
 
 fn attempts_by_job(node: &Cluster) -> BTreeMap<String, u32> {
     let jobs = node.saved_states::<StoredJob>("jobs:work").unwrap_or_default();
-    jobs.into_iter().map(|(id, job)| (id, job.attempts)).collect()
+    jobs.into_iter().map(|(id, job)| (id, job.unwrap().attempts)).collect()
 }
 
 impl World {

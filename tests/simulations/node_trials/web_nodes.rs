@@ -101,7 +101,7 @@ impl World {
         nodes.retain(|(place, _)| self.side.contains(place) != self.side.contains(&host));
         for (_, node) in nodes {
             for (_, ledger) in node.saved_states::<Ledger>("ledger").unwrap_or_default() {
-                for deposit in ledger.deposits {
+                for deposit in ledger.unwrap().deposits {
                     self.ledgers.out_of_reach.entry(deposit).or_insert_with(tokio::time::Instant::now);
                 }
             }

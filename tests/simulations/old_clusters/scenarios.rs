@@ -249,7 +249,7 @@ fn an_evicted_node_brings_back_no_removed_counter_or_element() {
 }
 
 #[test]
-fn rows_come_back_and_are_counted_if_all_that_saw_their_removal_have_ended() {
+fn rows_come_back_and_are_counted_if_only_a_node_of_the_last_release_has_joined_since_their_removal() {
     TestCluster::run(1, |cluster| async move {
         let [first, evicted] = cluster.start_all(["first", "evicted"], wan).await.unwrap();
         park(&cluster, &first, 0..20).await;
@@ -258,6 +258,7 @@ fn rows_come_back_and_are_counted_if_all_that_saw_their_removal_have_ended() {
         first.forget(evicted.node()).await.unwrap();
         remove(&first, 0..10);
         cluster.advance(MINUTE).await;
+        cluster.set_engine_options("pod-0", unisono::testkit::NodeOptions::named("pod-0").last_release());
         let heir = start_pod(&cluster, 0).await;
         first.leave().await.unwrap();
         cluster.resume("evicted");

@@ -166,7 +166,11 @@ impl JsonTable {
     fn update_row(&self, open: &Arc<OpenTable>, key: &[u8], update: RowUpdate) -> Result<(), WriteError> {
         let now = self.context.now_if_running()?;
         self.handle::<Counter>(open).admit_write(now)?;
+        let permanent_row = open.check_permanent_row();
         open.store.transact(now, |writer| {
+            if update.is_permanent_put(writer, &open.stored, key) {
+                permanent_row?;
+            }
             writer.apply_update(&open.stored, key, update, open.config.ttl)?;
             Ok(())
         })

@@ -133,8 +133,11 @@ pub(crate) struct TurnChanges {
     pub(crate) alarm: Option<RetryState>,
     pub(crate) outbox: Vec<OutboxEntry>,
     pub(super) is_deleted: bool,
+    pub(super) is_alarm_turn: bool,
     /// A version is written also if the state is the same. So the answer cannot come from a replaced host.
     pub(crate) must_save: bool,
+    /// The answer relies on the state staying as it is, so the version yields to no other.
+    pub(crate) confirms_state: bool,
     /// The version would do harm even if it is refused, so a host that may have been paused asks before it writes.
     pub(crate) needs_recent_grant: bool,
     pub(crate) save_waiter: Option<SaveWaiter>,

@@ -116,6 +116,20 @@ impl CallLog {
         calls.replies.push((call.number.saturating_sub(calls.floor), reply));
     }
 
+    /// Adds the calls of a concurrent version. If both have a call, the own reply stays.
+    pub(super) fn merge(&mut self, other: Self) {
+        self.forgotten_until = self.forgotten_until.max(other.forgotten_until);
+        for (caller, mut theirs) in other.callers {
+            let ours = self.callers.entry(caller).or_default();
+            ours.forget_below(theirs.floor);
+            theirs.forget_below(ours.floor);
+            theirs.replies.retain(|(distance, _)| ours.replies.iter().all(|(known, _)| known != distance));
+            ours.replies.extend(theirs.replies);
+            ours.last_issued = ours.last_issued.max(theirs.last_issued);
+            ours.last_deadline = ours.last_deadline.max(theirs.last_deadline);
+        }
+    }
+
     /// Whether no call in the log can be repeated any more.
     pub(super) fn is_expired(&self, now: Stamp) -> bool {
         self.callers.values().all(|calls| calls.is_expired(now))

@@ -87,12 +87,16 @@ impl DraftContent {
         now: Stamp,
     ) -> Self {
         let version = SavedVersion::after(&versions);
+        let mut calls = CallLog::decode(&version.calls, now);
         let mut losers = versions;
         if !losers.is_empty() {
             let winner = losers.remove(0);
-            losers.retain(|other| !is_same_outcome(&winner, other) && !winner.rules_out(other));
+            losers.retain(|other| !winner.rules_out(other));
+            for yielding in losers.extract_if(.., |other| other.yields_to(&winner)) {
+                calls.merge(CallLog::decode(&yielding.calls, now));
+            }
+            losers.retain(|other| !is_same_outcome(&winner, other));
         }
-        let calls = CallLog::decode(&version.calls, now);
         Self {
             is_changed: rows.len() > 1 || is_only_copy,
             is_only_copy,
@@ -135,8 +139,14 @@ impl DraftContent {
         }
         self.needs_recent_grant |= changes.needs_recent_grant;
         self.save_waiters.extend(changes.save_waiter);
+        if changes.confirms_state || state != self.version.state {
+            self.version.origins.state = None;
+        }
         self.version.state = state;
-        self.version.pending_effects.alarm = changes.alarm;
+        if changes.is_alarm_turn {
+            self.version.note_alarm_fired();
+        }
+        self.version.set_alarm(changes.alarm);
         self.version.post(changes.outbox, Due::after(now, Duration::ZERO));
         self.is_changed = true;
         Ok(())

@@ -99,6 +99,7 @@ impl Cluster {
     ///
     /// Returns a [`TableError`] if the table `entity:NAME/kept` cannot be opened.
     pub fn kept_versions<E: SavedEntity>(&self, entity: &str) -> Result<Vec<KeptVersion<E::Key, E>>, TableError> {
+        self.node.context.check_synced()?;
         let KeptVersions(table) = KeptVersions::open(self, entity, false)?;
         let mut versions = Vec::new();
         for (id, AnyValue) in table.iter() {

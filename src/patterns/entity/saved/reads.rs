@@ -9,11 +9,11 @@ use crate::cluster::table::{SavedTable, TableError};
 use crate::values::entity_state::saved::{SAVED_LAYOUT, Saved};
 use crate::values::{Encoding, Named, RowError, encode_key_for_layout};
 
-/// An error from reading saved entity states with [`Cluster::saved_state`] or [`Cluster::saved_states`].
+/// An error from reading saved entity states with [`Cluster::saved_state`].
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SavedStateError {
-    /// The entity type's table, `entity:NAME`, cannot be opened.
+    /// The entity type's table, `entity:NAME`, cannot be opened, or this node has not synced yet.
     #[error(transparent)]
     Table(#[from] TableError),
     /// A key is too long, or a state failed to deserialize as the requested type.
@@ -30,8 +30,9 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// Returns a [`TableError`] if the table `entity:NAME` cannot be opened.
+    /// Returns a [`TableError`] if the table `entity:NAME` cannot be opened, or this node has not synced yet.
     pub fn saved_keys<E: SavedEntity>(&self, entity: &str) -> Result<Vec<E::Key>, TableError> {
+        self.node.context.check_synced()?;
         let states = self.table::<E::Key, Saved<AnyValue>>(states_table(entity))?;
         Ok(states.iter().filter_map(|(key, state)| state.and(Some(key))).collect())
     }
@@ -75,6 +76,7 @@ impl Cluster {
         entity: &str,
         key: &(impl EntityKey<E::Key> + ?Sized),
     ) -> Result<Option<E>, SavedStateError> {
+        self.node.context.check_synced()?;
         let table = self.table::<E::Key, Saved<AnyValue>>(states_table(entity))?;
         Ok(read_state(&table.into(), key)?)
     }
@@ -82,19 +84,16 @@ impl Cluster {
     /// Reads the key and [state](Self::saved_state) of every saved entity of the given type from the local replica. The
     /// result is not a point-in-time snapshot.
     ///
+    /// A state that fails to deserialize, as after a rollback, is listed with its error.
+    ///
     /// # Errors
     ///
-    /// Returns a [`SavedStateError`] if the table cannot be opened, or if even one state fails to deserialize. You can
-    /// then read the other states individually, using [`saved_keys`](Self::saved_keys).
-    pub fn saved_states<E: SavedEntity>(&self, entity: &str) -> Result<Vec<(E::Key, E)>, SavedStateError> {
+    /// Returns a [`TableError`] if the table cannot be opened, or this node has not synced yet.
+    #[expect(clippy::type_complexity, reason = "an alias would hide the two levels of errors")]
+    pub fn saved_states<E: SavedEntity>(&self, entity: &str) -> Result<Vec<(E::Key, Result<E, RowError>)>, TableError> {
         let table = self.table::<E::Key, Saved<AnyValue>>(states_table(entity))?.into();
-        let mut states = Vec::new();
-        for key in self.saved_keys::<E>(entity)? {
-            if let Some(state) = read_state(&table, &key)? {
-                states.push((key, state));
-            }
-        }
-        Ok(states)
+        let with_state = |key| read_state(&table, &key).transpose().map(|state| (key, state));
+        Ok(self.saved_keys::<E>(entity)?.into_iter().filter_map(with_state).collect())
     }
 }
 

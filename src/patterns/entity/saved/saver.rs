@@ -14,7 +14,7 @@ use crate::cluster::table::{WaitError, WriteError};
 use crate::engine::{PendingReply, Verdict};
 use crate::time::Stamp;
 use crate::util::sync::IgnorePoison as _;
-use crate::values::entity_state::saved::Ballot;
+use crate::values::entity_state::saved::{Ballot, sole_version_id};
 
 /// With this many answers in the draft, the entity takes no further call.
 const MAX_WAITING_ANSWERS: usize = 1_024;
@@ -227,6 +227,9 @@ impl Saver {
                 return Err(SaveFailure::Replaced);
             }
         };
+        if let Some(id) = sole_version_id(&content.rows) {
+            content.version.note_written_as(id);
+        }
         content.is_changed = false;
         content.is_only_copy = false;
         content.needs_recent_grant = false;

@@ -7,6 +7,7 @@ use super::draft::{DraftContent, MAX_STATE_BYTES};
 use super::protocol::Answer;
 use crate::driver::panic_guard::catch_panic;
 use crate::store::Store;
+use crate::values::entity_state::origins::Origins;
 use crate::values::{Encoding, Named, RowError, encode_state, update_state};
 
 /// The state of a draft, decoded.
@@ -56,6 +57,7 @@ pub(super) fn resolve<E: SavedEntity>(content: &mut DraftContent, store: &Store,
         (time.is_none(), time)
     });
     version.pending_effects.alarm = earliest.filter(|_| state.is_some());
+    version.origins = Origins::default();
     version.state = state;
     content.is_resolved = true;
 }

@@ -69,7 +69,8 @@ impl<E: SavedEntity> TurnRunner<E> {
         let (stored, alarm) = saver.with_content(generation, |content| {
             (content.version.state.clone(), content.version.pending_effects.alarm.clone())
         })?;
-        self.context.changes = TurnChanges { alarm, ..TurnChanges::default() };
+        self.context.changes =
+            TurnChanges { alarm, is_alarm_turn: matches!(turn, Turn::Alarm), ..TurnChanges::default() };
         let outcome = catch_future_panic(self.run_application(generation, stored, turn, id.is_some())).await;
         if let Err(panic) = &outcome {
             self.context.cluster().node.router.failures.note("entity", saver.shard.entity(), panic);
@@ -190,6 +191,9 @@ fn record(
     if let Some(id) = id.filter(|id| has_saved || id.is_repeat) {
         content.calls.record(id, if let Answer::Reply(reply) = &answer { Some(reply) } else { None });
         content.is_changed = true;
+        if id.is_repeat {
+            content.version.origins.state = None;
+        }
     }
     answer
 }

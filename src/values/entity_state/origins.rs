@@ -1,0 +1,94 @@
+//! [`Origins`]: the versions in which the state and the alarm of a saved entity last changed.
+//!
+//! The format of a version has no field for them, and release 0.1.6 must read it. So they follow its ancestors, behind
+//! a tag. That release may copy them into a version of its own, so the tag names the writer for which they hold.
+
+use crate::id::ReplicaId;
+use crate::time::Stamp;
+
+/// The author of a version, and the stamp in its lineage.
+pub(crate) type VersionId = (ReplicaId, Stamp);
+
+/// The author in the tag.
+const NO_REPLICA: ReplicaId = ReplicaId(0);
+
+const THIS_VERSION: VersionId = (NO_REPLICA, Stamp(0));
+
+/// `None` stands for the version itself. That is also right if nothing is known.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Origins {
+    pub(crate) state: Option<VersionId>,
+    pub(crate) alarm: AlarmOrigin,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) enum AlarmOrigin {
+    /// If it has an alarm, this version has set it. Otherwise it never had one, as far as is known.
+    #[default]
+    Implied,
+    ClearedHere,
+    Earlier(VersionId),
+}
+
+impl Origins {
+    /// Those of a copy of the version `id`, to which these belong.
+    pub(crate) fn inherited_from(self, id: VersionId, has_alarm: bool) -> Self {
+        let alarm = match self.alarm {
+            AlarmOrigin::Implied if !has_alarm => AlarmOrigin::Implied,
+            AlarmOrigin::Implied | AlarmOrigin::ClearedHere => AlarmOrigin::Earlier(id),
+            earlier @ AlarmOrigin::Earlier(_) => earlier,
+        };
+        Self { state: self.state.or(Some(id)), alarm }
+    }
+
+    /// Forgets an origin whose author other versions may no longer name.
+    pub(super) fn forget_unless(&mut self, is_named: impl Fn(ReplicaId) -> bool) {
+        self.state = self.state.filter(|(author, _)| is_named(*author));
+        if matches!(self.alarm, AlarmOrigin::Earlier((author, _)) if !is_named(author)) {
+            self.alarm = AlarmOrigin::ClearedHere;
+        }
+    }
+
+    pub(super) fn append_to(self, ancestors: &mut Vec<VersionId>, writer: Stamp) {
+        ancestors.extend([(NO_REPLICA, writer), self.state.unwrap_or(THIS_VERSION)]);
+        match self.alarm {
+            AlarmOrigin::Implied => {}
+            AlarmOrigin::ClearedHere => ancestors.push(THIS_VERSION),
+            AlarmOrigin::Earlier(id) => ancestors.push(id),
+        }
+    }
+
+    /// Leaves only true ancestors.
+    pub(super) fn take_from(ancestors: &mut Vec<VersionId>, writer: Option<Stamp>) -> Self {
+        let Some(tag) = ancestors.iter().position(|(author, _)| *author == NO_REPLICA) else { return Self::default() };
+        let mut entries = ancestors.drain(tag..);
+        if entries.next().map(|(_, stamp)| stamp) != writer {
+            return Self::default();
+        }
+        let state = entries.next().filter(|id| *id != THIS_VERSION);
+        let alarm = match entries.next() {
+            None => AlarmOrigin::Implied,
+            Some(THIS_VERSION) => AlarmOrigin::ClearedHere,
+            Some(id) => AlarmOrigin::Earlier(id),
+        };
+        Self { state, alarm }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn origins_hold_only_for_the_writer_that_has_noted_them() {
+        let ancestor = (ReplicaId(7), Stamp(9));
+        let origins = Origins { state: Some((ReplicaId(7), Stamp(3))), alarm: AlarmOrigin::ClearedHere };
+        for (writer, expected) in
+            [(Some(Stamp(1)), origins), (Some(Stamp(2)), Origins::default()), (None, Origins::default())]
+        {
+            let mut ancestors = vec![ancestor];
+            origins.append_to(&mut ancestors, Stamp(1));
+            assert_eq!((Origins::take_from(&mut ancestors, writer), ancestors), (expected, vec![ancestor]));
+        }
+    }
+}
