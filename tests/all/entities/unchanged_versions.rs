@@ -47,7 +47,7 @@ impl SavedEntity for Device {
 
     async fn alarm(&mut self, context: &mut SavedContext<Self>) -> Result<(), RoleError> {
         self.deposits += 100;
-        if *context.key() % 2 == 0 {
+        if context.key().is_multiple_of(2) {
             context.delete();
         }
         Ok(())

@@ -100,9 +100,9 @@ fn a_share_whose_author_has_ended_stays_subtracted() {
             passages(&pod).add(&0, 7).unwrap();
             cluster.advance(SECOND).await;
             if is_folded {
-                drop(pod.leave().await)
+                drop(pod.leave().await);
             } else {
-                cluster.unplug("pod")
+                cluster.unplug("pod");
             }
             cluster.advance(UNTIL_FOLDED).await;
             partition.heal();

@@ -25,9 +25,9 @@ fn no_read_of_a_frozen_or_stopped_node_sees_an_expired_row() {
             requests.add_for(&1, 5, 10 * SECOND).unwrap();
             cluster.settle().await.unwrap();
             if has_left {
-                drop(larry.leave().await)
+                drop(larry.leave().await);
             } else {
-                cluster.freeze("larry")
+                cluster.freeze("larry");
             }
             cluster.advance(600 * SECOND).await;
 

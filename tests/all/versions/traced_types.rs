@@ -1,5 +1,7 @@
 //! Which types the guard of tables sees whole. The page `versions` lists the others.
 
+#![allow(clippy::disallowed_types, reason = "applications have hash maps")]
+
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU32;
