@@ -65,12 +65,13 @@ async fn answer(cluster: &Cluster, line: &str) -> Result<Value, RoleError> {
         ["deposit", amount, millis] => deposit(cluster, amount.parse()?, Duration::from_millis(millis.parse()?)).await,
         ["forget", node] => Ok(json!(cluster.forget(&node.parse()?).await.map_err(|why| why.to_string()))),
         ["doctor"] => Ok(json!(cluster.doctor().await?.iter().map(ToString::to_string).collect::<Vec<_>>())),
+        ["state"] if !cluster.is_ready() => Ok(json!({ "is_ready": false, "view": cluster.active_nodes().len() })),
         ["state"] => {
             let queue = cluster.jobs::<u64>("receipts")?.status()?;
             let kept = cluster.kept_versions::<Account>("account")?.len();
             let view = cluster.active_nodes().len();
             let jobs = queue.waiting + queue.running;
-            Ok(json!({ "is_ready": cluster.is_ready(), "view": view, "kept": kept, "jobs": jobs }))
+            Ok(json!({ "is_ready": true, "view": view, "kept": kept, "jobs": jobs }))
         }
         _ => Err(format!("{line:?} is no command").into()),
     }

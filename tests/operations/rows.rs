@@ -1,6 +1,7 @@
 //! Rows as JSON: the verbs `get`, `set`, `remove`, `tables` and `watch`, their routes, and snapshots.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU8;
 use std::process::Stdio;
 
 use serde::{Deserialize, Serialize};
@@ -245,7 +246,9 @@ async fn odd_values_and_foreign_rows_never_fail_a_list() {
         Odd::Panics(7),
     ];
     odd.insert_many((0..).zip(values)).unwrap();
-    gary.table::<String, Lww<String>>("odd").unwrap().insert("other", &"schema".into()).unwrap();
+    // The shapes are equal, but the values are not.
+    let _foreign = larry.table::<NonZeroU8, Lww<NonZeroU8>>("foreign").unwrap().readable();
+    gary.table::<u8, Lww<u8>>("foreign").unwrap().insert(&0, &0).unwrap();
     gary.wait_converged(TIMEOUT).await.unwrap();
     let rows = json(server.at(), "tables odd").await["entries"].take();
     assert_eq!(rows[0]["value"], json!({ "Pairs": { "[1,2]": u64::MAX } }));
@@ -254,8 +257,9 @@ async fn odd_values_and_foreign_rows_never_fail_a_list() {
     assert_eq!(rows[2]["value"], json!({ "Bytes": [97, 98] }));
     assert!(rows[3]["value"].to_string().contains('…'));
     assert!(rows[4]["problem"].as_str().unwrap().ends_with("panicked: not for people"), "{}", rows[4]);
-    assert_eq!(json!([rows[5]["key"], rows[5]["value"]]), json!([r"\x05other", r"\x06schema"]));
-    assert_output(server.at(), "tables odd", 0, "the key cannot be shown as JSON: it does not match this table's")
+    let rows = json(server.at(), "tables foreign").await["entries"].take();
+    assert_eq!(json!([rows[0]["key"], rows[0]["value"]]), json!([r"\x00", r"\x00"]));
+    assert_output(server.at(), "tables foreign", 0, "the key cannot be shown as JSON: it does not match this table's")
         .await;
     assert_output(server.at(), "remove odd 4", 0, "is removed").await;
 

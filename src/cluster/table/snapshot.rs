@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::marker::PhantomData;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -23,6 +24,10 @@ pub struct TableSnapshot<K, T> {
     reader: RowReader,
     types: PhantomData<fn() -> (K, T)>,
 }
+
+// It only reads the store, which stays consistent after a panic.
+impl<K, T> UnwindSafe for TableSnapshot<K, T> {}
+impl<K, T> RefUnwindSafe for TableSnapshot<K, T> {}
 
 enum SnapshotRows {
     Rows(RowsSnapshot),

@@ -39,7 +39,7 @@ pub(in crate::values) const RESTORED_NODE_HASH: u64 = u64::MAX - 2;
 pub struct ReplicaShareAuthor {
     /// The process.
     pub replica: ReplicaId,
-    /// The hash of the node's name. The share of a counter has the id of its [run](super::runs) instead.
+    /// The hash of the node's name. The share of a counter has the id of its run instead.
     pub node: u64,
 }
 
