@@ -49,7 +49,6 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let larry = builder("larry")
         .role_kind("sum", keep_sum)
         .role(RoleSpec::new("sum"))
-        .declarative_roles(true)
         .handler("greet", |name: String, _| async move { format!("hello, {name}") })
         .start()
         .await?;

@@ -53,7 +53,7 @@ fn main() -> Outcome {
     // The worker runs the roles, also while no thread is within `block_on`. The node ends with this runtime.
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
     let builder = Cluster::builder().name("threads").port(0);
-    let builder = builder.role_kind("numbers", give_numbers).role(RoleSpec::new("numbers")).declarative_roles(true);
+    let builder = builder.role_kind("numbers", give_numbers).role(RoleSpec::new("numbers"));
     let cluster = runtime.block_on(builder.start())?;
     runtime.block_on(cluster.wait_ready(Duration::from_secs(10)))?;
 

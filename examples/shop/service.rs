@@ -42,7 +42,7 @@ pub(crate) async fn run(
     let builder = peers.iter().fold(builder, Builder::peer).saved_entity::<Cart>(EntitySpec::new(CARTS).shards(16));
     let builder = builder.role_kind("registrar", registrar).role(RoleSpec::new("registrar").on_every_node());
     let builder = builder.role_kind("report", run_report).role(RoleSpec::new("report"));
-    let cluster = builder.declarative_roles(true).start().await?;
+    let cluster = builder.start().await?;
     cluster.wait_ready(TIMEOUT).await?;
     let inspector = Inspector::new(&cluster).token(std::env::var("UNISONO_TOKEN")?).show_rows().allow_changes();
     let inspector = inspector.serve((Ipv4Addr::LOCALHOST, 0).into())?;

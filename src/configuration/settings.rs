@@ -31,7 +31,7 @@ use crate::wire::MAX_MEMBERS;
 /// assert_eq!(settings.check(), Ok(()));
 /// let builder = Cluster::builder().settings(settings);
 /// ```
-#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Settings {
@@ -39,8 +39,8 @@ pub struct Settings {
     #[serde(flatten)]
     pub config: Config,
     /// Whether [the current members' configurations decide](crate::role#deployments) which roles run, so that a
-    /// deployment can remove a role and a rollback undoes a change. Enabling this setting is recommended. Default:
-    /// false.
+    /// deployment can remove a role and a rollback undoes a change. Disable it to keep the roles of nodes that
+    /// have left. Default: `true`.
     #[doc(alias = "prune")]
     pub declarative_roles: bool,
     /// Whether the node starts [cordoned](crate::role#pinned-instances-and-cordoned-nodes), so that new work goes to
@@ -70,9 +70,22 @@ impl Settings {
     }
 }
 
+impl Default for Settings {
+    fn default() -> Self {
+        Config::default().into()
+    }
+}
+
 impl From<Config> for Settings {
     fn from(config: Config) -> Self {
-        Self { config, ..Self::default() }
+        Self {
+            config,
+            declarative_roles: true,
+            cordoned: false,
+            founding: FoundingConfig::default(),
+            storage: StorageConfig::default(),
+            ignored_variables: Vec::new(),
+        }
     }
 }
 

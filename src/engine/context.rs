@@ -3,7 +3,7 @@
 mod held_outputs;
 mod member_rows;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -51,6 +51,8 @@ pub(in crate::engine) struct Context {
     pub(in crate::engine) coalescer: ChangeCoalescer,
     pub(in crate::engine) founding: FoundingState,
     pub(in crate::engine) departure: OwnDepartureState,
+    /// The members outside the view whose data directories run under other names. Read it with `counts_member`.
+    withdrawn: BTreeSet<ReplicaId>,
 }
 
 /// How far this node has left the cluster.
@@ -84,9 +86,21 @@ impl Context {
             coalescer: ChangeCoalescer::new(),
             founding: FoundingState::new(now.instant, &config),
             departure: OwnDepartureState::None,
+            withdrawn: BTreeSet::new(),
             config,
             store,
         }
+    }
+
+    /// Whether a member counts for any decision that asks all members, or most. A Down member whose vote was withdrawn
+    /// does not. It may be the original of a copied disk, so it still holds back the collection of removed rows.
+    pub(in crate::engine) fn counts_member(&self, member: ReplicaId) -> bool {
+        !self.withdrawn.contains(&member)
+    }
+
+    /// Returns whether that is a change.
+    pub(in crate::engine) fn set_withdrawn_members(&mut self, members: BTreeSet<ReplicaId>) -> bool {
+        std::mem::replace(&mut self.withdrawn, members) != self.withdrawn
     }
 
     /// Whether this node belongs to a cluster, possibly a cluster of one.

@@ -27,8 +27,7 @@
 //!    its roles.
 //! 9. **Install a `tracing` subscriber, and serve the inspector** (feature `inspector`):
 //!    [troubleshooting](crate::troubleshooting) needs both.
-//! 10. **Set [`declarative_roles`](crate::role#deployments)**, so that a deployment can drop a role or be rolled back.
-//! 11. **Test a partition and a crash** with the feature `testkit`. The [tutorial](crate::tutorial) has an example
+//! 10. **Test a partition and a crash** with the feature `testkit`. The [tutorial](crate::tutorial) has an example
 //!     test.
 //!
 //! # What is not guaranteed

@@ -119,18 +119,24 @@
 //! # Pinned instances and cordoned nodes
 //!
 //! A move restarts an instance. To protect a long session, hold the guard from [`RoleContext::pin`]: rebalancing then
-//! moves other roles and shards instead. A graceful shutdown, a removal or a constraint still stops a pinned instance.
+//! moves other roles and shards instead. A pinned instance also outlasts any younger duplicate from a network
+//! partition. A graceful shutdown, a removal or a constraint still stops it.
 //!
 //! To keep new work away from a node that warms up or awaits maintenance, cordon it with [`Cluster::cordon`],
 //! [`Builder::cordoned`] or `unisono cordon`. It keeps its roles, and gets new roles, shards and
 //! [allocations](crate::load) only if no other node can take them. Its job workers and roles on every node continue.
+//! After a partition, the duplicates that it has started stop first.
 //!
 //! # Anti-affinity
 //!
 //! Roles that are [apart from](method@RoleSpec::apart_from) each other never share a node. If such roles block all
-//! nodes of a missing instance, up to eight of their instances move to make room, except with `Off`. The search is
-//! bounded, so it can miss a placement among many roles. It is skipped for a role that has just failed. A
+//! nodes of a missing instance, up to eight of their instances move to make room, except with `Off`. The search
+//! avoids cordoned nodes, and then pinned instances. It is bounded, so it can miss a placement among many roles. A
 //! `MakeBeforeBreak` instance still has no gap, so it never moves to a node that another such instance must leave.
+//!
+//! A role that its host has given up makes room on another node at once. If it fails there too, as in a database
+//! outage, it retries on that node, and makes room on the next one only after 30 s. The delay doubles, up to five
+//! minutes. The nodes with the fewest blocking instances take turns.
 //!
 //! A role with a fixed count never loses an instance to another role. So with a leader and three workers on four nodes,
 //! the leader stays down if its host dies; [`Cluster::explain`] and the doctor name the blocking role. Declare the
@@ -174,16 +180,11 @@
 //!
 //! # Deployments
 //!
-//! By default, the cluster keeps a role's definition (its *spec*) after the nodes that configured it are gone. So a
-//! role that you delete from your configuration keeps running, and the definition with the highest
-//! [revision](field@RoleSpec::revision) survives a rollback. The log and the doctor report roles whose definition is in
-//! no member's configuration, and `unisono reset-role NAME` clears them.
-//!
-//! With [`Builder::declarative_roles`], the members' configurations are the source of truth for roles:
+//! The members' configurations are the source of truth for each role's definition (its *spec*):
 //!
 //! - **A node starts its instances with the arguments from its own configuration**, if it declares the same role kind,
 //!   so old code never receives a newer version's arguments. A role's other settings, such as its instance count, come
-//!   from the configuration with the highest `revision`.
+//!   from the configuration with the highest [revision](field@RoleSpec::revision).
 //! - **A role definition that no member's configuration contains is replaced** after ten seconds by a member's
 //!   definition of that role.
 //! - **A role that no member declares stops** after five minutes, and restarts when a node that declares it joins.
@@ -192,13 +193,16 @@
 //! live member declares or can host its version of a role, the live members revert to their own version after ten
 //! seconds, provided they have quorum.
 //!
-//! Obsolete roles are replaced or stopped only once all members set `declarative_roles`, but each node that sets it
-//! uses its own role arguments immediately. `declarative_roles` affects neither entity shards nor role changes made at
-//! run time.
+//! These rules affect neither entity shards nor role changes made at run time. So a tool or coordinator that starts a
+//! role, or changes its arguments, for other nodes calls [`Cluster::add_role`].
+//!
+//! In a cluster of different programs, [`declarative_roles(false)`](Builder::declarative_roles) disables the rules.
+//! That node takes the arguments of the highest revision. While it is a member, no role stops or rolls back by itself:
+//! the log and the doctor report the obsolete specs, and `unisono reset-role NAME` clears them.
 //!
 //! ## Rename a role
 //!
-//! A renamed role is a new role, and would run alongside the old one. To rename a singleton, stop the old role first,
+//! A renamed role is a new role, and would run beside the old one for minutes. To rename a singleton, stop it first,
 //! which causes downtime until the first upgraded node is ready. The commands need an inspector with `allow_changes`.
 //!
 //! | Step | From `biller` to `billing` | Rollback |

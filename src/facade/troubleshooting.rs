@@ -105,8 +105,8 @@
 //! |---|---|---|
 //! | Two nodes share no protocol version (`NoCommonProtocol`). | Upgrade the older nodes. | `no_common_protocol` |
 //! | A member runs a release older than 0.1.6, so new nodes stop at startup (`MemberTooOld`). | Upgrade all members to 0.1.6 first. | `no_common_protocol` |
-//! | Changing a role's configuration or the balancing mode has no effect (`RoleSpecDiffers`, `RoleRemoved`, `BalanceDiffers`). | Use the same value on all nodes. To change a role, raise its `revision`. | `setting_differs` |
-//! | A role removed from the configuration still runs, or ignores a configuration rollback (`RolesUndeclared`). | Run `unisono reset-role NAME`. Set `declarative_roles` on all nodes. | `role_undeclared` |
+//! | Changing a role's configuration or the balancing mode has no effect (`RoleSpecDiffers`, `RoleKeepsOwnArguments`, `RoleRemoved`, `BalanceDiffers`). | Use the same value on all nodes. To change a role, raise its `revision`. To change its arguments from one node, call `add_role`. | `setting_differs` |
+//! | No member declares a role any more, or its effective spec (`RolesUndeclared`). | It stops within five minutes: to keep it, call `add_role`. If a node disables `declarative_roles`, it stays until `unisono reset-role NAME`. | `role_undeclared` |
 //! | Nodes disagree on an entity type's shard count (`EntityShardsDiffer`). | Correct this node's setting. Changing the count requires a full-cluster shutdown. | `setting_differs` |
 //! | Nodes use different types for a table (`SchemaDiffers`). | Finish or roll back the upgrade. | `schema_differs` |
 //! | Messages or presence entries fail to deserialize (`NotUnderstood`). | Finish or roll back the upgrade, and make only [safe changes](crate::versions). | `undecodable_messages` |

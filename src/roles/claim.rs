@@ -227,13 +227,22 @@ pub struct Claim {
     /// Whether the role must not be moved for balance: it was moved here a short time ago, or its task has pinned it.
     pub pinned: bool,
     /// The data that the task hands over to its successor, in [`ClaimState::Stopped`]. While the instance is starting:
-    /// its `StartAge`. While it is running: whether its task has pinned it.
+    /// its `StartAge`. While it is running: whether its task has pinned it. Once it has failed: whether it must not
+    /// displace other roles yet.
     pub handed: Option<Bytes>,
 }
 
 impl Claim {
     /// The value of [`Self::handed`]. A claim cannot grow, and all releases ignore that field without a successor.
     pub(super) const PINNED_BY_TASK: Bytes = Bytes::from_static(&[1]);
+
+    /// The same for a failed instance.
+    pub(super) const DELAYS_DISPLACEMENT: Bytes = Bytes::from_static(&[1]);
+
+    /// Whether the role has displaced others too recently to do so again.
+    pub(super) fn delays_displacement(&self) -> bool {
+        matches!(self.state, ClaimState::Failed { .. }) && self.handed == Some(Self::DELAYS_DISPLACEMENT)
+    }
 
     /// Unlike the pin after a move, this one may never end.
     pub(super) fn is_pinned_by_task(&self) -> bool {

@@ -72,6 +72,9 @@ pub struct PlacementInput<'a> {
     pub calm: bool,
     /// Whether instances move to make room for one that is kept apart from them. False only within that search.
     pub makes_room: bool,
+    /// Whether all candidates run release 0.2. Only then do surplus removal and displacement respect the pins of tasks
+    /// and cordons, and only then are the displacements of a failing role delayed.
+    pub is_upgraded: bool,
 }
 
 impl<'a> PlacementInput<'a> {
@@ -175,6 +178,12 @@ impl<'a> PlacementInput<'a> {
             }
         }
         self.candidates.iter().any(|candidate| candidate.can_host(spec) && !taken.contains(&candidate.replica))
+    }
+
+    /// Whether some role must not share a node with this one.
+    pub(super) fn is_kept_apart(&self, role: &str) -> bool {
+        self.spec(role).is_some_and(|spec| !spec.apart_from.is_empty())
+            || self.roles.iter().any(|other| other.apart_from.contains(role))
     }
 
     /// The age of this instance's start, if balancing waits for it: it was just moved, or its role has others, which

@@ -197,6 +197,8 @@ pub struct OwnedPlacementInput {
     /// Recordings hash the other fields by position.
     #[serde(skip)]
     makes_room: bool,
+    #[serde(skip)]
+    is_upgraded: bool,
 }
 
 impl OwnedPlacementInput {
@@ -210,11 +212,12 @@ impl OwnedPlacementInput {
             balance: input.balance,
             calm: input.calm,
             makes_room: input.makes_room,
+            is_upgraded: input.is_upgraded,
         }
     }
 
     pub(crate) fn as_input(&self) -> PlacementInput<'_> {
-        let Self { candidates, roles, holdings, roster, balance, calm, makes_room } = self;
+        let Self { candidates, roles, holdings, roster, balance, calm, makes_room, is_upgraded } = self;
         PlacementInput {
             candidates,
             roles,
@@ -223,6 +226,7 @@ impl OwnedPlacementInput {
             balance: *balance,
             calm: *calm,
             makes_room: *makes_room,
+            is_upgraded: *is_upgraded,
         }
     }
 

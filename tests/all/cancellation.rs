@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use tokio::time::{sleep, timeout};
 use unisono::entity::EntitySpec;
-use unisono::error::{CastError, LeaveError, RemoveRoleError};
+use unisono::error::{CastError, LeaveError};
 use unisono::job::{JobContext, QueueSpec};
 use unisono::member::{Ended, Unsaved};
 use unisono::role::RoleResult;
@@ -238,7 +238,6 @@ fn a_role_that_finishes_during_a_leave_removes_itself() {
         RUNS.fetch_add(1, Ordering::Relaxed);
         context.stopped().await;
         let cluster = context.cluster();
-        assert!(matches!(cluster.remove_role("elsewhere").await, Err(RemoveRoleError::Gone(_))));
         Ok(cluster.remove_role(context.role()).await.map(drop)?)
     };
     TestCluster::run(1, |cluster| async move {

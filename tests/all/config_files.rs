@@ -358,6 +358,7 @@ fn a_wrong_setting_of_storage_is_named() {
 #[test]
 fn settings_that_a_release_has_serialized_are_read() {
     let mut defaults = Settings::from(Config { cluster: "unisono".into(), ..Config::default() });
+    defaults.declarative_roles = false;
     defaults.founding.min_nodes = 1;
     defaults.founding.wait_for_disks = std::time::Duration::from_secs(10);
     assert_eq!(serde_json::from_str::<Settings>(include_str!("golden/settings-0.1.5.json")).unwrap(), defaults);

@@ -18,9 +18,16 @@ mod copied_disks;
 #[allow(dead_code, reason = "the trials use the rest")]
 #[path = "../workloads/event_mirror.rs"]
 mod event_mirror;
+#[path = "../workloads/failing_leaders.rs"]
+#[allow(dead_code, reason = "the simulations use the rest")]
+mod failing_leaders;
 mod faults;
 mod outcome;
+#[path = "../workloads/pipelines.rs"]
+mod pipelines;
 mod regressions;
+#[path = "../workloads/renamed_hosts.rs"]
+mod renamed_hosts;
 mod roles;
 #[path = "../workloads/slow_roles.rs"]
 mod slow_roles;

@@ -11,6 +11,9 @@ pub(crate) enum Metric {
     CastsReceived,
     RowsKept,
     RemovedRowsBack,
+    PipelinesFinished,
+    /// Stops of instances that had not failed.
+    HealthyStops,
     /// Events and task starts that came before the status that shows them.
     StaleReads,
     /// The difference between the most and the fewest instances on a node, at the end.
@@ -41,8 +44,8 @@ impl Metric {
         match self {
             Self::Answered => new < old * 0.98,
             Self::Refused => old == 0.0 && new > 0.0 && has_fewer_answers,
-            Self::CastsReceived | Self::RowsKept => new < old,
-            Self::RemovedRowsBack | Self::StaleReads | Self::Imbalance => new > old,
+            Self::CastsReceived | Self::RowsKept | Self::PipelinesFinished => new < old,
+            Self::RemovedRowsBack | Self::HealthyStops | Self::StaleReads | Self::Imbalance => new > old,
             Self::SecondsWithoutInstance | Self::SecondsWithSurplus => new > old * 1.1 + 0.5,
             Self::SecondsTaken => new > old * 1.1 + 0.5 && !has_more_answers,
         }

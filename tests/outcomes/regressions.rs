@@ -7,7 +7,10 @@ use unisono::testkit::TestCluster;
 
 use crate::batch_readers::drained_casts;
 use crate::copied_disks::{leaders_among_clones, removed_rows_after_snapshot};
+use crate::failing_leaders::{Blockers, FailingLeader};
 use crate::outcome::{Metric, Outcome, Workload};
+use crate::pipelines::finished_during_restarts;
+use crate::renamed_hosts;
 use crate::standbys::{HOSTS, Standbys, gap_after_closed_sessions};
 use crate::status_readers::{calls_to_added_roles, stale_reads};
 
@@ -34,6 +37,18 @@ async fn seconds_with_two_leaders(cluster: &TestCluster) -> u32 {
     leaders_among_clones(cluster).await.into_iter().map(|leaders| u32::from(leaders > 1)).sum()
 }
 
+async fn healthy_stops_in_outage(cluster: &TestCluster) -> u32 {
+    let leader = FailingLeader::start(cluster, Blockers::Singletons(3), Balance::Even).await;
+    leader.outage(120).await;
+    leader.healthy_stops()
+}
+
+async fn gap_after_one_broken_host(cluster: &TestCluster) -> u32 {
+    let leader = FailingLeader::start(cluster, Blockers::Singletons(3), Balance::Even).await;
+    leader.cut_off(&[cluster.running("leader")[0].as_str()]);
+    leader.seconds_without_leader(120).await
+}
+
 pub(crate) fn workloads() -> Vec<Workload> {
     use Metric::*;
     vec![
@@ -48,5 +63,12 @@ pub(crate) fn workloads() -> Vec<Workload> {
         workload("reads-at-events", StaleReads, async |cluster| stale_reads(cluster, 3, 30).await),
         workload("added-beside-30", Answered, async |cluster| calls_to_added_roles(cluster, 30, 200).await),
         workload("added-beside-300", Answered, async |cluster| calls_to_added_roles(cluster, 300, 200).await),
+        workload("pipelines", PipelinesFinished, finished_during_restarts),
+        workload("renamed-dropped-role", SecondsWithSurplus, renamed_hosts::seconds_of_dropped_role),
+        workload("renamed-rollback", SecondsTaken, renamed_hosts::seconds_until_rollback),
+        workload("renamed-clocks", SecondsTaken, renamed_hosts::seconds_until_time_follows),
+        workload("renamed-slow-node", SecondsWithSurplus, renamed_hosts::seconds_with_two_instances_beside_slow_node),
+        workload("leader-outage", HealthyStops, healthy_stops_in_outage),
+        workload("leader-broken-host", SecondsWithoutInstance, gap_after_one_broken_host),
     ]
 }

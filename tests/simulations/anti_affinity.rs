@@ -5,7 +5,6 @@
 
 use std::time::Duration;
 
-use unisono::internal::sabotage::{Rule, break_rules};
 use unisono::internal::testkit::{Habits, Rng};
 use unisono::role::{Balance, Handover, Restarts};
 use unisono::testkit::{NodeIndex, NodeOptions, Simulation};
@@ -171,18 +170,18 @@ fn starts_beside_a_failing_role(seed: u64, mut specs: Vec<RoleSpec>, balance: Ba
     healthy(&simulation) - before
 }
 
+/// They are due after 0, 30, 90, 210 and 450 s.
 #[test]
-fn a_role_that_fails_everywhere_stops_no_more_others_than_without_the_search() {
+fn a_role_that_fails_everywhere_clears_five_nodes_in_ten_minutes() {
     let small = |number| RoleSpec::new(format!("tiny-{number}")).apart_from("indexer");
     let crowded = [RoleSpec::new("indexer")].into_iter().chain((0..12).map(small)).collect();
-    for specs in
-        [crowded, indexer_and_singletons(), leader_and_workers("workers").into(), leader_and_workers("crew").into()]
-    {
+    let [workers, crew] = ["workers", "crew"].map(|name| leader_and_workers(name).into());
+    for (specs, on_a_node) in [(crowded, 4), (indexer_and_singletons(), 2), (workers, 1), (crew, 1)] {
         for (seed, balance) in (0..).zip(MOVING_MODES) {
-            let with = starts_beside_a_failing_role(seed, specs.clone(), balance);
-            let _broken = break_rules(&[Rule::NoRoomMade]);
-            let without = starts_beside_a_failing_role(seed, specs.clone(), balance);
-            assert!(with <= without, "{} {balance}: {with} starts, {without} without the search", specs[1].name);
+            let starts = starts_beside_a_failing_role(seed, specs.clone(), balance);
+            // By hash, instances also move to each node that the role has left.
+            let moves = if balance == Balance::Rendezvous { 2 } else { 1 };
+            assert!(starts <= 5 * on_a_node * moves, "{} {balance}: {starts} starts", specs[1].name);
         }
     }
 }

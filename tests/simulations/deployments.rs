@@ -11,9 +11,10 @@ use unisono::testkit::TestCluster;
 use unisono::{Builder, Cluster, RoleContext, RoleSpec};
 
 use crate::seeds::{Seeds, run_all};
+use crate::workloads::pipelines::{PIPELINES, finished_during_restarts};
 use crate::workloads::saved::Ledger;
 use crate::workloads::saved::site::wait_ready_or_for_disks;
-use crate::workloads::{LONG, SECOND};
+use crate::workloads::{LONG, SECOND, idle};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 
@@ -59,7 +60,8 @@ impl Release {
             builder = builder.data_dir("/data");
         }
         let timing = TimingConfig { evict_after: Some(7 * LONG), ..TimingConfig::default() };
-        builder.declarative_roles(self.is_declarative).balance(self.balance).timing(timing)
+        let builder = if self.is_declarative { builder } else { builder.declarative_roles(false) };
+        builder.balance(self.balance).timing(timing)
     }
 
     async fn start(&self, cluster: &TestCluster, names: &[&str]) {
@@ -98,7 +100,7 @@ fn without_the_setting_on_all_nodes_a_stale_spec_stays_and_is_reported_until_it_
         let new = Release::new(&[role("mailer", 1)], false);
         Release::new(&[role("biller", 1), role("mailer", 2)], false).start(&cluster, &NAMES).await;
         new.roll_out(&cluster, &NAMES).await;
-        let web = cluster.start("web", |builder| builder.declarative_roles(true)).await.unwrap();
+        let web = cluster.start("web", |builder| builder).await.unwrap();
         cluster.advance(15 * SECOND).await;
         let warning = "no member's configuration declares the role spec that is still in effect for biller, mailer; \
                        run `unisono reset-role NAME`, or set";
@@ -152,6 +154,50 @@ fn new_arguments_and_their_rollback_restart_no_instance_on_an_old_node() {
         old.assert_applies(&cluster, "a");
         assert_eq!(STARTS.take(), [true]);
     });
+}
+
+/// The lines of a node's story that name `add_role` as a remedy.
+fn hints_at_add_role(node: &Cluster) -> Vec<String> {
+    node.story().to_string().lines().filter(|line| line.contains("`add_role`")).map(str::to_owned).collect()
+}
+
+#[test]
+fn the_role_of_a_tool_stops_five_minutes_after_a_warning() {
+    TestCluster::run(1, |cluster| async move {
+        let former = |builder: Builder| builder.role_kind("work", idle).declarative_roles(false);
+        cluster.start("a", |builder| builder.role_kind("work", idle)).await.unwrap();
+        let last = cluster.start("b", former).await.unwrap();
+        let tool = cluster.start("tool", |builder| builder.role(role("biller", 0))).await.unwrap();
+        cluster.settle().await.unwrap();
+        tool.add_role(role("mailer", 0)).await.unwrap();
+        tool.leave().await.unwrap();
+        cluster.advance(10 * LONG).await;
+        assert_eq!(hints_at_add_role(&cluster.node("a")), [""; 0]);
+        last.leave().await.unwrap();
+        cluster.advance(4 * LONG).await;
+        let [hint] = &hints_at_add_role(&cluster.node("a"))[..] else { panic!("one warning") };
+        assert!(hint.contains("for biller; such a role stops within five minutes"), "{hint}");
+        assert_eq!(cluster.running("biller").len(), 1);
+        cluster.advance(LONG + 5 * SECOND).await;
+        assert_eq!([cluster.running("biller").len(), cluster.running("mailer").len()], [0, 1]);
+    });
+}
+
+#[test]
+fn a_node_that_ignores_the_arguments_of_a_higher_revision_says_so() {
+    TestCluster::run(1, |cluster| async move {
+        Release::new(&[role("biller", 1), role("mailer", 1)], true).start(&cluster, &["a"]).await;
+        let same_arguments = role("mailer", 1).revision(2);
+        Release::new(&[role("biller", 2), same_arguments], true).start(&cluster, &["b"]).await;
+        let [hint] = &hints_at_add_role(&cluster.node("a"))[..] else { panic!("one warning") };
+        assert!(hint.contains("role biller keeps this node's arguments") && hint.contains("revision 2"), "{hint}");
+        assert_eq!(hints_at_add_role(&cluster.node("b")), [""; 0]);
+    });
+}
+
+#[test]
+fn a_task_on_a_leaving_node_changes_roles() {
+    TestCluster::run_seeds(0..10, async |cluster| assert_eq!(finished_during_restarts(&cluster).await, PIPELINES));
 }
 
 #[test]

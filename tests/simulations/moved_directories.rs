@@ -6,6 +6,7 @@ use crate::majority_starts::{start_with_volume_of, voters};
 use crate::web_nodes::{join, with_one_history};
 use crate::workloads::SECOND;
 use crate::workloads::copied_disks::{leaders_among_clones, removed_rows_after_snapshot};
+use crate::workloads::renamed_hosts;
 use crate::workloads::saved::site::{NAMES, Site};
 
 async fn move_all_volumes(site: &Site) {
@@ -95,5 +96,31 @@ fn the_last_leave_does_not_wait_for_the_former_holder_of_a_directory() {
         let began = site.cluster.elapsed();
         site.cluster.node("d").leave().await.unwrap();
         assert!(site.cluster.elapsed() - began < SECOND);
+    });
+}
+
+#[test]
+fn former_holders_keep_no_dropped_role_running() {
+    let seconds = TestCluster::run(1, async |cluster| renamed_hosts::seconds_of_dropped_role(&cluster).await);
+    assert!((280..=300).contains(&seconds), "{seconds} s");
+}
+
+#[test]
+fn former_holders_delay_no_rollback() {
+    let seconds = TestCluster::run(1, async |cluster| renamed_hosts::seconds_until_rollback(&cluster).await);
+    assert!(seconds <= 10, "{seconds} s");
+}
+
+#[test]
+fn former_holders_have_no_say_about_the_time() {
+    let seconds = TestCluster::run(1, async |cluster| renamed_hosts::seconds_until_time_follows(&cluster).await);
+    assert!(seconds <= 60, "{seconds} s");
+}
+
+#[test]
+fn a_slow_node_notices_that_it_is_late_although_former_holders_are_down() {
+    TestCluster::run_seeds(0..3, async |cluster| {
+        let seconds = renamed_hosts::seconds_with_two_instances_beside_slow_node(&cluster).await;
+        assert!(seconds <= 20, "{seconds} s");
     });
 }

@@ -13,6 +13,7 @@ pub mod durable;
 pub mod engines;
 pub mod entities;
 pub mod event_mirror;
+pub mod failing_leaders;
 pub mod fleet;
 pub mod folds;
 #[cfg(feature = "storage")]
@@ -21,8 +22,11 @@ pub mod joining;
 pub mod keys;
 pub mod majority;
 pub mod messages;
+pub mod pipelines;
 pub mod prices;
 pub mod recorder;
+#[cfg(feature = "storage")]
+pub mod renamed_hosts;
 pub mod returning_disks;
 pub mod roles;
 #[cfg(feature = "storage")]

@@ -6,8 +6,8 @@ replicas: 3
 # a pod that is cut off or has a new volume waits for the others. After a full stop, no pod is ready before that many
 # run. It does not follow `replicas`, because a change restarts all pods.
 minNodes: null
-# Sets `declarative_roles`: a role ends when no pod declares it any more. The example sets it in its code.
-declarativeRoles: false
+# Sets `declarative_roles`: a role ends when no pod declares it any more.
+declarativeRoles: true
 
 image:
   repository: parking-lot

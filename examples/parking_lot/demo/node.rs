@@ -23,8 +23,7 @@ const SIGTERM_WAIT_AFTER_DRAIN: Duration = Duration::from_secs(3);
 
 async fn start(name: &str, options: &Options) -> Result<CarPark, Box<dyn Error>> {
     let rules = Rules { gates: options.gates, spaces: options.spaces, partition: options.partition };
-    let mut settings = Settings::from(Config { cluster: "parking".to_owned(), ..Config::default() });
-    settings.declarative_roles = true;
+    let settings = Settings::from(Config { cluster: "parking".to_owned(), ..Config::default() });
     let mut builder = Cluster::builder().settings(settings.with_env(std::env::vars_os())?).node(name);
     if let Some(cluster) = &options.cluster {
         builder = builder.name(cluster);

@@ -137,6 +137,9 @@ impl Cluster {
     /// Members with a [data directory](crate::storage) persist the change. If no member has a data directory, **the
     /// configuration applies again after a full-cluster restart**.
     ///
+    /// A node that is leaving accepts changes of roles as long as the task of any role still runs on it, and hands them
+    /// over. So a task that finishes during the shutdown can remove its own role, and add the next one.
+    ///
     /// # Cost
     ///
     /// With more than 16 roles, changes in quick succession are placed in batches, up to 50 ms apart in the preset
@@ -197,10 +200,7 @@ impl Cluster {
     /// [`Cluster::wait_replicated`] waits until the other nodes have the removal. The instances may then still use
     /// their shutdown grace period; [`Cluster::converged`] does not wait for them.
     ///
-    /// While this node is leaving, it can remove only a role whose task is still running here. So a task that finishes
-    /// during the shutdown can remove its own role, and its work does not run again elsewhere.
-    ///
-    /// A removal costs as much as [`Cluster::add_role`].
+    /// A removal costs as much as [`Cluster::add_role`], and a leaving node accepts it for as long.
     ///
     /// # Errors
     ///

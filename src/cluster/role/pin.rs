@@ -28,6 +28,8 @@ impl RoleContext {
     /// and the pin is released 5 s after the last one is dropped. [`Cluster::explain`](crate::Cluster::explain) shows
     /// the pin.
     ///
+    /// After a network partition, the oldest duplicate of a role stays if it is pinned.
+    ///
     /// A pinned instance still stops if its node leaves or fails, if its role is changed or removed, or if a placement
     /// constraint requires it. The pin has no effect on an instance that is still starting, that is, while the task
     /// holds the separate guard that [`RoleContext::starting`] returns.

@@ -186,12 +186,12 @@ fn a_wrong_variable_is_named_and_an_empty_one_is_unset() {
 #[test]
 fn settings_have_the_keys_of_a_config_and_their_own() {
     let text =
-        "port = 21000\ndeclarative_roles = true\n[founding]\nwait = '8s'\nmin_nodes = 3\n[[roles]]\nname = 'gate'\n";
+        "port = 21000\ndeclarative_roles = false\n[founding]\nwait = '8s'\nmin_nodes = 3\n[[roles]]\nname = 'gate'\n";
     let variables =
         [("UNISONO_NODE", "larry"), ("UNISONO_FOUNDING_JOIN_ONLY", "true"), ("UNISONO_FOUNDING_WAIT", "2s")];
     let settings = Settings::from_toml_str(text).unwrap().with_env(variables).unwrap();
     let Settings { config, founding, .. } = &settings;
-    assert!(settings.declarative_roles);
+    assert!(!settings.declarative_roles);
     assert_eq!((config.port, config.node.as_deref(), config.roles[0].kind.as_str()), (21_000, Some("larry"), "gate"));
     assert_eq!((founding.wait.as_secs(), founding.min_nodes, founding.join_only), (2, 3, true));
     assert_eq!(serde_json::from_str::<Settings>(&serde_json::to_string(&settings).unwrap()).unwrap(), settings);

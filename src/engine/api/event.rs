@@ -851,4 +851,13 @@ pub enum Event {
         /// The unreachable address that discovery found.
         peer: SocketAddr,
     },
+    /// Another node's configuration has other arguments for a role. This node still starts its instances with the
+    /// arguments of its own: see [Deployments](crate::role#deployments).
+    #[non_exhaustive]
+    RoleKeepsOwnArguments {
+        /// The role name.
+        role: String,
+        /// The revision of the effective spec, whose arguments this node ignores.
+        revision: u64,
+    },
 }

@@ -271,10 +271,11 @@ impl Event {
                 EventDescription::new(WARN, problem).with_remedy(remedy)
             }
             Self::RolesUndeclared { roles, ends } => {
-                let (level, otherwise) = if *ends {
-                    (INFO, "wait up to five minutes for the role to be reset automatically")
+                let remedy = if *ends {
+                    "such a role stops within five minutes; to keep it, declare it on a node that stays, or call \
+                     `add_role`"
                 } else {
-                    (WARN, "set `declarative_roles` on all nodes")
+                    "run `unisono reset-role NAME`, or set `declarative_roles` on all nodes"
                 };
                 let (named, others) = roles.split_at(roles.len().min(MAX_NAMED_ROLES));
                 let more = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
@@ -282,8 +283,15 @@ impl Event {
                     "no member's configuration declares the role spec that is still in effect for {}{more}",
                     named.join(", ")
                 );
-                EventDescription::new(level, problem)
-                    .with_remedy(format!("run `unisono reset-role NAME`, or {otherwise}"))
+                EventDescription::new(WARN, problem).with_remedy(remedy)
+            }
+            Self::RoleKeepsOwnArguments { role, revision } => {
+                let problem = format!(
+                    "{} keeps this node's arguments here, although revision {revision} of its spec has others",
+                    subject(role)
+                );
+                let remedy = "finish the deployment, or call `add_role` to change the arguments on all nodes";
+                EventDescription::new(WARN, problem).about_role(role).with_remedy(remedy)
             }
             Self::MajorityLost { nodes } => {
                 let nodes = format_node_name_list(nodes);

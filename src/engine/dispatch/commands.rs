@@ -96,26 +96,18 @@ impl Engine {
             }
             Command::AddRole { request, spec } => {
                 let role = spec.name.clone();
-                let done = self.registry.add_role(&mut self.cx, &mut self.system, *spec);
-                self.reply_with_role_change(request, &role, done);
+                self.change_role(request, &role, |it| it.registry.add_role(&mut it.cx, &mut it.system, *spec));
             }
             Command::RemoveRole { request, role } => {
-                let runs_here = self.placement.locally_running_roles().any(|(running, ..)| running == role);
-                let done = self.registry.remove_role(&mut self.cx, &mut self.system, &role, runs_here);
-                self.reply_with_role_change(request, &role, done);
+                self.change_role(request, &role, |it| it.registry.remove_role(&mut it.cx, &mut it.system, &role));
             }
             Command::ResetRole { request, role } => {
-                let done = self.registry.reset_role(&mut self.cx, &mut self.system, &role);
-                self.reply_with_role_change(request, &role, done);
+                self.change_role(request, &role, |it| it.registry.reset_role(&mut it.cx, &mut it.system, &role));
             }
             Command::RemoveEntityType { request, entity } => {
-                let done = self.registry.remove_entity_type(
-                    &mut self.cx,
-                    &mut self.system,
-                    self.placement.assignment_input(),
-                    &entity,
-                );
-                self.reply_with_role_change(request, &first_shard_role_name(&entity), done);
+                self.change_role(request, &first_shard_role_name(&entity), |it| {
+                    it.registry.remove_entity_type(&mut it.cx, &mut it.system, it.placement.assignment_input(), &entity)
+                });
             }
             Command::Import { request, rows } => {
                 let reply = self.import_rows(&rows).map_or_else(Reply::Denied, Reply::Imported);
@@ -150,13 +142,28 @@ impl Engine {
     }
 
     /// Publishes the status before the answer: the caller may read it on another thread as soon as it has the answer.
-    fn reply_with_role_change(&mut self, request: RequestId, role: &str, done: Result<RoleChange, Denial>) {
+    fn change_role(
+        &mut self,
+        request: RequestId,
+        role: &str,
+        change: impl FnOnce(&mut Self) -> Result<RoleChange, Denial>,
+    ) {
+        let done = self.check_can_change_roles().and_then(|()| change(self));
         if done.is_ok() && !self.cx.coalescer.can_process_now() {
             self.reporter.preview_role_status(&mut self.cx, &mut self.system, self.placement.assignment_input(), role);
         }
         self.process_pending_changes();
         let reply = done.map_or_else(Reply::Denied, |change| Reply::Role(Box::new(change)));
         self.cx.reply_to_command(request, reply);
+    }
+
+    /// A leave hands the rows over only after the tasks of roles have ended, so these can still change roles.
+    fn check_can_change_roles(&self) -> Result<(), Denial> {
+        if self.cx.is_leaving() {
+            self.placement.locally_running_roles().next().map(drop).ok_or(Denial::Leaving)
+        } else {
+            self.cx.is_ready().then_some(()).ok_or(Denial::NotReady)
+        }
     }
 
     /// Applies new timers. A probe, a suspicion or the initial wait for other nodes that has already begun keeps

@@ -146,7 +146,11 @@ impl RowHandover {
         if self.has_staying_member || net.members.down_or_unknown_roster_peers().is_empty() {
             return;
         }
-        let is_new = |member: &ReplicaId| !net.members.known_dead.contains(member) && !self.probed.contains_key(member);
+        let is_new = |member: &ReplicaId| {
+            net.cx.counts_member(*member)
+                && !net.members.known_dead.contains(member)
+                && !self.probed.contains_key(member)
+        };
         let down: Vec<_> = net.members.down_or_unknown_roster_peers().iter().copied().filter(is_new).collect();
         for member in down {
             self.probed.insert(member, false);
@@ -167,13 +171,13 @@ impl RowHandover {
         members: &'a Members,
         replication: &'a Replication,
     ) -> impl Iterator<Item = ReplicaId> + 'a {
-        members.roster.members().filter(|member| *member != cx.own_id && self.may_stay(members, replication, *member))
+        members
+            .counted_members(cx)
+            .filter(|member| *member != cx.own_id && self.may_stay(members, replication, *member))
     }
 
     fn may_stay(&self, members: &Members, replication: &Replication, member: ReplicaId) -> bool {
-        let has_ended = members.known_dead.contains(&member)
-            || members.withdrawn.contains(&member)
-            || self.probed.get(&member) == Some(&true);
+        let has_ended = members.known_dead.contains(&member) || self.probed.get(&member) == Some(&true);
         let is_leaving = members.leavers.contains_key(&member)
             || replication.peers.writes_acked_by(member, Instant::ZERO) == Some(None);
         !has_ended && !is_leaving

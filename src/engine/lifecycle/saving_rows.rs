@@ -103,9 +103,9 @@ impl LeaveState {
         // A process that ends during the leave may be restarting, and its successor can take the rows.
         let had_ended = |member: &ReplicaId| {
             let was_down = members.down_since.get(member).is_some_and(|at| *at <= leaving.since);
-            (was_down && members.known_dead.contains(member)) || members.withdrawn.contains(member)
+            was_down && members.known_dead.contains(member)
         };
-        let mut others = members.roster.members().filter(|member| *member != cx.own_id && !had_ended(member));
+        let mut others = members.counted_members(cx).filter(|member| *member != cx.own_id && !had_ended(member));
         // A process that was refused, because a live member has its name, takes over nothing.
         let is_refused = |run| {
             members.swim.member(run).is_some_and(|(identity, _)| members.is_name_held_by_live_member(&identity.node))

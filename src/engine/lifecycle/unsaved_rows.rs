@@ -47,7 +47,7 @@ impl UnsavedRowCount {
             scan: is_needed.then(|| cx.store.scan_rows_unknown_to(held.clone())),
             held,
             remaining,
-            is_only_member: members.roster.members().all(|member| member == cx.own_id),
+            is_only_member: members.counted_members(cx).all(|member| member == cx.own_id),
             relies_on_disk: false,
             unsaved: Unsaved::default(),
             lacked_by_down_members: Unsaved::default(),

@@ -100,10 +100,18 @@ impl Members {
     /// Down. So a partition looks like lateness for one more suspicion at the most.
     pub(in crate::engine) fn has_traffic_from_down_members(&self, cx: &Context) -> bool {
         let lately = cx.config.timing.membership.suspicion * 2;
-        let mut down = self.down_since.keys().filter(|replica| self.roster.is_admitted(**replica));
-        down.any(|replica| {
-            self.swim.last_heard_from(*replica).is_some_and(|heard| cx.now.instant.since(heard) < lately)
-        })
+        self.counted_down_members(cx)
+            .any(|replica| self.swim.last_heard_from(replica).is_some_and(|heard| cx.now.instant.since(heard) < lately))
+    }
+
+    /// The members of the roster that [count](Context::counts_member), also this node and those that are Down.
+    pub(in crate::engine) fn counted_members(&self, cx: &Context) -> impl Iterator<Item = ReplicaId> {
+        self.roster.members().filter(|member| cx.counts_member(*member))
+    }
+
+    /// Those of them that this node has found Down.
+    pub(in crate::engine) fn counted_down_members(&self, cx: &Context) -> impl Iterator<Item = ReplicaId> {
+        self.down_since.keys().copied().filter(|member| self.roster.is_admitted(*member) && cx.counts_member(*member))
     }
 
     /// Live members that are not in the view. Members that said goodbye are left out: their tasks have ended.

@@ -62,8 +62,6 @@ pub(in crate::engine) struct Members {
     /// Up to this many other members, each member sends its news
     /// to all. With more, news is passed from member to member.
     pub(in crate::engine) eager_to_all: usize,
-    /// The members outside the view whose data directories run under other names.
-    pub(in crate::engine) withdrawn: BTreeSet<ReplicaId>,
     /// Whether the sets below are out of date.
     pub(in crate::engine) stale: bool,
     /// Members of the roster that are not Down, this node excluded.
@@ -127,7 +125,6 @@ impl Members {
             silent_admitted: BTreeSet::new(),
             hubs: Vec::new(),
             eager_to_all: config.eager_to_all,
-            withdrawn: BTreeSet::new(),
         }
     }
 

@@ -1,8 +1,6 @@
 //! The writes of other parts to the collections of [`Members`]. The collections stay apart, since they are pruned at
 //! different times.
 
-use std::collections::BTreeSet;
-
 use crate::engine::members::Members;
 use crate::id::ReplicaId;
 use crate::membership::DownCause;
@@ -63,9 +61,5 @@ impl Members {
     pub(in crate::engine) fn prune_down_members(&mut self) {
         self.down_since.retain(|member, _| self.swim.member(*member).is_some());
         self.known_dead.retain(|member| self.down_since.contains_key(member));
-    }
-
-    pub(in crate::engine) fn set_withdrawn(&mut self, members: BTreeSet<ReplicaId>) {
-        self.withdrawn = members;
     }
 }

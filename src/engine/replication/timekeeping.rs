@@ -136,7 +136,7 @@ impl Replication {
         if is_clock_set(cx.now.wall_ms) {
             cx.store.unsent().correct_time_of_day(cx.now, cx.now.wall_ms);
         }
-        if members.roster.member_count() == 1 && own_clock_error_ms(cx).is_some() && can_correct_time(cx) {
+        if members.counted_members(cx).count() == 1 && own_clock_error_ms(cx).is_some() && can_correct_time(cx) {
             self.timekeeping.report_step(cx);
             cx.store.correct_time_of_day(cx.now, cx.now.wall_ms);
             self.adopt_time_of_store(cx);
@@ -233,7 +233,7 @@ fn agreed_clock_error_ms(cx: &Context, members: &Members) -> Option<i64> {
         }
     }
     errors.sort_unstable();
-    let voters = members.roster.members().filter(|member| !members.known_dead.contains(member)).count();
+    let voters = members.counted_members(cx).filter(|member| !members.known_dead.contains(member)).count();
     let majority = Electorate::Voters(voters).quorum();
     let agreeing =
         errors.windows(majority).find(|votes| votes[0].abs_diff(votes[majority - 1]) <= MAX_VOTE_SPREAD_MS)?;

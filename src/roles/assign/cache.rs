@@ -182,8 +182,8 @@ impl Assignment {
     }
 }
 
-/// A hash of the claim data of a role that the assignment depends on. Instance ids matter only if `by_age` is set, if
-/// there are too many instances, or if one is being handed over.
+/// A hash of the claim data of a role that the assignment depends on. Instance ids and the pins of tasks matter only
+/// if `by_age` is set, if there are too many instances, or if one is being handed over.
 fn hash_relevant_claims(input: &PlacementInput<'_>, role: &str, by_age: bool) -> u128 {
     let claims = input.claims_on_role(role);
     let spec = input.spec(role);
@@ -197,6 +197,7 @@ fn hash_relevant_claims(input: &PlacementInput<'_>, role: &str, by_age: bool) ->
         let start = spec.and_then(|spec| input.awaited_start(spec, &holding.claim));
         hash.update(&[start.map_or(u8::MAX, |age| age as u8)]);
         if by_age {
+            hash.update(&[holding.claim.is_pinned_by_task(), holding.claim.delays_displacement()].map(u8::from));
             let started = holding.claim.started;
             hash.update(&started.stamp.0.to_be_bytes());
             hash.update(&started.replica.0.to_be_bytes());

@@ -30,6 +30,8 @@ enum Mobility {
     Planned,
     /// Its task must stop.
     Running,
+    /// Its task must stop, although it has pinned the instance.
+    Pinned,
     /// It is being handed over to the node, or the search has placed it there.
     Fixed,
 }
@@ -45,6 +47,24 @@ pub(super) struct Goal {
     pub(super) takes_from_every_node_roles: bool,
     /// Whether stalled candidates get no instance.
     pub(super) avoids_stalled: bool,
+    /// Whether cordoned candidates get no instance.
+    pub(super) avoids_cordons: bool,
+    /// Whether the instances that their tasks have pinned stay.
+    pub(super) avoids_pins: bool,
+}
+
+impl Goal {
+    /// Any solution that moves instances, and ends none.
+    pub(super) fn new(row: usize) -> Self {
+        Self {
+            row,
+            only: None,
+            takes_from_every_node_roles: false,
+            avoids_stalled: false,
+            avoids_cordons: false,
+            avoids_pins: false,
+        }
+    }
 }
 
 /// The changes that place one more instance.
@@ -63,6 +83,8 @@ struct Choice {
     candidate: CandidateIndex,
     blockers: Vec<(Slot, Mobility)>,
     stops: usize,
+    /// How many of the stops are of pinned instances.
+    pins: usize,
 }
 
 /// The state of the searches of one plan.
@@ -108,7 +130,7 @@ impl DisplacementSearch {
             Some(Some(displaced)) => displaced.row,
             Some(None) => return Some(self.path.clone()),
         };
-        for Choice { candidate, blockers, stops } in self.choices(planner, goal, row, stops_left)? {
+        for Choice { candidate, blockers, stops, .. } in self.choices(planner, goal, row, stops_left)? {
             let node = planner.node_of[candidate];
             let lengths = (self.path.displaced.len(), self.path.yielded.len());
             for (blocker, _) in &blockers {
@@ -157,11 +179,7 @@ impl DisplacementSearch {
             }
         }
         let only = goal.only.filter(|_| self.path.placed.is_empty());
-        // A role that has failed may fail again, so it gets only free nodes.
-        let room = match planner.rows[row].excluded_nodes {
-            0 => MAX_PLACEMENTS - 1 - self.path.displaced.len(),
-            _ => 0,
-        };
+        let room = if planner.may_search_for_room(row) { MAX_PLACEMENTS - 1 - self.path.displaced.len() } else { 0 };
         let runs_until_free =
             |row: usize| planner.rows.get(row).is_some_and(|it| it.spec.runs_until_successor_is_free());
         let origin = self.path.placed.len().checked_sub(1).map(|index| self.path.displaced[index].candidate);
@@ -177,28 +195,48 @@ impl DisplacementSearch {
             let node = planner.node_of[candidate];
             let blockers = blockers_by_node.get(&node).map_or(&[][..], Vec::as_slice);
             let count = |kind| blockers.iter().filter(|(_, mobility)| *mobility == kind).count();
+            let pins = count(Mobility::Pinned);
             if self.slots[row].contains_key(&node)
                 || blockers.len() > room
                 || count(Mobility::Fixed) > 0
                 || may_deadlock(node)
                 || (goal.avoids_stalled && planner.is_candidate_stalled(candidate))
+                || (goal.avoids_cordons && planner.is_cordoned(candidate))
+                || (goal.avoids_pins && pins > 0)
             {
                 continue;
             }
-            let stops = count(Mobility::Running);
+            let stops = count(Mobility::Running) + pins;
             if stops > stops_left {
                 self.was_cut_off = true;
             } else {
-                choices.push(Choice { candidate, blockers: blockers.to_vec(), stops });
+                choices.push(Choice { candidate, blockers: blockers.to_vec(), stops, pins });
             }
         }
         let in_zone = |candidate: CandidateIndex| {
             let Some(zones) = planner.candidate_zones(row) else { return 0 };
             self.slots[row].values().filter(|(other, _)| zones[*other] == zones[candidate]).count()
         };
-        choices.sort_by_cached_key(|Choice { candidate, blockers, stops }| {
+        let after_failure = |candidate: CandidateIndex| {
+            let turn = planner.turn_after_failure(goal.row, candidate)?;
+            // The node that has given the role up is empty. Blockers that went elsewhere would move again for balance.
+            Some(if self.path.placed.is_empty() {
+                turn
+            } else {
+                planner.instance_counts[planner.node_of[candidate]] as u64
+            })
+        };
+        choices.sort_by_cached_key(|Choice { candidate, blockers, stops, pins }| {
             let rank = planner.rendezvous_rank(row, *candidate);
-            (planner.is_cordoned(*candidate), *stops, blockers.len(), in_zone(*candidate), rank)
+            (
+                planner.is_cordoned(*candidate),
+                *pins,
+                *stops,
+                blockers.len(),
+                in_zone(*candidate),
+                after_failure(*candidate),
+                rank,
+            )
         });
         Some(choices)
     }
@@ -215,6 +253,7 @@ fn slots_of_role(planner: &PlacementPlanner<'_>, row: usize) -> BTreeMap<usize, 
     }
     let role = &planner.rows[row];
     let hosts = role.hosts.iter().map(|(candidate, host)| match host.why {
+        PlacementReason::Incumbent if host.is_pinned_by_task => (*candidate, Mobility::Pinned),
         PlacementReason::Incumbent => (*candidate, Mobility::Running),
         PlacementReason::Reserved => (*candidate, Mobility::Fixed),
         _ => (*candidate, Mobility::Planned),

@@ -3,6 +3,7 @@
 
 use super::displacement::{Displacement, DisplacementSearch, Goal, Slot};
 use super::eligibility::CandidateIndex;
+use super::place_missing::PinnedBlocker;
 use super::planner::{HeldNode, PlacementPlanner};
 use super::reasons::{PlacementReason, RemovalReason};
 use super::{Balance, PlacementInput, RoleSpec};
@@ -30,7 +31,7 @@ impl PlacementPlanner<'_> {
             self.hold_nodes_of_failed_roles(&waiting, input);
             self.place_and_spread();
         }
-        let short: Vec<usize> = self.short_roles().filter(|row| self.rows[*row].excluded_nodes == 0).collect();
+        let short: Vec<usize> = self.short_roles().filter(|row| self.may_search_for_room(*row)).collect();
         if !short.is_empty() {
             let mut search = DisplacementSearch::new(self);
             for &row in &short {
@@ -39,7 +40,17 @@ impl PlacementPlanner<'_> {
                 }
             }
         }
+        // The search is bounded, and a pin must not cost another role its instance.
+        for row in short.into_iter().filter(|_| input.is_upgraded) {
+            while self.rows[row].lacks_node() && self.displace_conflicting_role(row, PinnedBlocker::Displace) {}
+        }
         self.clear_held_nodes();
+    }
+
+    /// A role that has failed may fail again. Release 0.1.6 has no delay for that, and gives such a role no search.
+    pub(super) fn may_search_for_room(&self, row: usize) -> bool {
+        let role = &self.rows[row];
+        if self.is_upgraded { !role.is_displacement_delayed } else { role.excluded_nodes == 0 }
     }
 
     /// The roles with a fixed count that could have another instance but for anti-affinity, in the order of placement.
@@ -82,7 +93,7 @@ impl PlacementPlanner<'_> {
         let mut search = DisplacementSearch::new(self);
         for &Slot { row, candidate } in &handovers {
             search.steps_left = STEPS_PER_PLAN / handovers.len();
-            let goal = Goal { row, only: Some(candidate), takes_from_every_node_roles: false, avoids_stalled: false };
+            let goal = Goal { only: Some(candidate), ..Goal::new(row) };
             if self.rows[row].lacks_node()
                 && let Some(found) = search.find(self, goal)
             {
@@ -98,20 +109,34 @@ impl PlacementPlanner<'_> {
         let may_take = is_first && conflicts.any(|other| self.yields_nodes_to(*other, row));
         let attempts: &[bool] = if may_take { &[false, true] } else { &[false] };
         let found = attempts.iter().find_map(|&takes_from_every_node_roles| {
-            let goal = Goal { row, only: None, takes_from_every_node_roles, avoids_stalled: false };
-            search.steps_left = steps;
-            // Loads are read only if there is a solution, so a failed search is not repeated when they change.
-            let found = search.find(self, goal)?;
-            if !found.placed.iter().any(|slot| self.is_candidate_stalled(slot.candidate)) {
-                return Some(found);
-            }
-            search.steps_left = steps;
-            search.find(self, Goal { avoids_stalled: true, ..goal })
+            self.best_displacement(Goal { takes_from_every_node_roles, ..Goal::new(row) }, search, steps)
         });
         found.is_some_and(|found| {
             self.apply_displacement(&found, search);
             true
         })
+    }
+
+    /// A solution without stalled nodes. It stops pinned instances only if the others would need a cordoned node, or
+    /// cannot make room.
+    fn best_displacement(&self, goal: Goal, search: &mut DisplacementSearch, steps: usize) -> Option<Displacement> {
+        let mut find = |goal| {
+            search.steps_left = steps;
+            search.find(self, goal)
+        };
+        // Loads are read only if there is a solution, so a failed search is not repeated when they change.
+        let mut found = find(goal)?;
+        let goal = Goal { avoids_stalled: true, ..goal };
+        if found.placed.iter().any(|slot| self.is_candidate_stalled(slot.candidate)) {
+            found = find(goal)?;
+        }
+        let is_pinned =
+            |slot: &Slot| self.rows[slot.row].hosts.get(&slot.candidate).is_some_and(|it| it.is_pinned_by_task);
+        if !found.displaced.iter().chain(&found.yielded).any(is_pinned) {
+            return Some(found);
+        }
+        let avoids_cordons = !found.placed.iter().any(|slot| self.is_cordoned(slot.candidate));
+        find(Goal { avoids_pins: true, avoids_cordons, ..goal }).or(Some(found))
     }
 
     fn apply_displacement(&mut self, found: &Displacement, search: &mut DisplacementSearch) {
@@ -157,8 +182,8 @@ impl PlacementPlanner<'_> {
         }
     }
 
-    /// A role that has failed gets no search. So that it needs none after its exclusion either, it holds a node that
-    /// gave it up. Otherwise a role that fails everywhere would stop healthy ones after each exclusion.
+    /// A role that has failed holds a node that gave it up, so that it can try there again without a displacement.
+    /// Otherwise a role that fails everywhere would stop healthy ones after each exclusion.
     fn hold_nodes_of_failed_roles(&mut self, rows: &[usize], input: &PlacementInput<'_>) {
         if rows.is_empty() {
             return;
@@ -166,8 +191,10 @@ impl PlacementPlanner<'_> {
         self.uses_loads.set(true);
         let rebalanced = assignment_after_rebalancing(&PlacementInput { makes_room: false, ..*input });
         for &row in rows {
-            let blocks_moves = rebalanced.missing_of(&self.rows[row].spec.name) >= self.rows[row].missing_instances();
-            let failed = input.claims_on_role(&self.rows[row].spec.name).iter().filter(|it| it.claim.has_failed());
+            let role = &self.rows[row];
+            let blocks_moves =
+                role.is_displacement_delayed || rebalanced.missing_of(&role.spec.name) >= role.missing_instances();
+            let failed = input.claims_on_role(&role.spec.name).iter().filter(|it| it.claim.has_failed());
             let candidates = failed.filter_map(|it| self.candidates.iter().position(|one| one.replica == it.holder));
             let free =
                 candidates.filter(|it| self.conflicting_roles_assigned_to(row, self.node_of[*it]).next().is_none());

@@ -32,7 +32,8 @@
 //!    several roles is left to the role that can run nowhere else. If only a role that must be kept apart blocks a
 //!    node, that role moves if it can (with [`Balance::Off`] only if it does not run yet), and the orphan waits until
 //!    its task has ended. If an instance still has no node after steps 4 and 6, a [search](displacement) moves
-//!    several. Only a role on every node ever loses an instance to another role.
+//!    several, and avoids those that their tasks have pinned. A role that keeps failing displaces others ever more
+//!    rarely. Only a role on every node ever loses an instance to another role.
 //! 4. **Zones** that differ by two or more instances of a role are evened out. A node without the label is a zone of
 //!    its own. [`Balance::Off`] skips this step.
 //! 5. [`Balance::Even`]: while the cluster is **calm** and nothing else changes, the node with the most instances gives

@@ -13,9 +13,27 @@ use super::{Balance, PlacementReason};
 /// well it suits.
 pub(super) type CandidateRank = (bool, usize, bool, u64, Reverse<u64>, CandidateIndex);
 
-/// The cost of moving an instance for another role: whether it runs, whether it was moved a short time ago, how good
-/// its candidate is for the new role, and which role it belongs to.
-type InstanceDisplacementCost = (bool, bool, CandidateRank, usize);
+/// The cost of moving an instance for another role. The fields are in the order of their weight.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+struct InstanceDisplacementCost {
+    runs: bool,
+    is_cordoned: bool,
+    is_pinned_by_task: bool,
+    /// If the new role has failed: its instances in the zone, and the turn of the node.
+    turn: Option<(usize, u64)>,
+    is_pinned: bool,
+    /// How good the candidate is for the new role.
+    rank: CandidateRank,
+    row: usize,
+}
+
+/// What to do if the best instance to displace is pinned by its task.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum PinnedBlocker {
+    /// The search may find several others to move instead.
+    LeaveToSearch,
+    Displace,
+}
 
 impl PlacementPlanner<'_> {
     /// Places every missing instance, as far as a node can take it. Counts have priority over balance. Returns whether
@@ -28,7 +46,7 @@ impl PlacementPlanner<'_> {
                     self.place_instance(row, candidate_index, PlacementReason::Placed);
                 } else if let Some(candidate_index) = self.best_candidate_once_conflicts_end(row) {
                     self.reserve_node_for_role(row, candidate_index);
-                } else if !self.displace_conflicting_role(row) {
+                } else if !self.displace_conflicting_role(row, PinnedBlocker::LeaveToSearch) {
                     break;
                 }
                 placed = true;
@@ -117,7 +135,7 @@ impl PlacementPlanner<'_> {
 
     /// Moves the only instance that blocks a role on a node, if that instance can go elsewhere without moving another
     /// one. Instances that are on their way are not moved.
-    fn displace_conflicting_role(&mut self, row: usize) -> bool {
+    pub(super) fn displace_conflicting_role(&mut self, row: usize, pinned_blocker: PinnedBlocker) -> bool {
         let counts = self.instances_per_zone(row);
         let mut best: Option<(InstanceDisplacementCost, CandidateIndex, CandidateIndex, CandidateIndex)> = None;
         for candidate_index in self.candidates_not_hosting_role(row) {
@@ -126,20 +144,33 @@ impl PlacementPlanner<'_> {
             let (Some(other), None) = (others.next(), others.next()) else { continue };
             let there = |(at, _): &(&CandidateIndex, _)| self.node_of[**at] == node;
             let Some((at, host)) = self.rows[other].hosts.iter().find(there) else { continue };
-            let stays = self.balance == Balance::Off && host.is_incumbent();
+            let stays = (self.balance == Balance::Off || self.rows[row].is_displacement_delayed) && host.is_incumbent();
             // It would start on the other node before it stops here, and then keep both. The search hands it over.
             let needs_search = self.makes_room && host.is_incumbent() && self.rows[other].spec.is_on_every_node();
             if stays || needs_search || host.why == PlacementReason::Reserved {
                 continue;
             }
             let Some(to) = self.best_candidate(other) else { continue };
-            // Prefer an instance that does not run yet, then one that was not moved a short time ago.
-            let order = (host.is_incumbent(), host.pinned, self.rank_candidate(row, &counts, candidate_index), other);
+            let in_zone = self.instances_in_zone(row, &counts, candidate_index);
+            let order = InstanceDisplacementCost {
+                runs: host.is_incumbent(),
+                is_cordoned: self.is_upgraded && self.is_cordoned(candidate_index),
+                is_pinned_by_task: host.is_pinned_by_task,
+                turn: self.turn_after_failure(row, candidate_index).map(|turn| (in_zone, turn)),
+                is_pinned: host.pinned,
+                rank: self.rank_candidate(row, &counts, candidate_index),
+                row: other,
+            };
             if best.as_ref().is_none_or(|(least, ..)| order < *least) {
                 best = Some((order, candidate_index, *at, to));
             }
         }
-        let Some(((runs, _, _, other), candidate_index, at, to)) = best else { return false };
+        let Some((cost, candidate_index, at, to)) = best else { return false };
+        let InstanceDisplacementCost { runs, is_pinned_by_task, row: other, .. } = cost;
+        let has_search = self.makes_room && !self.rows[row].spec.is_on_every_node();
+        if is_pinned_by_task && has_search && pinned_blocker == PinnedBlocker::LeaveToSearch {
+            return false;
+        }
         self.has_reclaimed_node |= runs && self.yields_nodes_to(row, other);
         let (role, from) = (self.rows[row].spec.name.clone(), self.node_name(at));
         self.remove_instance(other, at, RemovalReason::MakesWay { to: self.node_name(to), role: role.clone() });

@@ -20,7 +20,7 @@ use crate::time::Stamp;
 pub(super) struct HeldNode {
     pub(super) row: usize,
     pub(super) candidate: CandidateIndex,
-    /// False if moves for balance lead to another node for the role. Then only roles on every node are kept away.
+    /// False if moves for balance may lead to another node for the role. Then only roles on every node are kept away.
     pub(super) blocks_moves: bool,
 }
 
@@ -51,6 +51,8 @@ pub(super) struct PlacementPlanner<'a> {
     pub(super) balance: Balance,
     /// See [`PlacementInput::makes_room`].
     pub(super) makes_room: bool,
+    /// See [`PlacementInput::is_upgraded`].
+    pub(super) is_upgraded: bool,
     pub(super) held_nodes: Vec<HeldNode>,
     /// Whether a running instance makes way for a role on every node that had yielded its node to it.
     pub(super) has_reclaimed_node: bool,
@@ -118,6 +120,7 @@ impl<'a> PlacementPlanner<'a> {
             pools: pools.into_iter().collect(),
             balance: input.balance,
             makes_room: input.makes_room,
+            is_upgraded: input.is_upgraded,
             held_nodes: Vec::new(),
             has_reclaimed_node: false,
             uneven: false,
@@ -137,6 +140,13 @@ impl<'a> PlacementPlanner<'a> {
     /// How well a node suits a role, to choose between equally busy nodes: the lowest value is the best.
     pub(super) fn rendezvous_rank(&self, row: usize, candidate_index: CandidateIndex) -> Reverse<u64> {
         Reverse(score::rendezvous_hash(&self.rows[row].spec.name, &self.candidates[candidate_index].node))
+    }
+
+    /// How far a candidate is behind the one that gave a role up last, in a ring that is ordered by hash. Exclusions
+    /// end before the next displacement, so only this order makes a failing role try each node in turn.
+    pub(super) fn turn_after_failure(&self, row: usize, candidate_index: CandidateIndex) -> Option<u64> {
+        let hash = |candidate_index| self.rendezvous_rank(row, candidate_index).0;
+        Some(hash(self.rows[row].last_failed?).wrapping_sub(hash(candidate_index)))
     }
 
     /// How busy a node is for a role, counted in roles: those that it should host, plus the weight of its load.
@@ -194,7 +204,8 @@ impl<'a> PlacementPlanner<'a> {
         // An instance that returns to the candidate that it had to leave is an incumbent again.
         let back = self.rows[row].given_up.remove(&candidate_index).is_some();
         let why = if back { PlacementReason::Incumbent } else { why };
-        self.rows[row].hosts.insert(candidate_index, PlacedInstance { started, why, pinned: false, start: None });
+        let instance = PlacedInstance { started, why, pinned: false, is_pinned_by_task: false, start: None };
+        self.rows[row].hosts.insert(candidate_index, instance);
         self.increment_node_instance_count(row, candidate_index);
     }
 

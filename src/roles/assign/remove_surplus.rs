@@ -10,10 +10,18 @@ use super::{InstanceId, PlacementReason};
 /// The order of age: running instances come before instances that are on their way, then the older first.
 type InstanceAgeSortKey = (bool, InstanceId, usize);
 
+/// What pins and cordons say about one of too many instances. The *originals* are the oldest, as many as are wanted.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum DuplicateRank {
+    PinnedOriginal,
+    Ordinary,
+    CopyOnCordonedNode,
+}
+
 impl PlacementPlanner<'_> {
     /// Removes surplus incumbents, after a partition has healed or because the count is lower. The rules for those that
-    /// stay, by priority: they run and no older role on the node excludes them; they are in different zones; their
-    /// nodes are within the cap; they have been running for longest.
+    /// stay, by priority: they run and no older role on the node excludes them; their [`DuplicateRank`] is low; they
+    /// are in different zones; their nodes are within the cap; they have been running for longest.
     pub(super) fn remove_surplus_instances(&mut self) {
         for row in 0..self.rows.len() {
             let hosts = &self.rows[row].hosts;
@@ -37,9 +45,19 @@ impl PlacementPlanner<'_> {
 
     fn instances_to_keep(&self, row: usize) -> BTreeSet<CandidateIndex> {
         let mut open: BTreeMap<CandidateIndex, _> = BTreeMap::new();
-        for (candidate_index, host) in &self.rows[row].hosts {
+        let mut by_age: Vec<_> = self.rows[row].hosts.iter().collect();
+        by_age.sort_by_key(|(_, host)| host.started);
+        for (older, (candidate_index, host)) in by_age.into_iter().enumerate() {
             let node = self.node_of[*candidate_index];
-            let first = (!host.is_incumbent(), self.older_conflicting_role(row, *candidate_index).is_some());
+            let is_original = older < self.rows[row].wanted;
+            let rank = if is_original && host.is_pinned_by_task {
+                DuplicateRank::PinnedOriginal
+            } else if !is_original && self.is_upgraded && self.is_cordoned(*candidate_index) {
+                DuplicateRank::CopyOnCordonedNode
+            } else {
+                DuplicateRank::Ordinary
+            };
+            let first = (!host.is_incumbent(), self.older_conflicting_role(row, *candidate_index).is_some(), rank);
             let rest = (self.instance_counts[node] > self.cap, host.started, self.candidates[*candidate_index].replica);
             open.insert(*candidate_index, (first, rest));
         }

@@ -15,6 +15,8 @@ pub(super) struct PlacedInstance {
     pub(super) started: InstanceId,
     pub(super) why: PlacementReason,
     pub(super) pinned: bool,
+    /// Always `false` beside a member of release 0.1.6.
+    pub(super) is_pinned_by_task: bool,
     /// See [`PlacementInput::awaited_start`].
     pub(super) start: Option<StartAge>,
 }
@@ -51,6 +53,10 @@ pub(super) struct RolePlacementPlan<'a> {
     pub(super) wanted: usize,
     /// The number of suitable nodes that are not eligible, because they gave the role up.
     pub(super) excluded_nodes: usize,
+    /// The candidate that gave it up last. Always `None` beside a member of release 0.1.6.
+    pub(super) last_failed: Option<CandidateIndex>,
+    /// Whether it keeps failing, and must wait before it stops running instances again.
+    pub(super) is_displacement_delayed: bool,
     /// Whether the partition policy prevents it from running on this side.
     pub(super) policy_block: bool,
     pub(super) hosts: BTreeMap<CandidateIndex, PlacedInstance>,
@@ -99,6 +105,7 @@ pub(super) fn role_plan_from_claims<'a>(
     policy_block: bool,
 ) -> RolePlacementPlan<'a> {
     let failed = claims.iter().filter(|holding| holding.claim.has_failed());
+    let youngest = failed.clone().max_by_key(|holding| holding.claim.started).filter(|_| input.is_upgraded);
     let excluded: Vec<CandidateIndex> = failed.filter_map(|holding| seat_of.get(&holding.holder).copied()).collect();
     let able = if excluded.is_empty() {
         suited.clone()
@@ -120,6 +127,7 @@ pub(super) fn role_plan_from_claims<'a>(
                     started,
                     why: PlacementReason::Incumbent,
                     pinned,
+                    is_pinned_by_task: input.is_upgraded && holding.claim.is_pinned_by_task(),
                     start: input.awaited_start(spec, &holding.claim),
                 },
             );
@@ -137,6 +145,7 @@ pub(super) fn role_plan_from_claims<'a>(
                 started,
                 why: PlacementReason::Reserved,
                 pinned: false,
+                is_pinned_by_task: false,
                 start: None,
             });
             reserved.started = reserved.started.min(started);
@@ -147,6 +156,8 @@ pub(super) fn role_plan_from_claims<'a>(
     RolePlacementPlan {
         spec,
         excluded_nodes: suited.nodes - able.nodes,
+        last_failed: youngest.and_then(|holding| seat_of.get(&holding.holder).copied()),
+        is_displacement_delayed: input.is_upgraded && claims.iter().any(|it| it.claim.delays_displacement()),
         eligible: able,
         lowest_load: 0,
         wanted,

@@ -70,8 +70,8 @@ pub struct RoleSpec {
     ///
     /// Increase `revision` whenever you change a role in the configuration. The new spec then applies as soon as the
     /// first upgraded node is ready, even if the role was previously changed at runtime. Restarting a node that is not
-    /// yet upgraded does not bring back the old spec. Rolling back to a lower revision requires
-    /// [`declarative_roles`](crate::role#deployments).
+    /// yet upgraded does not bring back the old spec. By default, each node keeps its own `arguments`, and a rollback
+    /// restores the lower revision: see [Deployments](crate::role#deployments).
     ///
     /// If you leave `revision` unchanged, the new spec still applies after a rolling upgrade, unless the role was
     /// changed at runtime. But during the upgrade, each starting node replaces the current spec with its own, so the

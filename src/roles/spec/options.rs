@@ -11,8 +11,9 @@ use serde::{Deserialize, Serialize};
 /// safe from that.
 ///
 /// If there are too many instances when the partition heals, the oldest instances keep running, and the others are
-/// asked to stop. Only instances on eligible nodes can keep running. Instances in different zones, and on nodes within
-/// their fair share of instances, have priority.
+/// asked to stop. Only instances on eligible nodes can keep running. One of the oldest always stays if its task has
+/// [pinned](crate::RoleContext::pin) it, and younger ones on cordoned nodes stop first. Otherwise, instances in
+/// different zones, and on nodes within their fair share of instances, have priority.
 ///
 /// As soon as the members agree on the surviving instances, the survivors' tokens are raised above all others, so a
 /// resource that checks tokens accepts them again. Until then, the resource accepts the most recently started instance.

@@ -54,6 +54,8 @@ pub(super) struct RoleInstance {
     pub(super) pins: usize,
     /// Until when it counts as pinned by its task, after the last pin.
     pub(super) pin_lingers_until: Option<Instant>,
+    /// While it is excluded: until when its role [must not displace others](super::displacement_backoff).
+    pub(super) delays_displacement_until: Option<Instant>,
     /// While the instance starts: the data from the previous instance. When it has stopped: the data for the successor.
     pub(super) handed: Option<Bytes>,
     pub(super) failures: FailureHistory,
@@ -78,6 +80,7 @@ impl RoleInstance {
             pinned_until: None,
             pins: 0,
             pin_lingers_until: None,
+            delays_displacement_until: None,
             handed: None,
             failures: FailureHistory::default(),
             launched_at: Instant::ZERO,
@@ -106,6 +109,7 @@ impl RoleInstance {
             _ if is_pinned_by_task => Some(Claim::PINNED_BY_TASK),
             ClaimState::Stopped { .. } => self.handed.clone(),
             ClaimState::Starting | ClaimState::Backoff => self.start_age.encode(),
+            ClaimState::Failed { .. } => self.delays_displacement_until.map(|_| Claim::DELAYS_DISPLACEMENT),
             _ => None,
         };
         let pinned = self.pinned_until.is_some() || is_pinned_by_task;
@@ -118,7 +122,10 @@ impl RoleInstance {
             RoleInstancePhase::Backoff { until } | RoleInstancePhase::Excluded { until, .. } => Some(until),
             _ => None,
         };
-        phase.into_iter().chain(self.pinned_until).chain(self.pin_lingers_until).chain(self.start_ages_at()).min()
+        [phase, self.pinned_until, self.pin_lingers_until, self.delays_displacement_until, self.start_ages_at()]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// When the start reaches its next [`StartAge`], if other instances wait for it.

@@ -1,6 +1,7 @@
 //! The roles of one node: which it claims, starts, stops and restarts.
 
 mod declined_moves;
+mod displacement_backoff;
 mod failure_history;
 mod instance;
 mod own_specs;
@@ -17,6 +18,7 @@ use token_issuing::HighestSeenRoleStamps;
 
 pub(crate) use token_issuing::FENCING_TOKEN_RETENTION;
 
+use displacement_backoff::DisplacementBackoff;
 use failure_history::{PastExclusion, PastExclusions};
 use instance::{MOVED_INSTANCE_PIN_DURATION, RoleInstance, RoleInstancePhase};
 use own_specs::OwnSpecs;
@@ -65,6 +67,7 @@ pub struct RoleSupervisor {
     /// The role and the task of each pin, by its number.
     pins: BTreeMap<u64, (String, InstanceId)>,
     exclusions: PastExclusions,
+    displacements: DisplacementBackoff,
     /// The highest stamps seen of each role, as long as the clock may be below them.
     highest_stamps: BTreeMap<String, HighestSeenRoleStamps>,
     /// The size of `highest_stamps` at which old entries are removed.
@@ -86,6 +89,7 @@ impl RoleSupervisor {
             own_specs: OwnSpecs::default(),
             pins: BTreeMap::new(),
             exclusions: PastExclusions::default(),
+            displacements: DisplacementBackoff::default(),
             highest_stamps: BTreeMap::new(),
             prune_threshold: token_issuing::MIN_ROLES_BEFORE_STAMP_PRUNING,
             outputs: VecDeque::new(),
@@ -103,6 +107,7 @@ impl RoleSupervisor {
     pub fn reconcile(&mut self, now: Now, supervisor_input: &SupervisorInput<'_>, stamps: &mut dyn FnMut() -> Stamp) {
         let SupervisorInput { permit, placement: input, affected, .. } = *supervisor_input;
         self.observe_claimed_tokens(now, input, affected);
+        self.displacements.observe(now.instant, input, affected);
         for role in affected.matching_keys(&self.instances) {
             self.reconcile_role(&role, supervisor_input);
             self.raise_fencing_token(&role, supervisor_input, stamps);
@@ -186,6 +191,9 @@ impl RoleSupervisor {
                 return;
             }
         }
+        if matches!(instance.phase, RoleInstancePhase::Excluded { .. }) {
+            instance.delays_displacement_until = self.displacements.delay_end(now.instant, role);
+        }
         self.publish_claim(role);
     }
 
@@ -223,7 +231,7 @@ impl RoleSupervisor {
         running.map(|(role, instance)| (role.as_str(), instance.task, &*instance.spec))
     }
 
-    /// Restarts the tasks that are due, ends exclusions and pins that are over, and publishes overdue starts.
+    /// Restarts the tasks that are due, ends exclusions, pins and delays that are over, and publishes overdue starts.
     pub fn on_deadline(&mut self, now: Now, stamps: &mut dyn FnMut() -> Stamp) {
         let due = self.deadlines.iter().take_while(|(due, _)| *due <= now.instant);
         for role in due.map(|(_, role)| role.clone()).collect::<Vec<_>>() {
@@ -232,6 +240,7 @@ impl RoleSupervisor {
                 instance.pinned_until = None;
             }
             instance.pin_lingers_until.take_if(|until| *until <= now.instant);
+            instance.delays_displacement_until.take_if(|until| *until <= now.instant);
             instance.advance_start_age(now.instant);
             match instance.phase {
                 RoleInstancePhase::Backoff { until } if until <= now.instant => {

@@ -68,7 +68,7 @@ impl Builder {
     }
 
     /// Sets whether the current members' configurations decide which roles run, so that a deployment can remove a role
-    /// and a rollback undoes a change. Default: false.
+    /// and a rollback undoes a change. Default: `true`.
     ///
     /// See [Deployments](crate::role#deployments) and
     /// [`Settings::declarative_roles`](crate::config::Settings::declarative_roles).

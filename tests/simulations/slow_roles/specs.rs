@@ -10,7 +10,7 @@ use crate::workloads::{LONG, SECOND};
 
 async fn start(cluster: &TestCluster, service: &Service, names: &[&str]) {
     for name in names {
-        let builder = service.builder(cluster, name).declarative_roles(true).stop_grace(5 * SECOND);
+        let builder = service.builder(cluster, name).stop_grace(5 * SECOND);
         builder.start().await.unwrap().wait_ready(LONG).await.unwrap();
     }
 }
@@ -20,7 +20,7 @@ async fn start_canary(cluster: &TestCluster, spec: RoleSpec) {
         context.stopped().await;
         Ok(())
     });
-    builder.declarative_roles(true).label("track", "canary").role(spec.revision(2)).start().await.unwrap();
+    builder.label("track", "canary").role(spec.revision(2)).start().await.unwrap();
     cluster.settle().await.unwrap();
 }
 

@@ -109,9 +109,7 @@ spec:
         {{- $env = set $env "UNISONO_STORAGE_DATA_DIR" "/var/lib/parking/data" }}
         {{- $env = set $env "UNISONO_FOUNDING_WAIT_FOR_DISKS" "5m" }}
         {{- end }}
-        {{- if .Values.declarativeRoles }}
-        {{- $env = set $env "UNISONO_DECLARATIVE_ROLES" true }}
-        {{- end }}
+        {{- $env = set $env "UNISONO_DECLARATIVE_ROLES" (toString .Values.declarativeRoles) }}
         {{- $minNodes := required "set minNodes to a majority of the replicas, as in --set minNodes=2" .Values.minNodes }}
         {{- $env = set $env "UNISONO_FOUNDING_MIN_NODES" $minNodes }}
         {{- range $name, $value := mergeOverwrite $env .Values.env }}

@@ -83,7 +83,7 @@ impl PlacementController {
             **member != cx.own_id && (members.leavers.contains_key(member) || leaves)
         };
         // Without other members, no node has the missing writes.
-        for member in evicted.iter().filter(has_left).filter(|_| members.roster.member_count() > 1) {
+        for member in evicted.iter().filter(has_left).filter(|_| members.counted_members(cx).nth(1).is_some()) {
             for ((role, holder), claim) in system.claims() {
                 if holder == member && claim.is_occupying_node() {
                     predecessors.await_writes_of(cx, *member, role, UNKNOWN_LAST_WRITE_SEQ);

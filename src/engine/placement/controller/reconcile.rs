@@ -206,9 +206,10 @@ impl PlacementController {
     /// while others keep joining, or have yet to declare themselves: the next one would make the report useless.
     fn report_fingerprint(&mut self, cx: &mut Context, members: &Members, system: &mut SystemTables, view: &View) {
         let now = cx.now.instant;
-        let lacks_declarations = members.roster.member_count() > self.input.candidates.len() + members.down_since.len();
-        let members = members.live_roster_peers().len();
-        if members > LARGE_CLUSTER_THRESHOLD {
+        let peers = members.live_roster_peers().len();
+        if peers > LARGE_CLUSTER_THRESHOLD {
+            let down = members.down_since.keys().filter(|member| cx.counts_member(**member)).count();
+            let lacks_declarations = members.counted_members(cx).count() > self.input.candidates.len() + down;
             let declared_by = cx.coalescer.declaration_deadline(now).filter(|_| lacks_declarations);
             let may_wait = cx.coalescer.joins_in_burst() > 0 || declared_by.is_some();
             let has_waiting_role = may_wait && self.unsettled_role_blocker(system, view).is_some();
@@ -220,7 +221,7 @@ impl PlacementController {
             }
             let shortest =
                 cx.coalescer.scale_delay_by_cluster_size(cx.config.timing.settle / 2, FINGERPRINT_INTERVAL_PER_MEMBER);
-            let due = rest.map_or_else(|| self.report_throttle.try_acquire(now, shortest, members), Err);
+            let due = rest.map_or_else(|| self.report_throttle.try_acquire(now, shortest, peers), Err);
             if let Err(after) = due {
                 return cx.timers.set(EngineTimer::FingerprintReport, after);
             }

@@ -125,7 +125,7 @@ impl LocalMember {
         }
     }
 
-    /// Updates whether any, and whether most, members are Down, after one of them went Down or came back.
+    /// Updates whether any, and whether most, members are Down, after one went Down, came back or stopped counting.
     pub(in crate::engine) fn on_down_members_changed(
         &mut self,
         cx: &mut Context,
@@ -133,9 +133,9 @@ impl LocalMember {
         system: &mut SystemTables,
     ) {
         let now = cx.now.instant;
-        let down = members.down_since.keys().filter(|replica| members.roster.is_admitted(**replica)).count();
+        let down = members.counted_down_members(cx).count();
         self.flapping.any_down.set(now, down > 0);
-        self.flapping.most_down.set(now, down > members.roster.member_count() - down);
+        self.flapping.most_down.set(now, down > members.counted_members(cx).count() - down);
         self.update_slow_responder_flag(cx, members, system);
     }
 

@@ -1,7 +1,7 @@
 //! Compares the table of roles with the configurations of the members.
 //!
 //! Each member publishes a hash of each spec in its configuration. A row from a configuration is *undeclared* if no
-//! member of the roster has its hash. That is reported. If all members have `declarative_roles`, a node that declares
+//! member that counts has its hash. That is reported. If all members have `declarative_roles`, a node that declares
 //! the name puts its own spec in its place, or else the role ends. The same holds for a *stranded* spec, which only
 //! Down members declare and can host.
 //!
@@ -46,6 +46,9 @@ pub(super) struct ConfiguredRoles {
 #[derive(Clone, Copy, Debug)]
 struct Undeclared {
     hash: SpecHash,
+    /// Whether all members have `declarative_roles`. When the last one gets it, the report and the grace period are due
+    /// again.
+    ends: bool,
     since: Instant,
     is_reported: bool,
 }
@@ -65,6 +68,12 @@ impl ConfiguredRoles {
 fn hash_of(spec: &RoleSpec) -> SpecHash {
     let [hash @ .., _, _, _, _] = xxh3_64(&wire::encode(spec)).to_be_bytes();
     hash
+}
+
+/// Down members are asked too.
+fn are_all_members_declarative(cx: &Context, system: &SystemTables) -> bool {
+    let mut counted = system.members().keys().filter(|member| cx.counts_member(**member));
+    counted.all(|member| system.protocol_features_of(*member).contains(Features::HAS_DECLARATIVE_ROLES))
 }
 
 /// The effective spec of a role, if a configuration has written it.
@@ -99,12 +108,18 @@ impl RoleRegistry {
             return specs;
         }
         for role in roles.matching_keys(&self.configured.own) {
-            let own = &self.configured.own[&role];
-            let other = configured_spec_in_force(system, &role)
-                .filter(|it| it.kind == own.kind && it.arguments != own.arguments);
-            specs.push((role, other.map(|other| RoleSpec { arguments: own.arguments.clone(), ..other.clone() })));
+            let spec = self.spec_with_own_arguments(system, &role);
+            specs.push((role, spec));
         }
         specs
+    }
+
+    /// The effective spec with this node's arguments, if it is from another configuration and has others.
+    pub(super) fn spec_with_own_arguments(&self, system: &SystemTables, role: &str) -> Option<RoleSpec> {
+        let own = self.configured.own.get(role)?;
+        let other = configured_spec_in_force(system, role)?;
+        let differs = other.kind == own.kind && other.arguments != own.arguments;
+        differs.then(|| RoleSpec { arguments: own.arguments.clone(), ..other.clone() })
     }
 
     /// Called once a second.
@@ -127,9 +142,11 @@ impl RoleRegistry {
         if self.configured.undeclared.is_empty() {
             return;
         }
-        let ends = system.all_declared_members_have(Features::HAS_DECLARATIVE_ROLES);
+        let ends = are_all_members_declarative(cx, system);
         // The first member may have just started, and so have a late timer.
         let delay = if view.is_first(cx) { Duration::ZERO } else { UNDECLARED_SPEC_GRACE };
+        // A member that declares another spec of the role puts it in place first.
+        let report_after = if ends { 2 * UNDECLARED_SPEC_GRACE } else { UNDECLARED_SPEC_GRACE };
         let mut obsolete = Vec::new();
         let mut roles = Vec::new();
         for (role, undeclared) in &mut self.configured.undeclared {
@@ -139,7 +156,7 @@ impl RoleRegistry {
             }
             if ends && (self.configured.own.contains_key(role) || lasted >= UNDECLARED_ROLE_GRACE + delay) {
                 obsolete.push(role.clone());
-            } else if !std::mem::replace(&mut undeclared.is_reported, true) {
+            } else if lasted >= report_after && !std::mem::replace(&mut undeclared.is_reported, true) {
                 roles.push(role.clone());
             }
         }
@@ -191,7 +208,7 @@ impl RoleRegistry {
         voters: &Voters,
         input: &RoleAssignmentInput,
     ) -> Option<Event> {
-        if !system.all_declared_members_have(Features::HAS_DECLARATIVE_ROLES) {
+        if !are_all_members_declarative(cx, system) {
             return None;
         }
         let roles: Vec<_> = self.find_undeclared_specs(cx, system, view, voters, input).keys().cloned().collect();
@@ -206,9 +223,11 @@ impl RoleRegistry {
         voters: &Voters,
         input: &RoleAssignmentInput,
     ) -> BTreeMap<String, Undeclared> {
-        let rows = cx.member_rows(CONFIGURED_ROLES_ROW_KEY);
+        let mut rows = cx.member_rows(CONFIGURED_ROLES_ROW_KEY);
+        rows.retain(|(member, _)| cx.counts_member(*member));
         let has_row = |member| rows.binary_search_by_key(&member, |(owner, _)| *owner).is_ok();
-        if !system.members_with(Features::HAS_CONFIGURED_ROLES).all(has_row) {
+        if !system.members_with(Features::HAS_CONFIGURED_ROLES).filter(|member| cx.counts_member(*member)).all(has_row)
+        {
             return BTreeMap::new();
         }
         // Most members have the same configuration.
@@ -217,15 +236,19 @@ impl RoleRegistry {
         let is_live = |member| view.contains(member) || view.live_outside().contains(&member);
         let is_declared_by_live_member =
             |hash| rows.iter().any(|(owner, hashes)| is_live(*owner) && hashes.as_chunks().0.contains(&hash));
+        let ends = are_all_members_declarative(cx, system);
         let mut undeclared = BTreeMap::new();
         for RoleSpec { name, .. } in system.role_rows().effective_specs() {
             let Some(spec) = configured_spec_in_force(system, name) else { continue };
             let hash = hash_of(spec);
             if !declared.contains(&hash)
-                || (self.can_run_only_own_spec(system, view, voters, input, spec) && !is_declared_by_live_member(hash))
+                || (ends
+                    && self.can_run_only_own_spec(system, view, voters, input, spec)
+                    && !is_declared_by_live_member(hash))
             {
-                let known = self.configured.undeclared.get(name).copied().filter(|known| known.hash == hash);
-                let new = Undeclared { hash, since: cx.now.instant, is_reported: false };
+                let known = self.configured.undeclared.get(name).copied();
+                let known = known.filter(|known| known.hash == hash && known.ends == ends);
+                let new = Undeclared { hash, ends, since: cx.now.instant, is_reported: false };
                 undeclared.insert(name.clone(), known.unwrap_or(new));
             }
         }
@@ -249,13 +272,12 @@ impl RoleRegistry {
         !members.any(|info| info.kinds.contains(&effective.kind) && effective.accepts_labels(&info.labels))
             && input.eligible_host_count(own) > 0
             && voters.electorate().is_majority(votes)
-            && system.all_declared_members_have(Features::HAS_DECLARATIVE_ROLES)
     }
 
-    pub(in crate::engine) fn undeclared_roles_problem(&self, system: &SystemTables) -> Option<Event> {
+    pub(in crate::engine) fn undeclared_roles_problem(&self, cx: &Context, system: &SystemTables) -> Option<Event> {
         let reported = self.configured.undeclared.iter().filter(|(_, undeclared)| undeclared.is_reported);
         let roles: Vec<_> = reported.map(|(role, _)| role.clone()).collect();
-        let ends = system.all_declared_members_have(Features::HAS_DECLARATIVE_ROLES);
+        let ends = are_all_members_declarative(cx, system);
         (!roles.is_empty()).then_some(Event::RolesUndeclared { roles, ends })
     }
 }

@@ -179,6 +179,12 @@ impl RoleRegistry {
             findings.retain(|finding| !finding.is_of_shard_count());
         }
         for finding in findings {
+            if let RoleSpecDifference::Differs { standing, .. } = &finding
+                && cx.config.declarative_roles
+                && let Some(RoleSpec { name, revision, .. }) = self.spec_with_own_arguments(system, &standing.name)
+            {
+                cx.emit_event(Event::RoleKeepsOwnArguments { role: name, revision });
+            }
             cx.emit_event(match finding {
                 RoleSpecDifference::Differs { standing, origin, declared } => {
                     Event::RoleSpecDiffers { role: standing.name.clone(), standing, origin, declared }
@@ -225,7 +231,6 @@ impl RoleRegistry {
         system: &mut SystemTables,
         spec: RoleSpec,
     ) -> Result<RoleChange, Denial> {
-        check_can_change_roles(cx)?;
         spec.validate()?;
         let spec = spec.truncate_durations_to_millis();
         let rank = (spec.revision, RoleOrigin::RunTime);
@@ -257,18 +262,13 @@ impl RoleRegistry {
         Ok(change)
     }
 
-    /// Removes a role at run time; returns what that changed. `runs_here`: whether its task may run on this node.
+    /// Removes a role at run time; returns what that changed.
     pub(in crate::engine) fn remove_role(
         &mut self,
         cx: &mut Context,
         system: &mut SystemTables,
         role: &str,
-        runs_here: bool,
     ) -> Result<RoleChange, Denial> {
-        // A leave hands the rows over only after the tasks have ended, so a finished task can still remove its role.
-        if !(cx.is_leaving() && runs_here) {
-            check_can_change_roles(cx)?;
-        }
         self.declared.remove(role);
         system.refresh(cx);
         let standing = system.role_rows().effective_row(role).filter(|(_, row)| row.spec.is_some());
@@ -289,7 +289,6 @@ impl RoleRegistry {
         input: &RoleAssignmentInput,
         entity: &str,
     ) -> Result<RoleChange, Denial> {
-        check_can_change_roles(cx)?;
         let kind = entity_role_kind(entity);
         if let Some(host) = input.candidates.iter().find(|candidate| candidate.kinds.contains(&kind)) {
             return Err(Denial::StillHosted(host.node.clone()));
@@ -318,7 +317,6 @@ fn write_role_row(
 }
 
 fn delete_role_rows(cx: &Context, system: &mut SystemTables, keys: &[RowKey]) -> Result<RoleChange, Denial> {
-    check_can_change_roles(cx)?;
     for key in keys {
         if !system.write_row(cx, SystemTable::Roles, key, None) {
             return Err(Denial::Leaving);
@@ -326,16 +324,6 @@ fn delete_role_rows(cx: &Context, system: &mut SystemTables, keys: &[RowKey]) ->
         system.invalidate_roles();
     }
     Ok(RoleChange { changed: !keys.is_empty(), outranked: None })
-}
-
-fn check_can_change_roles(cx: &Context) -> Result<(), Denial> {
-    if cx.is_leaving() {
-        Err(Denial::Leaving)
-    } else if !cx.is_ready() {
-        Err(Denial::NotReady)
-    } else {
-        Ok(())
-    }
 }
 
 fn describe_outranked_role_spec((revision, origin): RoleSpecPrecedence, row: &RoleSpecRow) -> Outranked {

@@ -20,7 +20,7 @@ impl RoleReporter {
         input: &RoleAssignmentInput,
     ) -> Vec<Event> {
         let mut problems: Vec<_> = cx.config.roles.iter().filter_map(|spec| spec_not_in_force(system, spec)).collect();
-        problems.extend(registry.undeclared_roles_problem(system));
+        problems.extend(registry.undeclared_roles_problem(cx, system));
         problems.extend(self.availability.lasting_gaps_and_overlaps(cx.now.instant));
         problems.extend(local.unready_problem());
         let (standing, declared) = (input.balance, cx.config.balance);

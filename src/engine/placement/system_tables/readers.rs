@@ -46,11 +46,6 @@ impl SystemTables {
         self.members_with(Features::HAS_MET_NON_VOTER).next().is_some()
     }
 
-    /// Whether all members with a declaration have a feature, also those that are Down.
-    pub(in crate::engine) fn all_declared_members_have(&self, feature: Features) -> bool {
-        self.members().keys().all(|member| self.protocol_features_of(*member).contains(feature))
-    }
-
     /// What each member declares about itself.
     pub(in crate::engine) fn members(&self) -> &BTreeMap<ReplicaId, MemberInfo> {
         &self.decoded.members

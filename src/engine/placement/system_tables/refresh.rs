@@ -71,10 +71,7 @@ impl SystemTables {
             store.note_known_disk();
         }
         if have_members_changed && cx.has_joined_or_founded_cluster() {
-            let is_upgraded = |features: &Features| features.contains(Features::RELEASE_0_2);
-            store.set_members_upgraded(
-                is_upgraded(&cx.config.features) && self.decoded.features.values().all(is_upgraded),
-            );
+            self.note_whether_members_are_upgraded(cx);
         }
         for member in declaring {
             if cx.may_features_be_late(member) {
@@ -86,6 +83,13 @@ impl SystemTables {
             // `Store::start_over` drops the rows of an interrupted join without notice.
             self.stale_rows = StaleRows::All;
         }
+    }
+
+    /// Tells the store whether all members that count can read the forms of release 0.2.
+    pub(in crate::engine) fn note_whether_members_are_upgraded(&self, cx: &Context) {
+        let counted = self.decoded.features.iter().filter(|(member, _)| cx.counts_member(**member));
+        let mut features = counted.map(|(_, features)| features).chain([&cx.config.features]);
+        cx.store.set_members_upgraded(features.all(|features| features.contains(Features::RELEASE_0_2)));
     }
 
     /// Whether the decoded rows still match the store, in the tables that only engines write. Reads all their rows.

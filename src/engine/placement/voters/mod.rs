@@ -84,13 +84,20 @@ impl Voters {
         &mut self.disks
     }
 
-    /// Decides which members vote. `view` is about to be published.
-    pub(super) fn update_non_voters(&mut self, members: &mut Members, system: &SystemTables, view: &View) {
-        members.set_withdrawn(moved_directories::withdrawn_voters(system, view));
+    /// Decides which members vote. `view` is about to be published. Returns whether other members
+    /// [count](Context::counts_member) than before.
+    pub(super) fn update_non_voters(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        system: &SystemTables,
+        view: &View,
+    ) -> bool {
+        let withdrawn = moved_directories::withdrawn_voters(system, view);
         let known = members.roster.members().chain(system.members_with(Features::IS_NON_VOTER));
         self.non_voters = known.filter(|member| !is_voter(*member, system.is_non_voting(*member))).collect();
-        self.non_voters.extend(&members.withdrawn);
-        debug_assert!(members.withdrawn.is_disjoint(view.member_set()), "a member of the view has lost its vote");
+        self.non_voters.extend(&withdrawn);
+        cx.set_withdrawn_members(withdrawn)
     }
 
     /// Counts the voters. Call this after [`Self::update_non_voters`], with the same `view`.

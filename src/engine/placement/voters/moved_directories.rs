@@ -2,7 +2,8 @@
 //!
 //! The directory may be a copy, and the member only cut off. Hence these rules:
 //!
-//! 1. **The member stays in the roster**, and the others keep their tombstones for it.
+//! 1. **The member stays in the roster**, and the others keep their tombstones for it. It
+//!    [counts](Context::counts_member) for nothing else.
 //! 2. **An agreed majority withdraws one vote at a time**, with that member counted. Majorities intersect only if their
 //!    electorates differ by one voter. The withdrawal is a row in a system table, with the replica id as its key.
 //! 3. **A directory never counts as moved from or to a member that has held it beside another live one.** Hosts that

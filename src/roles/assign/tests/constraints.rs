@@ -133,7 +133,7 @@ fn two_roles_that_swap_their_nodes_keep_their_successors_at_each_step() {
 }
 
 #[test]
-fn no_role_makes_room_with_balance_off_on_a_stalled_node_or_for_a_failed_role() {
+fn no_role_makes_room_with_balance_off_on_a_stalled_node_or_during_its_delay() {
     let (candidates, roles) = swap_case();
     let holdings = [running_claim("a", 1, 10), running_claim("b", 2, 10)];
     let input = PlacementInput { candidates: &candidates, roles: &roles, holdings: &holdings, ..EMPTY_STICKY_INPUT };
@@ -146,8 +146,12 @@ fn no_role_makes_room_with_balance_off_on_a_stalled_node_or_for_a_failed_role() 
     three.push(Candidate { kinds: ["c".to_owned()].into(), ..node(3, &[("only", "1")]) });
     three[0].kinds.insert("c".to_owned());
     let roles = [roles[0].clone(), roles[1].clone(), roles[2].clone().kind("c")];
-    let failed = [&holdings[..], &[claim("c", 3, 10, failed_state())]].concat();
-    assert!(!moves(PlacementInput { candidates: &three, roles: &roles, holdings: &failed, ..input }));
+    let mut failed = [&holdings[..], &[claim("c", 3, 10, failed_state())]].concat();
+    let input = PlacementInput { candidates: &three, roles: &roles, ..input };
+    assert!(moves(PlacementInput { holdings: &failed, ..input }));
+    assert!(!moves(PlacementInput { holdings: &failed, is_upgraded: false, ..input }));
+    failed[2].claim.handed = Some(Claim::DELAYS_DISPLACEMENT);
+    assert!(!moves(PlacementInput { holdings: &failed, ..input }));
 }
 
 #[test]
