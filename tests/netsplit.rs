@@ -65,7 +65,7 @@ fn each_side_of_a_split_has_a_gate_and_no_car_is_lost() {
         assert!(car_count(&nodes[0]) < let_in.load(Ordering::Relaxed), "no node knows the cars of the other side");
 
         split.heal();
-        cluster.converged_state().pedantic().await.unwrap();
+        cluster.assert_converged().await;
         assert_eq!(cluster.running("gate").len(), 1);
         for node in &nodes {
             assert_eq!(car_count(node), let_in.load(Ordering::Relaxed), "{}", node.node());
@@ -89,7 +89,7 @@ fn the_gate_and_its_cars_outlive_the_host_that_it_ran_on() {
         assert_eq!(cluster.running("gate").len(), 1, "another node took over");
 
         let back = cluster.restart(host.as_str()).await.unwrap();
-        cluster.converged_state().pedantic().await.unwrap();
+        cluster.assert_converged().await;
         assert_eq!(cluster.running("gate").len(), 1);
         assert_eq!(car_count(&back), let_in.load(Ordering::Relaxed), "a new process has all that was counted");
     });

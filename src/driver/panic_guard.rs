@@ -1,12 +1,12 @@
 //! Stops panics of the application's code from spreading, and ends tasks with their owner.
 
 use std::any::Any;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use tokio::task::JoinHandle;
 
+use crate::util::caught_panic::catch_handled_panic;
 use crate::util::log::log;
 
 /// Begins the error that a panic becomes.
@@ -60,15 +60,15 @@ pub(crate) fn drop_catching_panics<T>(values: impl IntoIterator<Item = T>) {
 
 /// Calls a function; a panic in it becomes an error with the panic's message.
 pub(crate) fn catch_panic<T>(function: impl FnOnce() -> T) -> Result<T, String> {
-    catch_unwind(AssertUnwindSafe(function)).map_err(|panic| {
+    catch_handled_panic(function).map_err(|panic| {
         let why = panic_message(&*panic);
         // The payload of a panic may panic again when it is dropped. The payload of that second panic is leaked.
-        let _ = catch_unwind(AssertUnwindSafe(|| drop(panic))).map_err(std::mem::forget);
+        let _ = catch_handled_panic(|| drop(panic)).map_err(std::mem::forget);
         why
     })
 }
 
-fn panic_message(panic: &(dyn Any + Send)) -> String {
+pub(crate) fn panic_message(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().copied().or_else(|| panic.downcast_ref::<String>().map(String::as_str));
     format!("{PANIC_PREFIX}{}", text.unwrap_or("without a message"))
 }

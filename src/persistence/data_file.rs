@@ -14,7 +14,6 @@ mod disk_list;
 mod totals;
 
 use std::io;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use redb::{
     CompactionMode, Database, ReadableDatabase, ReadableTable, ReadableTableMetadata, Table, TableDefinition,
@@ -26,6 +25,7 @@ use super::volume::Volume;
 use crate::crdt::codec::BorrowedBytes;
 use crate::crdt::{EncodedEntry, Record};
 use crate::store::{Checkpoint, DiskChange, DiskChanges, LoadedRows, TableName, TypesByTable};
+use crate::util::caught_panic::catch_handled_panic;
 pub(super) use copy::FileCopy;
 use totals::RowTotals;
 
@@ -404,6 +404,6 @@ fn decode_row<'a>(key: &[u8], value: &[u8], last_table: &'a mut Option<TableName
 
 /// The database may panic on a page that is damaged.
 fn catch_damage<T>(access: impl FnOnce() -> Result<T, DataFileError>) -> Result<T, DataFileError> {
-    catch_unwind(AssertUnwindSafe(access))
+    catch_handled_panic(access)
         .unwrap_or_else(|_| Err(DataFileError::Damaged("the database panicked while accessing it".to_owned())))
 }

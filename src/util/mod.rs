@@ -1,6 +1,7 @@
 //! Small helpers that import no layer.
 
 pub(crate) mod blocking;
+pub(crate) mod caught_panic;
 pub(crate) mod deferred_log;
 pub(crate) mod directory_sync;
 pub(crate) mod log;

@@ -17,6 +17,7 @@ use std::sync::LazyLock;
 /// The layers that each layer may import. A new import needs a decision: add it here, or do without it.
 const ALLOWED: &[(&str, &[&str])] = &[
     ("blocking", &[]),
+    ("caught_panic", &[]),
     ("directory_sync", &[]),
     ("trace_context", &[]),
     ("log", &[]),
@@ -309,6 +310,7 @@ fn is_allowed(edge: &Edge) -> bool {
         || edge.to == "text"
         || edge.to == "sync"
         || edge.to == "log"
+        || edge.to == "caught_panic"
         || below.is_some_and(|below| below.contains(&edge.to.as_str()))
 }
 

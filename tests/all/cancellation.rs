@@ -247,7 +247,7 @@ fn a_role_that_finishes_during_a_leave_removes_itself() {
         nodes[0].add_role(RoleSpec::new("batch")).await.unwrap();
         cluster.settle().await.unwrap();
         cluster.node(cluster.running("batch")[0].as_str()).leave().await.unwrap();
-        let state = cluster.converged_state().strict().await.unwrap();
+        let state = cluster.converged_state().await.unwrap();
         assert_eq!((RUNS.load(Ordering::Relaxed), state.instances().len()), (1, 0));
     });
 }

@@ -77,7 +77,7 @@ fn assert_fails(spec: RoleSpec, cause: &str) {
         println!("{error}");
         assert!(error.to_string().contains(cause), "{error}");
         if matches!(error, StateError::Broken { .. }) {
-            cluster.assert_converged().await;
+            cluster.settle().await.unwrap();
             cluster.converged_state().allow_failure("gate").await.unwrap();
         }
     });

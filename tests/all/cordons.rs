@@ -35,11 +35,11 @@ fn a_node_that_starts_cordoned_gets_roles_only_if_no_other_can() {
             let c = cluster.start("c", move |builder| set_up(builder).cordoned(true)).await.unwrap();
             cluster.settle().await.unwrap();
             cluster.crash("b");
-            cluster.converged_state().pedantic().await.unwrap();
+            cluster.assert_converged().await;
             assert_eq!((roles_on(&c), cordoned(&a)), (["agent".to_owned()].into(), vec!["c".to_owned()]));
             assert!(a.explain("gate-0").await.unwrap().to_string().contains("c (cordoned)"));
             a.leave().await.unwrap();
-            cluster.converged_state().pedantic().await.unwrap();
+            cluster.assert_converged().await;
             assert_eq!(roles_on(&c).len(), 7);
         });
     }
@@ -60,7 +60,7 @@ fn a_cordoned_node_keeps_its_roles_until_the_cordon_ends() {
         cluster.advance(MINUTE).await;
         assert_eq!((roles_on(&a).len(), roles_on(&b).len()), (7, 2));
         a.uncordon().await.unwrap();
-        cluster.converged_state().pedantic().await.unwrap();
+        cluster.assert_converged().await;
         assert_eq!((roles_on(&a).len(), roles_on(&b).len(), cordoned(&b).len()), (5, 4, 0));
     });
 }

@@ -34,6 +34,7 @@ mod entities;
 mod golden;
 #[path = "../support/harness.rs"]
 mod harness;
+mod health_checks;
 mod idle;
 #[cfg(feature = "storage")]
 mod jobs;
@@ -67,7 +68,6 @@ mod sick_members;
 mod starts;
 mod startup_checks;
 mod steady_writes;
-mod strict_state;
 mod tables;
 mod test_cluster;
 mod timers;

@@ -46,11 +46,11 @@ fn rebalancing_moves_other_roles_and_a_leave_still_moves_pinned_ones() {
         add_roles(&a, "session", 6, 3_600).await;
         add_roles(&a, "idle", 2, 0).await;
         let b = cluster.start("b", set_up).await.unwrap();
-        cluster.converged_state().pedantic().within(30 * SECOND).await.unwrap();
+        cluster.converged_state().within(30 * SECOND).await.unwrap();
         assert_eq!((hosted(&a, "session"), hosted(&b, "idle")), (6, 2));
         assert!(b.explain("session-0").await.unwrap().to_string().contains("running, pinned"));
         a.leave().await.unwrap();
-        cluster.converged_state().pedantic().await.unwrap();
+        cluster.assert_converged().await;
         assert_eq!(hosted(&b, "session"), 6);
     });
 }
@@ -79,7 +79,7 @@ fn a_constraint_and_a_removal_stop_a_pinned_instance() {
         cluster.settle().await.unwrap();
         a.add_role(a.status().role("session-0").unwrap().spec.clone().only_on("disk", "ssd")).await.unwrap();
         a.remove_role("session-1").await.unwrap();
-        cluster.converged_state().pedantic().await.unwrap();
+        cluster.assert_converged().await;
         assert_eq!((hosted(&a, "session"), hosted(&b, "session")), (0, 1));
     });
 }

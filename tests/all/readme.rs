@@ -24,7 +24,7 @@ fn a_split_loses_no_car() -> Result<(), Box<dyn std::error::Error>> {
         gary.table::<String, Lww<u32>>("cars")?.insert("XYZ 2", &2)?;
         split.heal();
 
-        let state = cluster.converged_state().pedantic().await?; // fails if the gate panicked, or runs nowhere
+        let state = cluster.converged_state().await?; // fails if the gate panicked, or runs nowhere
         assert_eq!(state.instances()["gate"], 1);
         assert_eq!(state.rows_as_text("cars")?, [r#""ABC 1" = 1"#, r#""XYZ 2" = 2"#]);
         Ok(())

@@ -19,8 +19,6 @@ pub(crate) struct FailureLog {
     failures: Arc<Mutex<BTreeMap<TaskName, Failure>>>,
     /// For each task, the first time that it gave up, was aborted, or failed in its clean-up.
     unclean_stops: Arc<Mutex<BTreeMap<TaskName, String>>>,
-    /// For each entity type, the first error of a clean-up.
-    failed_entity_cleanups: Arc<Mutex<BTreeMap<String, String>>>,
 }
 
 /// The first panic of a task, or else its last error.
@@ -32,6 +30,8 @@ pub(crate) struct Failure {
     pub(crate) at: Instant,
     /// Since the failure before it, or zero.
     pub(crate) interval: Duration,
+    /// This failure and those before it.
+    pub(crate) count: u32,
 }
 
 impl FailureLog {
@@ -42,9 +42,11 @@ impl FailureLog {
         let mut failures = self.failures.lock().ignore_poison();
         let task = (sort, name.to_owned());
         if failures.get(&task).map_or(failures.len() < MAX_FAILED_TASKS, |first| !first.is_panic) {
-            let interval = failures.get(&task).map_or(Duration::ZERO, |before| before.at.elapsed());
-            failures
-                .insert(task, Failure { why: why.to_owned(), is_panic: is_panic(why), at: Instant::now(), interval });
+            let (interval, count) = failures
+                .get(&task)
+                .map_or((Duration::ZERO, 1), |last| (last.at.elapsed(), last.count.saturating_add(1)));
+            let (why, is_panic) = (why.to_owned(), is_panic(why));
+            failures.insert(task, Failure { why, is_panic, at: Instant::now(), interval, count });
         }
     }
 
@@ -62,16 +64,8 @@ impl FailureLog {
         }
     }
 
-    pub(crate) fn note_failed_entity_cleanup(&self, entity: &str, why: &str) {
-        if cfg!(feature = "testkit") {
-            let mut cleanups = self.failed_entity_cleanups.lock().ignore_poison();
-            cleanups.entry(entity.to_owned()).or_insert_with(|| why.to_owned());
-        }
-    }
-
-    #[cfg(feature = "testkit")]
-    pub(crate) fn failed_entity_cleanups(&self) -> BTreeMap<String, String> {
-        self.failed_entity_cleanups.lock().ignore_poison().clone()
+    pub(crate) fn note_failed_cleanup(&self, sort: &'static str, name: &str, why: &str) {
+        self.note_unclean_stop(sort, name, &format!("it failed while it was stopping: {why}"));
     }
 
     pub(crate) fn note_abort(&self, sort: &'static str, name: &str) {

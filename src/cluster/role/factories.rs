@@ -134,7 +134,9 @@ impl RoleRunner for FactoryRoleRunner {
             let polled = poll_fn(|context| Poll::Ready(task.as_mut().poll(context))).await;
             drop(not_ready);
             let on_abort = CancelGuard::new(|| {
-                if line.is_stop_requested() && !cluster.node.context.is_node_stopped() {
+                // A task that a test has suspended cannot stop in time.
+                let could_stop = !cluster.node.context.is_node_stopped() && !cluster.node.spawner.is_frozen();
+                if line.is_stop_requested() && could_stop {
                     cluster.node.router.failures.note_abort("role", &spec.name);
                 }
             });
@@ -162,7 +164,7 @@ fn report_end(node: &Node, role: &str, ended: &Result<(), String>, is_stop_reque
         (Err(why), false) => failures.note("role", role, why),
         (Err(why), true) => {
             failures.note_if_panic("role", role, why);
-            failures.note_unclean_stop("role", role, &format!("it failed while it was stopping: {why}"));
+            failures.note_failed_cleanup("role", role, why);
             node.emit_event(Event::RoleCleanupFailed { role: role.to_owned(), why: why.clone() });
         }
     }

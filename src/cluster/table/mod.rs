@@ -280,7 +280,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     /// Call this method once on each node. It adds no cost to reads and writes, and exposes nothing by itself: the
     /// inspector (the node's HTTP server) still needs the setting `show_rows` to show rows, and `allow_changes` for
     /// `unisono set` and `unisono remove`. In tests, it affects
-    /// [`Cluster::snapshot_with_rows`](crate::Cluster::snapshot_with_rows) and `TestCluster::assert_converged`.
+    /// [`Cluster::snapshot_with_rows`](crate::Cluster::snapshot_with_rows) and `TestCluster::converged_state`.
     ///
     /// Some data is readable without this call: the table of a [server](crate::server), on a node that runs the server;
     /// and [`Counter`](crate::Counter) sums and [`Named`](crate::table::Named) values, together with their keys if

@@ -65,6 +65,12 @@ impl OpenTables {
         self.all().iter().filter_map(|table| table.store.type_change(&table.name)).collect()
     }
 
+    /// The tables on whose rows application code has panicked.
+    #[cfg(feature = "testkit")]
+    pub(crate) fn names_with_panics(&self) -> Vec<String> {
+        self.all().iter().filter(|table| table.reader.panic_count() > 0).map(|table| table.name.to_string()).collect()
+    }
+
     /// Decodes rows of each durable table. Cancel safe.
     pub(crate) async fn decode_stored_rows(&self) -> Vec<DecodedSample> {
         let deadline = Instant::now() + MAX_DECODE_TIME;

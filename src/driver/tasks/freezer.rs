@@ -26,6 +26,10 @@ impl Freezer {
         self.is_application_frozen.store(true, Ordering::Relaxed);
     }
 
+    pub(crate) fn holds_application(&self) -> bool {
+        self.is_frozen.load(Ordering::Relaxed) || self.is_application_frozen.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn thaw(&self) {
         self.is_application_frozen.store(false, Ordering::Relaxed);
         self.is_frozen.store(false, Ordering::Relaxed);

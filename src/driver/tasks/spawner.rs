@@ -28,6 +28,15 @@ pub(in crate::driver) struct NodeTaskHome {
 }
 
 impl NodeSpawner {
+    /// Whether a test has suspended the tasks of the application.
+    pub(crate) fn is_frozen(&self) -> bool {
+        #[cfg(feature = "testkit")]
+        if let Some(home) = self.0.upgrade() {
+            return home.freezer.holds_application();
+        }
+        false
+    }
+
     /// For tasks on other runtimes. Handles do not keep the scope: the end of a span may write a line.
     pub(crate) fn log_scope(&self) -> LogScope {
         self.0.upgrade().map_or_else(LogScope::current, |home| home.log.clone())

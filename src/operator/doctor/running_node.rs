@@ -81,6 +81,16 @@ impl Cluster {
         Ok(doctor::sort_by_severity(findings))
     }
 
+    /// The findings about the state of a simulated node. Sends nothing to other nodes.
+    #[cfg(feature = "testkit")]
+    pub(crate) async fn diagnose_without_probes(&self) -> Vec<Finding> {
+        let problems = tokio::time::timeout(PROBE_REPLY_TIMEOUT, self.problems_of_engine()).await;
+        let mut findings = self.diagnose_table_types().await;
+        findings.extend(self.diagnose_storage());
+        findings.extend(self.diagnose_state(problems.ok().flatten().unwrap_or_default(), None, &[]));
+        findings
+    }
+
     /// `None` if the node is gone.
     async fn problems_of_engine(&self) -> Option<Vec<Event>> {
         let answer = |reply| if let Reply::Problems(problems) = reply { Some(problems) } else { None };

@@ -163,7 +163,7 @@ impl RunningShard {
         if let ReceiverEnd::Failed(why) = &end {
             self.report_failure(why);
             if !self.spec.is_saved && self.inbox.has_told_to_end(&key) {
-                self.context.cluster().node.router.failures.note_failed_entity_cleanup(&self.spec.name, why);
+                self.context.cluster().node.router.failures.note_failed_cleanup("entity", &self.spec.name, why);
             }
         }
         self.inbox.finish(key, &end);

@@ -28,23 +28,39 @@ impl HostedQueue {
         }
     }
 
-    /// Describes a job whose last attempt has failed, and that will be retried.
-    pub(crate) fn describe_failing_job(&self) -> Option<String> {
-        let error = self.errors_of(WorkKind::Alarm).find(|error| !error.starts_with(WRONG_TYPE_ERROR))?;
-        Some(format!("a job has failed, and will be retried: {error}"))
-    }
-
-    /// Describes a job that has failed permanently, or else one that no retry will decode.
-    pub(crate) fn describe_broken_jobs(&self) -> Option<String> {
-        match self.errors_of(WorkKind::Failed).next() {
-            Some(error) => Some(format!("a job has failed permanently: {error}")),
-            None => self.errors_of(WorkKind::Alarm).find(|error| error.starts_with(WRONG_TYPE_ERROR)),
+    /// Whether a job is due in a queue that is not paused, and no member can run it.
+    pub(crate) fn lacks_worker(&self, cluster: &Cluster) -> bool {
+        if self.worker_count(cluster) > 0 || self.is_paused() {
+            return false;
         }
+        let states = &self.saved.states;
+        let first =
+            states.with_pending_effects(|index| index.first_keys(WorkKind::Alarm, WallTime::default(), 1).pop());
+        first.is_some_and(|(due, _)| due <= cluster.now())
     }
 
-    fn errors_of(&self, kind: WorkKind) -> impl Iterator<Item = String> {
+    /// The attempts and the error of a job whose last attempt has failed, and that will be retried.
+    pub(crate) fn first_failing_job(&self) -> Option<(u32, String)> {
+        self.errors_of(WorkKind::Alarm).find(|(_, error)| !error.starts_with(WRONG_TYPE_ERROR))
+    }
+
+    /// Describes a job that has failed, and that no retry will fix.
+    pub(crate) fn describe_broken_jobs(&self) -> Option<String> {
+        if let Some((_, error)) = self.errors_of(WorkKind::Failed).next() {
+            return Some(format!("a job has failed permanently: {error}"));
+        }
+        let mut errors = self.errors_of(WorkKind::Alarm).map(|(_, error)| error);
+        if self.is_paused() {
+            return errors.next().map(|error| format!("a job has failed, and the queue is paused: {error}"));
+        }
+        errors.find(|error| error.starts_with(WRONG_TYPE_ERROR))
+    }
+
+    /// Each with the attempts of its job.
+    fn errors_of(&self, kind: WorkKind) -> impl Iterator<Item = (u32, String)> {
         let states = &self.saved.states;
         let keys = states.with_pending_effects(|index| index.first_keys(kind, WallTime::default(), usize::MAX));
-        keys.into_iter().filter_map(|(_, key)| JobRecord::read(states, &key)?.error)
+        let records = keys.into_iter().filter_map(|(_, key)| JobRecord::read(states, &key));
+        records.filter_map(|record| Some((record.attempts, record.error?)))
     }
 }

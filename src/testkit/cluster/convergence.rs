@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::future::IntoFuture;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
@@ -11,13 +12,15 @@ use super::TestCluster;
 use super::health::{Health, lacks_instances, unfinished_jobs};
 use super::move_forecast::MoveForecast;
 use super::node_snapshot::{NodeSnapshot, convergence_blockers};
+use super::problem::{Problem, ProblemKind};
+use super::shared_simulation::SharedSimulation;
 use super::state::ConvergedState;
 use super::state_error::StateError;
+use super::undeclared_roles::UndeclaredRoles;
 use super::wait_limit::{WaitLimit, are_roles_moving};
 use crate::cluster::Cluster;
-use crate::engine::{Command, Reply, Status};
+use crate::engine::Status;
 use crate::roles::Obstacle;
-use crate::util::text::Escaped;
 
 /// It covers a failover, the calm before roles move, and a role that has just moved and must wait to move again.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(180);
@@ -25,22 +28,45 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(180);
 /// It is no divisor of the usual periods, so the checks do not always meet a periodic write on its way.
 const POLL_INTERVAL: Duration = Duration::from_millis(13);
 
+/// A retry can take minutes, and each check for it reads all waiting jobs.
+const RECOVERY_POLL_INTERVAL: Duration = Duration::from_millis(251);
+
+const MAX_LAG_DURING_RECOVERY: Duration = Duration::from_secs(1);
+
 /// An awaitable check that a cluster has converged and that its application is healthy. Created by
 /// [`TestCluster::converged_state`] or [`converged_state`].
 ///
-/// Awaiting it returns the [`ConvergedState`] once the nodes see exactly each other and hold equal tables, no role
-/// still has to move, and no role has failed recently: for 10 s, or twice the interval between its failures.
-/// Rebalancing starts only after [`Balance::CALM`](crate::role::Balance::CALM), even on real nodes. The wait takes no
-/// longer than necessary, so first advance time to the point where your task would fail, or a [role that no member
-/// declares any more](crate::role#deployments) would stop.
+/// Awaiting it returns the [`ConvergedState`] once the nodes see exactly each other and hold equal tables, and no role
+/// still has to move or to be [rolled back](crate::role#deployments). Rebalancing starts only after
+/// [`Balance::CALM`](crate::role::Balance::CALM), even on real nodes. The wait takes no longer than necessary, so first
+/// advance time to the point where your task would fail.
+///
+/// The check also waits for the application to recover:
+///
+/// - A job, entity alarm or outbox delivery whose last attempt failed must succeed in a retry.
+/// - A timer must finish a tick that was dropped without `done`, and be at most one period plus 10 s behind.
+/// - A role or server that returned an error must then run for 10 s. After repeated errors, it must run for twice the
+///   interval between the last two, up to 15 minutes.
 ///
 /// # Errors
 ///
-/// Fails with [`StateError::Broken`] if role instances are missing, except those that their partition policy prevents,
-/// or if a role, server, handler, entity or job has ever panicked. Panics in `tokio::spawn` tasks are not detected. Add
-/// [`pedantic`](Self::pedantic) to fail on all other problems too.
+/// Fails with [`StateError::Broken`] if the application does not recover within the [timeout](Self::within), or if:
 ///
-/// Fails with [`StateError::Unsettled`] if the nodes do not converge within the [timeout](Self::within).
+/// - a role, server, handler, entity, job, table index or watch has ever panicked, or, in a [`TestCluster`], a task
+///   from `tokio::spawn`;
+/// - role instances are missing, except those that their partition policy prevents;
+/// - a role still runs although no member declares it any more;
+/// - a queue has due jobs and no worker, or a job is dead-lettered or fails to deserialize;
+/// - a server from [`serve`](Cluster::serve) has exceeded its restart limit;
+/// - a role, server or entity was aborted, or a role or entity failed while it was stopping;
+/// - two nodes have opened a table with different types;
+/// - the [doctor](Cluster::doctor) reports an error, other than a lost majority or a wait for absent nodes. On real
+///   nodes, the doctor takes about half a second.
+///
+/// Each problem names the option that accepts it. Later releases may add checks. The tutorial lists
+/// [what the check cannot see](TestCluster#faults-that-the-check-cannot-see).
+///
+/// Fails with [`StateError::Unsettled`] if the nodes do not converge within the timeout.
 ///
 /// # Cancel safety
 ///
@@ -49,17 +75,19 @@ const POLL_INTERVAL: Duration = Duration::from_millis(13);
 #[must_use = "it does nothing until it is awaited"]
 pub struct Convergence {
     nodes: Vec<Cluster>,
+    /// If set, the wait is for the nodes that run in it: a node may start or exit meanwhile.
+    simulation: Option<Arc<SharedSimulation>>,
     health: Health,
     limit: WaitLimit,
-    strictness: Strictness,
     waits_for_jobs: bool,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-enum Strictness {
-    Plain,
-    Strict,
-    Pedantic,
+/// Why one check has returned no state.
+enum Delay {
+    Lagging(Vec<String>),
+    /// The nodes have converged, and these problems may still go away.
+    Recovering(Vec<Problem>),
+    Broken(Vec<Problem>),
 }
 
 /// Waits until the given nodes have converged: [real nodes](super::LoopbackCluster), or one side of a simulated network
@@ -90,83 +118,76 @@ impl TestCluster {
     ///     let setup = |builder: unisono::Builder| builder.role_kind("gate", gate).role(RoleSpec::new("gate"));
     ///     cluster.start_all(["larry", "gary"], setup).await.unwrap();
     ///
-    ///     let state = cluster.converged_state().pedantic().await.unwrap();
+    ///     let state = cluster.converged_state().await.unwrap();
     ///     assert_eq!(state.members(), ["gary", "larry"]);
     ///     assert_eq!(state.instances()["gate"], 1);
     /// });
     /// ```
     pub fn converged_state(&self) -> Convergence {
-        self.shared.with_state(|stage| {
-            let nodes = stage.snapshot_nodes().into_iter().map(|snapshot| snapshot.node).collect();
-            Convergence::new(nodes, stage.health.clone())
-        })
+        Convergence { simulation: Some(Arc::clone(&self.shared)), ..Convergence::new(Vec::new(), Health::default()) }
+    }
+
+    /// Awaits [`converged_state`](Self::converged_state) without options, and panics if it fails.
+    ///
+    /// To accept a failure, use `converged_state` with [`allow_failure`](Convergence::allow_failure) or
+    /// [`allow_shortfall`](Convergence::allow_shortfall). To wait without checking the application, or during a
+    /// partition, use [`settle`](Self::settle).
+    ///
+    /// # Panics
+    ///
+    /// Panics if the application is unhealthy, or if the nodes do not converge in time. In the second case, the message
+    /// contains the [`Differences`](super::Differences).
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe: it only observes the nodes.
+    #[track_caller]
+    pub fn assert_converged(&self) -> impl Future<Output = ()> + '_ {
+        let caller = std::panic::Location::caller();
+        async move {
+            let Err(error) = self.converged_state().await else { return };
+            let mut lines = vec![format!("{caller}: seed {}: {error}", self.seed())];
+            if matches!(error, StateError::Unsettled { .. }) {
+                lines.extend(self.describe_differences());
+            }
+            panic!("{}\nto add an option, replace `assert_converged()` with `converged_state()`", lines.join("\n"));
+        }
     }
 }
 
 impl Convergence {
     fn new(nodes: Vec<Cluster>, health: Health) -> Self {
-        Self {
-            nodes,
-            health,
-            limit: WaitLimit::extensible(DEFAULT_TIMEOUT),
-            strictness: Strictness::Plain,
-            waits_for_jobs: false,
-        }
-    }
-
-    /// Makes the check also fail on these problems, which are otherwise only printed to stderr:
-    ///
-    /// - a server from [`serve`](Cluster::serve) that exceeded its restart limit;
-    /// - a job that is dead-lettered, or that no worker can deserialize;
-    /// - an entity alarm or outbox delivery whose last attempt failed;
-    /// - a role, server or entity that was aborted, and a role that failed while it was stopping.
-    ///
-    /// With [`declarative_roles`](crate::role#deployments), the check also waits until the role specs that no member
-    /// declares are rolled back or removed.
-    pub fn strict(mut self) -> Self {
-        self.strictness = self.strictness.max(Strictness::Strict);
-        self
-    }
-
-    /// Enables [`strict`](Self::strict), and makes the check also fail on these problems, which `strict` only prints:
-    ///
-    /// - a job whose last attempt failed, even if it will be retried;
-    /// - a timer whose last tick was dropped without a call to `done`, or that is more than one period plus 10 s
-    ///   behind;
-    /// - a table that two nodes have opened with different types;
-    /// - an entity that failed while it was stopping.
-    ///
-    /// The check also fails on any error from the [built-in diagnostics](Cluster::doctor), which take about half a
-    /// second per node. Later releases may add checks.
-    pub fn pedantic(mut self) -> Self {
-        self.strictness = Strictness::Pedantic;
-        self
+        Self { nodes, simulation: None, health, limit: WaitLimit::extensible(DEFAULT_TIMEOUT), waits_for_jobs: false }
     }
 
     /// Also waits, within the timeout, until no job is due, running, or still waiting in an entity's outbox to be
-    /// enqueued. Does not wait for delayed jobs, future retries or paused queues.
+    /// enqueued. Does not wait for delayed jobs or paused queues.
     #[doc(alias = "drain")]
     pub fn wait_for_jobs(mut self) -> Self {
         self.waits_for_jobs = true;
         self
     }
 
-    /// Tolerates missing instances of the named role, entity type or queue if too few nodes can host it. Its panics and
-    /// errors still fail the check.
+    /// Tolerates missing instances of the named role, entity type or queue if too few nodes can host it, and a queue
+    /// without a worker. Its panics and errors still fail the check.
     pub fn allow_shortfall(mut self, name: impl Into<String>) -> Self {
         self.health.allowed_shortfalls.insert(name.into());
         self
     }
 
-    /// Tolerates panics, errors and missing instances of the named role, server, handler, entity type or queue, and
-    /// mismatched types of the named table.
+    /// Tolerates every problem of the named role, server, handler, entity type, queue or table, and does not wait for
+    /// it to recover.
+    ///
+    /// The name can also be that of a [doctor check](crate::doctor::Check), such as `undecodable_messages`, or
+    /// `tokio::spawn` for the panics of spawned tasks.
     #[doc(alias = "expect_failure")]
     pub fn allow_failure(mut self, name: impl Into<String>) -> Self {
         self.health.allowed.insert(name.into());
         self
     }
 
-    /// Sets the timeout of the wait. Default: three minutes, extended to at most an hour while roles keep moving.
+    /// Sets the timeout of the wait. Default: three minutes, extended to at most an hour while roles keep moving, or
+    /// while the application is recovering and has not failed again.
     pub fn within(mut self, timeout: Duration) -> Self {
         self.limit = WaitLimit::fixed(timeout);
         self
@@ -175,110 +196,125 @@ impl Convergence {
     async fn wait(mut self) -> Result<ConvergedState, StateError> {
         let began = Instant::now();
         let mut forecast = MoveForecast::default();
+        let mut first_failures = None;
+        let mut last_converged = began;
+        let mut interval = POLL_INTERVAL;
         loop {
             // Let the latest actions of the test reach the nodes first.
-            sleep(POLL_INTERVAL).await;
-            match self.check(&mut forecast).await {
-                Err(StateError::Unsettled { .. }) if began.elapsed() < self.limit.timeout() => {}
-                Err(StateError::Unsettled { .. }) if self.has_progress().await && self.limit.extend() => {}
-                result => return result,
+            sleep(interval).await;
+            self.follow_simulation();
+            let delay = match self.check(&mut forecast).await {
+                Ok(state) => return Ok(state),
+                Err(delay) => delay,
+            };
+            let is_late = began.elapsed() >= self.limit.timeout();
+            match delay {
+                Delay::Broken(problems) => return Err(broken(&problems)),
+                Delay::Lagging(lags) => {
+                    interval = POLL_INTERVAL;
+                    // A write that is on its way at the timeout does not end the wait for a recovery.
+                    let is_brief = first_failures.is_some() && last_converged.elapsed() < MAX_LAG_DURING_RECOVERY;
+                    if is_late && !is_brief && !(self.are_roles_moving() && self.limit.extend()) {
+                        return Err(StateError::Unsettled { within: self.limit.timeout(), lags });
+                    }
+                }
+                Delay::Recovering(problems) => {
+                    interval = RECOVERY_POLL_INTERVAL;
+                    last_converged = Instant::now();
+                    let first = first_failures.get_or_insert_with(|| problems.clone());
+                    let has_not_failed_again =
+                        |it: &Problem| matches!(it.kind, ProblemKind::Retried { .. }) && first.contains(it);
+                    if is_late && !(problems.iter().all(has_not_failed_again) && self.limit.extend()) {
+                        return Err(broken(&problems));
+                    }
+                }
             }
         }
     }
 
-    async fn has_progress(&self) -> bool {
-        self.nodes.iter().any(|node| are_roles_moving(node, &self.health)) || !self.pending_rollbacks().await.is_empty()
+    fn follow_simulation(&mut self) {
+        let Some(simulation) = &self.simulation else { return };
+        simulation.with_state(|stage| {
+            self.nodes = stage.snapshot_nodes().into_iter().map(|snapshot| snapshot.node).collect();
+            self.health.watch_same_nodes_as(&stage.health);
+        });
     }
 
-    async fn check(&self, forecast: &mut MoveForecast) -> Result<ConvergedState, StateError> {
+    fn are_roles_moving(&self) -> bool {
+        self.nodes.iter().any(|node| are_roles_moving(node, &self.health))
+    }
+
+    async fn check(&self, forecast: &mut MoveForecast) -> Result<ConvergedState, Delay> {
         let before = self.settled_nodes()?;
-        let NodeSnapshot { node, status, .. } = &before[0];
-        let rollbacks = self.pending_rollbacks().await;
-        if !rollbacks.is_empty() {
-            return Err(self.unsettled(rollbacks));
-        }
-        let problems = self.health.missing_instances(status);
-        if !problems.is_empty() {
-            let is_passing = awaits_unready_node(node, status).await;
-            return Err(if is_passing { self.unsettled(problems) } else { StateError::Broken { problems } });
-        }
-        forecast.refresh(&before[0]).await.map_err(|why| self.unsettled(vec![why.to_string()]))?;
-        let is_placed_by_hash = forecast.is_placed_by_hash();
-        let mut moving: Vec<_> = status.roles.iter().filter(|it| !it.is_settled()).map(|it| &it.spec.name).collect();
-        if moving.is_empty() {
-            let moves = forecast.moves().await.map_err(|why| self.unsettled(vec![why.to_string()]))?;
-            moving.extend(moves.iter().map(|planned| &planned.role));
-        }
-        let mut lags = self.health.recent_errors();
-        for role in moving {
-            lags.push(format!("the role {role:?} is yet to move"));
-        }
+        self.check_placement(&before[0], forecast).await?;
+        fail_on(self.health.missing_workers(&self.nodes))?;
         if self.waits_for_jobs {
-            lags.extend(self.nodes.iter().flat_map(unfinished_jobs).collect::<BTreeSet<_>>());
+            self.wait_for(self.nodes.iter().flat_map(unfinished_jobs).collect::<BTreeSet<_>>())?;
         }
-        if is_placed_by_hash {
-            lags.extend(self.health.exclusions(status));
+        let mut problems = self.health.permanent_failures(&self.nodes);
+        let pending = self.health.pending_failures(&self.nodes);
+        if problems.is_empty() && !pending.is_empty() {
+            return Err(Delay::Recovering(pending));
         }
-        if !lags.is_empty() {
-            return Err(self.unsettled(lags));
-        }
-        let state = ConvergedState::capture(&before, is_placed_by_hash);
+        let state = ConvergedState::capture(&before, forecast.is_placed_by_hash());
         // Real nodes have gone on meanwhile.
         let after = self.settled_nodes()?;
-        if after[0].digest != before[0].digest || after[0].status != *status {
-            return Err(self.unsettled(vec!["the nodes keep writing".to_owned()]));
+        if after[0].digest != before[0].digest || after[0].status != before[0].status {
+            self.wait_for(["the nodes keep writing".to_owned()])?;
         }
-        self.check_application().await?;
+        problems.extend(self.health.doctor_errors(&self.nodes).await);
+        fail_on(problems)?;
         Ok(state)
     }
 
-    #[expect(clippy::print_stderr, reason = "the output of the test")]
-    async fn check_application(&self) -> Result<(), StateError> {
-        let mut problems = self.health.strict_problems(&self.nodes);
-        let (option, printed) = match self.strictness {
-            Strictness::Plain => ("strict", std::mem::take(&mut problems)),
-            Strictness::Strict => ("pedantic", self.health.pedantic_problems(&self.nodes)),
-            Strictness::Pedantic => {
-                problems.extend(self.health.pedantic_problems(&self.nodes));
-                problems.extend(self.health.doctor_errors(&self.nodes).await);
-                ("", Vec::new())
-            }
-        };
-        for problem in printed {
-            eprintln!("unisono: the cluster has converged, but `.{option}()` would fail: {}", Escaped(problem));
+    async fn check_placement(&self, settled: &NodeSnapshot, forecast: &mut MoveForecast) -> Result<(), Delay> {
+        let NodeSnapshot { node, status, .. } = settled;
+        let UndeclaredRoles { undecided, dropped } = UndeclaredRoles::of(&self.nodes, self.limit.timeout()).await;
+        self.wait_for(undecided.iter().map(|role| format!("no member declares the spec of the role {role:?}")))?;
+        fail_on(self.health.dropped_roles(&dropped))?;
+        let gaps = self.health.missing_instances(status);
+        if !gaps.is_empty() && awaits_unready_node(node, status).await {
+            self.wait_for(gaps.iter().map(Problem::to_string))?;
         }
-        if problems.is_empty() { Ok(()) } else { Err(StateError::Broken { problems }) }
+        fail_on(gaps)?;
+        forecast.refresh(settled).await.map_err(|why| Delay::Lagging(vec![why.to_string()]))?;
+        let is_placed_by_hash = forecast.is_placed_by_hash();
+        let mut moving: Vec<_> = status.roles.iter().filter(|it| !it.is_settled()).map(|it| &it.spec.name).collect();
+        if moving.is_empty() {
+            let moves = forecast.moves().await.map_err(|why| Delay::Lagging(vec![why.to_string()]))?;
+            moving.extend(moves.iter().map(|planned| &planned.role));
+        }
+        let mut lags: Vec<_> = moving.iter().map(|role| format!("the role {role:?} is yet to move")).collect();
+        if is_placed_by_hash {
+            lags.extend(self.health.exclusions(status).iter().map(Problem::to_string));
+        }
+        self.wait_for(lags)
     }
 
-    async fn pending_rollbacks(&self) -> Vec<String> {
-        if self.strictness == Strictness::Plain {
-            return Vec::new();
-        }
-        for node in &self.nodes {
-            let problems = |reply| if let Reply::Problems(problems) = reply { Some(problems) } else { None };
-            let command = |request| Command::PendingRollbacks { request };
-            // A node that is gone or paused fails another check.
-            let pending = node.query_engine(self.limit.timeout(), command, problems).await.unwrap_or_default();
-            if !pending.is_empty() {
-                return pending.iter().map(ToString::to_string).collect();
-            }
-        }
-        Vec::new()
-    }
-
-    fn settled_nodes(&self) -> Result<Vec<NodeSnapshot>, StateError> {
+    fn settled_nodes(&self) -> Result<Vec<NodeSnapshot>, Delay> {
         let nodes: Vec<_> = self.nodes.iter().map(NodeSnapshot::of).collect();
-        let problems = self.health.panics();
-        if !problems.is_empty() {
-            return Err(StateError::Broken { problems });
-        }
-        let lags = if nodes.is_empty() { vec!["no node runs".to_owned()] } else { convergence_blockers(&nodes) };
-        if lags.is_empty() { Ok(nodes) } else { Err(self.unsettled([lags, self.health.recent_errors()].concat())) }
+        fail_on(self.health.panics(&self.nodes))?;
+        self.wait_for(if nodes.is_empty() { vec!["no node runs".to_owned()] } else { convergence_blockers(&nodes) })?;
+        Ok(nodes)
     }
 
-    fn unsettled(&self, lags: Vec<String>) -> StateError {
-        StateError::Unsettled { within: self.limit.timeout(), lags }
+    /// Delays the result unless `lags` is empty. Adds the recent errors, which may be their cause.
+    fn wait_for(&self, lags: impl IntoIterator<Item = String>) -> Result<(), Delay> {
+        let mut lags = Vec::from_iter(lags);
+        if lags.is_empty() {
+            return Ok(());
+        }
+        lags.extend(self.health.recent_errors().iter().map(Problem::to_string));
+        Err(Delay::Lagging(lags))
     }
+}
+
+fn fail_on(problems: Vec<Problem>) -> Result<(), Delay> {
+    if problems.is_empty() { Ok(()) } else { Err(Delay::Broken(problems)) }
+}
+
+fn broken(problems: &[Problem]) -> StateError {
+    StateError::Broken { problems: problems.iter().map(Problem::to_string).collect() }
 }
 
 /// A node that was Down too often takes no roles for a while.

@@ -5,8 +5,6 @@ use std::fmt;
 
 use super::TestCluster;
 use super::node_snapshot::{NodeSnapshot, convergence_blockers, format_name_list};
-use super::settle::Unsettled;
-use super::wait_limit::WaitLimit;
 use crate::cluster::JsonTable;
 use crate::crdt::Value;
 use crate::engine::RoleStatus;
@@ -38,42 +36,25 @@ impl TestCluster {
     /// Returns a report of how the running nodes differ, or `None` if they form one converged cluster. Ignores paused
     /// nodes.
     pub fn differences(&self) -> Option<Differences> {
-        find_node_state_differences(&self.shared.with_state(|stage| stage.snapshot_nodes()))
+        let looks = self.shared.with_state(|stage| stage.snapshot_nodes());
+        let lags = convergence_blockers(&looks);
+        if lags.is_empty() {
+            return None;
+        }
+        let mut lines = vec!["in the way:".to_owned()];
+        lines.extend(lags.iter().map(|lag| format!("  {lag}")));
+        lines.extend(describe_node_differences(&looks));
+        Some(Differences { lines })
     }
 
-    /// Waits up to [`TestCluster::TIMEOUT`] until all running nodes form one converged cluster.
-    ///
-    /// Unlike [`TestCluster::settle`], this method does not accept the sides of a partition as separate clusters. Like
-    /// `settle`, it only prints task panics and missing role instances; [`TestCluster::converged_state`] fails on them.
-    ///
-    /// # Panics
-    ///
-    /// Panics if the nodes do not converge in time. The message contains the [`Differences`].
-    ///
-    /// # Cancel safety
-    ///
-    /// This method is cancel safe: it only observes the nodes.
-    #[track_caller]
-    pub fn assert_converged(&self) -> impl Future<Output = ()> + '_ {
-        let asked = std::panic::Location::caller();
-        async move {
-            let limit = WaitLimit::extensible(Self::TIMEOUT);
-            let together = self.wait_until_settled(limit, |stage| vec![stage.snapshot_nodes()]).await;
-            let Err(Unsettled { seed, within, .. }) = together else { return };
-            let differences =
-                self.differences().map_or_else(|| "nothing differs now".to_owned(), |all| all.to_string());
-            panic!("{asked}: seed {seed}: not one converged cluster after {within:?} of virtual time\n{differences}");
-        }
+    /// The lines of the [`Differences`], without the reasons that a [`StateError`](super::StateError) has too.
+    pub(super) fn describe_differences(&self) -> Vec<String> {
+        describe_node_differences(&self.shared.with_state(|stage| stage.snapshot_nodes()))
     }
 }
 
-fn find_node_state_differences(looks: &[NodeSnapshot]) -> Option<Differences> {
-    let lags = convergence_blockers(looks);
-    if lags.is_empty() {
-        return None;
-    }
-    let mut lines = vec!["in the way:".to_owned()];
-    lines.extend(lags.iter().map(|lag| format!("  {lag}")));
+fn describe_node_differences(looks: &[NodeSnapshot]) -> Vec<String> {
+    let mut lines = Vec::new();
     append_report_section(
         &mut lines,
         "views:",
@@ -103,7 +84,7 @@ fn find_node_state_differences(looks: &[NodeSnapshot]) -> Option<Differences> {
     for name in &tables {
         lines.extend(describe_table_differences(looks, name));
     }
-    Some(Differences { lines })
+    lines
 }
 
 /// Groups the names of the nodes by a property.

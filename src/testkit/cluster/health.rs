@@ -1,18 +1,23 @@
 //! What is wrong with the application on some nodes: tasks that have failed, and instances that are missing.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures_util::future::join_all;
+
+use super::problem::{Problem, ProblemKind, name_in_tests};
+use super::spawned_panics::SpawnedPanics;
 use crate::cluster::Cluster;
 use crate::cluster::messaging::{Failure, FailureLog};
 use crate::cluster::table::pending_effects_index::WorkKind;
-use crate::engine::{RoleStatus, Status};
+use crate::engine::{RoleStatus, Status, Unplaced};
 use crate::id::NodeId;
-use crate::operator::doctor::{Check, Severity, overdue_timer_finding};
+use crate::operator::doctor::{Check, Finding, Severity, overdue_timer_finding};
 use crate::patterns::entity::saved::SavedTypes;
 use crate::patterns::job::HostedQueues;
 use crate::patterns::timer::OpenTimers;
-use crate::roles::{ClaimState, PartitionPolicy, QUEUE_PREFIX, ShardName};
+use crate::roles::ClaimState;
 use crate::time::WallTime;
 use crate::util::sync::IgnorePoison as _;
 
@@ -20,12 +25,17 @@ use crate::util::sync::IgnorePoison as _;
 const PROBATION: Duration = Duration::from_secs(10);
 
 /// If it has failed before, it must run for twice that interval, up to this.
-const MAX_PROBATION: Duration = Duration::from_secs(120);
+const MAX_PROBATION: Duration = Duration::from_secs(15 * 60);
 
+/// For `allow_failure`. Nothing tells which role has spawned a task.
+const SPAWNED_TASKS_NAME: &str = "tokio::spawn";
+
+/// Each method returns only the problems that the test has not allowed.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Health {
     /// Also of the processes that have ended.
     logs: Vec<(NodeId, FailureLog)>,
+    spawned_panics: SpawnedPanics,
     /// The names whose failures the test expects.
     pub(super) allowed: BTreeSet<String>,
     /// The names for which the test expects too few nodes.
@@ -33,68 +43,79 @@ pub(super) struct Health {
 }
 
 impl Health {
+    /// For nodes whose tasks all run on this thread.
+    pub(super) fn of_simulation() -> Self {
+        Self { spawned_panics: SpawnedPanics::record_on_this_thread(), ..Self::default() }
+    }
+
     pub(super) fn watch(&mut self, node: &Cluster) {
         self.logs.push((node.node().clone(), node.node.router.failures.clone()));
     }
 
-    fn is_allowed(&self, name: &str) -> bool {
-        self.allowed.contains(name_in_tests(name))
+    pub(super) fn watch_same_nodes_as(&mut self, other: &Self) {
+        self.logs.clone_from(&other.logs);
+        self.spawned_panics.clone_from(&other.spawned_panics);
     }
 
-    /// A node that has given the role up is a failure, and no shortfall.
-    fn may_lack_instances(&self, role: &RoleStatus) -> bool {
-        let has_failed = role.hosts.iter().any(|host| matches!(host.state, ClaimState::Failed { .. }));
-        let name = &role.spec.name;
-        self.is_allowed(name) || (!has_failed && self.allowed_shortfalls.contains(name_in_tests(name)))
-    }
-
-    /// What only a strict check fails for.
-    pub(super) fn strict_problems(&self, nodes: &[Cluster]) -> Vec<String> {
-        // All nodes report the same jobs and alarms.
-        let mut problems = BTreeSet::new();
-        for (node, log) in &self.logs {
-            for ((sort, name), why) in log.unclean_stops() {
-                if !self.is_allowed(&name) {
-                    problems.insert(format!("{sort} {:?} on {node}: {why}", name_in_tests(&name)));
-                }
-            }
-        }
-        for node in nodes {
-            for queue in HostedQueues::of(&node.node).all().iter().filter(|queue| !self.is_allowed(queue.name())) {
-                problems.extend(queue.describe_broken_jobs().map(|why| format!("queue {:?}: {why}", queue.name())));
-            }
-            for saved in SavedTypes::of(&node.node).all().iter().filter(|saved| !self.is_allowed(&saved.name)) {
-                for (key, why) in saved.failures(1) {
-                    let key = (saved.describe_key)(&key);
-                    problems.insert(format!("entity {:?}: the alarm or outbox of {key} is failing: {why}", saved.name));
-                }
-            }
-        }
+    /// Also removes duplicates: all nodes report the same jobs and alarms.
+    fn unexpected(&self, problems: impl IntoIterator<Item = Problem>) -> Vec<Problem> {
+        let is_expected = |Problem { name, kind, .. }: &Problem| {
+            self.allowed.contains(name) || (*kind == ProblemKind::Shortfall && self.allowed_shortfalls.contains(name))
+        };
+        let problems: BTreeSet<_> = problems.into_iter().filter(|problem| !is_expected(problem)).collect();
         problems.into_iter().collect()
     }
 
-    /// What a strict check prints, and a pedantic one fails for.
-    pub(super) fn pedantic_problems(&self, nodes: &[Cluster]) -> Vec<String> {
-        let mut problems = BTreeSet::new();
-        let mut add = |name: &str, problem: String| {
-            if !self.is_allowed(name) {
-                problems.insert(problem);
+    pub(super) fn panics(&self, nodes: &[Cluster]) -> Vec<Problem> {
+        let mut panics = self.logged_failures(|failure| failure.is_panic);
+        for node in nodes {
+            for table in node.node.context.tables.names_with_panics() {
+                let why = "application code panicked on a row, which an index or a watch then skipped";
+                panics.push(Problem::failure(&table, format!("table {table:?} on {}: {why}", node.node())));
             }
-        };
+        }
+        if let Some(why) = self.spawned_panics.first() {
+            panics.push(Problem::failure(SPAWNED_TASKS_NAME, format!("a spawned task at {why}{}", socket_hint(why))));
+        }
+        self.unexpected(panics)
+    }
+
+    /// The errors of the roles and servers that are on probation.
+    pub(super) fn recent_errors(&self) -> Vec<Problem> {
+        let is_recent =
+            |failure: &Failure| failure.at.elapsed() < (2 * failure.interval).clamp(PROBATION, MAX_PROBATION);
+        self.unexpected(self.logged_failures(is_recent))
+    }
+
+    fn logged_failures(&self, is_wanted: impl Fn(&Failure) -> bool) -> Vec<Problem> {
+        let mut found = Vec::new();
         for (node, log) in &self.logs {
-            for (name, why) in log.failed_entity_cleanups() {
-                add(&name, format!("entity {name:?} on {node}: it failed while it was stopping: {why}"));
+            for ((sort, name), failure) in log.all().into_iter().filter(|(_, failure)| is_wanted(failure)) {
+                let Failure { why, count, is_panic, .. } = failure;
+                let times =
+                    if count > 1 && !is_panic { format!(" (it has failed {count} times)") } else { String::new() };
+                let description = format!("{sort} {name:?} on {node}: {why}{times}{}", socket_hint(&why));
+                found.push(Problem::new(ProblemKind::Retried { count }, &name, description));
+            }
+        }
+        found
+    }
+
+    /// The failures that no wait can fix.
+    pub(super) fn permanent_failures(&self, nodes: &[Cluster]) -> Vec<Problem> {
+        let mut problems = Vec::new();
+        let mut add = |name: &str, description| problems.push(Problem::failure(name, description));
+        for (node, log) in &self.logs {
+            for ((sort, name), why) in log.unclean_stops() {
+                add(&name, format!("{sort} {:?} on {node}: {why}", name_in_tests(&name)));
             }
         }
         let mut first_schemas = BTreeMap::new();
         for node in nodes {
             for queue in HostedQueues::of(&node.node).all() {
-                if let Some(why) = queue.describe_failing_job() {
+                if let Some(why) = queue.describe_broken_jobs() {
                     add(queue.name(), format!("queue {:?}: {why}", queue.name()));
                 }
-            }
-            for (role, timer, why) in stuck_timers(node) {
-                add(&role, format!("role {role:?} on {}: its timer {timer:?} {why}", node.node()));
             }
             for (table, schema) in node.node.context.store.declared_schemas() {
                 let (first, expected) = first_schemas.entry(table.clone()).or_insert((node.node(), schema.clone()));
@@ -103,59 +124,95 @@ impl Health {
                 }
             }
         }
-        problems.into_iter().collect()
+        self.unexpected(problems)
     }
 
-    /// The doctor's errors, except those that the other checks judge with what the test has allowed.
-    pub(super) async fn doctor_errors(&self, nodes: &[Cluster]) -> Vec<String> {
-        let may_be_unplaced = !self.allowed.is_empty() || !self.allowed_shortfalls.is_empty();
-        let mut errors = Vec::new();
+    /// The failures from which the application may still recover.
+    pub(super) fn pending_failures(&self, nodes: &[Cluster]) -> Vec<Problem> {
+        let mut problems = self.recent_errors();
         for node in nodes {
-            // A node that is gone fails another check.
-            for finding in node.doctor().await.unwrap_or_default() {
-                let is_judged =
-                    finding.check == Check::SchemaDiffers || (finding.check == Check::RoleUnplaced && may_be_unplaced);
-                if finding.severity == Severity::Error && !is_judged {
-                    errors.push(format!("the doctor on {}: {finding}", node.node()));
-                }
+            for queue in HostedQueues::of(&node.node).all() {
+                let Some((count, why)) = queue.first_failing_job() else { continue };
+                let description = format!("queue {:?}: a job is still failing at attempt {count}: {why}", queue.name());
+                problems.push(Problem::new(ProblemKind::Retried { count }, queue.name(), description));
+            }
+            for saved in SavedTypes::of(&node.node).all() {
+                let Some((key, count, why)) = saved.first_failure() else { continue };
+                let key = (saved.describe_key)(&key);
+                let description = format!("entity {:?}: the alarm or outbox of {key} is failing: {why}", saved.name);
+                problems.push(Problem::new(ProblemKind::Retried { count }, &saved.name, description));
+            }
+            for (role, timer, why) in stuck_timers(node) {
+                let description = format!("role {role:?} on {}: its timer {timer:?} {why}", node.node());
+                problems.push(Problem::failure(&role, description));
             }
         }
-        errors
+        self.unexpected(problems)
     }
 
-    pub(super) fn panics(&self) -> Vec<String> {
-        self.failures(|failure| failure.is_panic)
+    pub(super) fn dropped_roles(&self, roles: &BTreeSet<String>) -> Vec<Problem> {
+        let why = "no member declares it any more, and it stops only after five minutes; use `add_role` to keep it,                    advance the time to see it stop, or wait with `settle` instead";
+        self.unexpected(roles.iter().map(|role| Problem::failure(role, format!("role {role:?}: {why}"))))
     }
 
-    pub(super) fn recent_errors(&self) -> Vec<String> {
-        self.failures(|failure| failure.at.elapsed() < (2 * failure.interval).clamp(PROBATION, MAX_PROBATION))
-    }
-
-    fn failures(&self, is_wanted: impl Fn(&Failure) -> bool) -> Vec<String> {
-        let mut found = Vec::new();
-        for (node, log) in &self.logs {
-            for ((sort, name), failure) in log.all() {
-                if is_wanted(&failure) && !self.is_allowed(&name) {
-                    found.push(format!("{sort} {name:?} on {node}: {}{}", failure.why, socket_hint(&failure.why)));
-                }
+    pub(super) async fn doctor_errors(&self, nodes: &[Cluster]) -> Vec<Problem> {
+        let mut errors = Vec::new();
+        for (node, findings) in nodes.iter().zip(join_all(nodes.iter().map(diagnose)).await) {
+            for finding in findings.into_iter().filter(is_application_error) {
+                let description = format!("the doctor on {}: {finding}", node.node());
+                errors.push(Problem::failure(&finding.check.to_string(), description));
             }
         }
-        found
+        self.unexpected(errors)
     }
 
     /// Placement by hash moves these roles back when their exclusion ends.
-    pub(super) fn exclusions(&self, status: &Status) -> Vec<String> {
-        let roles = status.roles.iter().filter(|role| !self.is_allowed(&role.spec.name));
-        roles.filter(|role| role.hosts.iter().any(|host| !host.is_running())).map(|role| describe_gap(role)).collect()
+    pub(super) fn exclusions(&self, status: &Status) -> Vec<Problem> {
+        let roles = status.roles.iter().filter(|role| role.hosts.iter().any(|host| !host.is_running()));
+        self.unexpected(roles.map(|role| Problem::failure(&role.spec.name, describe_gap(role))))
     }
 
-    pub(super) fn missing_instances(&self, status: &Status) -> Vec<String> {
-        let roles = status.roles.iter().filter(|role| lacks_instances(role) && !self.may_lack_instances(role));
-        let mut roles = Vec::from_iter(roles);
+    pub(super) fn missing_instances(&self, status: &Status) -> Vec<Problem> {
+        let roles = status.roles.iter().filter(|role| lacks_instances(role));
+        let mut gaps = self.unexpected(roles.map(|role| {
+            let has_failed = role.hosts.iter().any(|host| matches!(host.state, ClaimState::Failed { .. }));
+            let kind = if has_failed { ProblemKind::Failure } else { ProblemKind::Shortfall };
+            Problem::new(kind, &role.spec.name, describe_gap(role))
+        }));
         // One shard stands for its type.
-        roles.dedup_by_key(|role| ShardName::parse(&role.spec.name).map_or(&*role.spec.name, |shard| shard.kind));
-        roles.into_iter().map(|role| describe_gap(role)).collect()
+        gaps.dedup_by(|one, other| one.name == other.name);
+        gaps
     }
+
+    pub(super) fn missing_workers(&self, nodes: &[Cluster]) -> Vec<Problem> {
+        let mut problems = Vec::new();
+        for node in nodes {
+            for queue in HostedQueues::of(&node.node).all().iter().filter(|queue| queue.lacks_worker(node)) {
+                let why = "jobs are due, but it has no worker, since no node has its handler and its labels";
+                let description = format!("queue {:?}: {why}", queue.name());
+                problems.push(Problem::new(ProblemKind::Shortfall, queue.name(), description));
+            }
+        }
+        self.unexpected(problems)
+    }
+}
+
+/// Probes of a simulated network would find only the faults that the test has injected.
+async fn diagnose(node: &Cluster) -> Vec<Finding> {
+    if node.node.is_simulated.load(Ordering::Relaxed) {
+        node.diagnose_without_probes().await
+    } else {
+        // A node that is gone fails another check.
+        node.doctor().await.unwrap_or_default()
+    }
+}
+
+fn is_application_error(finding: &Finding) -> bool {
+    // The other checks report these under the name of the table or role.
+    let is_checked_elsewhere = matches!(finding.check, Check::SchemaDiffers | Check::RoleUnplaced);
+    let is_due_to_absent_nodes =
+        matches!(finding.check, Check::MajorityLost | Check::EvictedStillCount | Check::DisksAwaited);
+    finding.severity == Severity::Error && !is_checked_elsewhere && !is_due_to_absent_nodes
 }
 
 /// The role and the name of each timer whose tick is not finished, and how that shows.
@@ -172,12 +229,6 @@ fn stuck_timers(node: &Cluster) -> Vec<(String, String, &'static str)> {
         }
     }
     stuck
-}
-
-/// The name of a role, or of the entity type or queue of a shard.
-fn name_in_tests(role: &str) -> &str {
-    let entity = ShardName::parse(role).map_or(role, |shard| shard.entity);
-    entity.strip_prefix(QUEUE_PREFIX).unwrap_or(entity)
 }
 
 /// tokio's panic advises `enable_io`, but virtual time would not wait for the socket.
@@ -209,7 +260,7 @@ pub(super) fn unfinished_jobs(node: &Cluster) -> Vec<String> {
 
 /// A role that its partition policy holds back wants no instance. Nor does a role on every node that fits none.
 pub(super) fn lacks_instances(role: &RoleStatus) -> bool {
-    role.missing() > 0 || (role.candidates == 0 && role.spec.partition == PartitionPolicy::Overlap)
+    role.missing() > 0 || role.unplaced.is_some_and(|why| why != Unplaced::Partition)
 }
 
 fn describe_gap(role: &RoleStatus) -> String {

@@ -23,7 +23,7 @@ static CLUSTERS: AtomicU64 = AtomicU64::new(0);
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// let nodes = LoopbackCluster::new().start_all(["larry", "gary"], |builder| builder).await?;
-/// assert_eq!(converged_state(&nodes).strict().await?.members(), ["gary", "larry"]);
+/// assert_eq!(converged_state(&nodes).await?.members(), ["gary", "larry"]);
 /// # Ok(())
 /// # }
 /// ```

@@ -26,13 +26,16 @@ mod monitor_tests;
 mod move_forecast;
 mod node_snapshot;
 mod partition;
+mod problem;
 mod run;
 mod settle;
 mod shared_simulation;
 mod simulation_task;
+mod spawned_panics;
 mod state;
 mod state_error;
 mod table_state;
+mod undeclared_roles;
 mod wait_limit;
 mod watchdog;
 

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use super::TestCluster;
 use super::node_snapshot::{NodeSnapshot, convergence_blockers};
-use super::shared_simulation::TestClusterState;
 use super::wait_limit::{WaitLimit, are_roles_moving};
 use crate::util::text::Escaped;
 
@@ -26,7 +25,7 @@ pub struct Unsettled {
 const SETTLE_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 impl TestCluster {
-    /// The timeout of [`TestCluster::settle`] and [`TestCluster::assert_converged`].
+    /// The timeout of [`TestCluster::settle`].
     ///
     /// It is longer than a cluster needs to declare an unreachable host Down, or to merge after a partition. The
     /// timeout is extended while slow-starting roles keep moving.
@@ -53,7 +52,7 @@ impl TestCluster {
     /// This method is cancel safe: it only observes the nodes.
     #[doc(alias = "wait_for_convergence")]
     pub async fn settle(&self) -> Result<Duration, Unsettled> {
-        self.wait_until_settled(WaitLimit::extensible(Self::TIMEOUT), sides).await
+        self.wait_until_settled(WaitLimit::extensible(Self::TIMEOUT)).await
     }
 
     /// Waits for convergence like [`TestCluster::settle`], but with the given timeout.
@@ -66,33 +65,30 @@ impl TestCluster {
     ///
     /// This method is cancel safe: it only observes the nodes.
     pub async fn settle_within(&self, within: Duration) -> Result<Duration, Unsettled> {
-        self.wait_until_settled(WaitLimit::fixed(within), sides).await
+        self.wait_until_settled(WaitLimit::fixed(within)).await
     }
 
     #[expect(clippy::print_stderr, reason = "the output of the test")]
     fn print_problems(&self, groups: &[Vec<NodeSnapshot>]) {
         self.shared.with_state(|stage| {
-            let mut problems = stage.health.panics();
+            let nodes: Vec<_> = groups.iter().flatten().map(|snapshot| snapshot.node.clone()).collect();
+            let mut problems = stage.health.panics(&nodes);
             for node in groups.iter().filter_map(|group| group.first()) {
                 problems.extend(stage.health.missing_instances(&node.status));
             }
-            for problem in problems.into_iter().filter(|problem| stage.printed.insert(problem.clone())) {
+            let problems = problems.into_iter().map(|problem| problem.description);
+            for problem in problems.filter(|problem| stage.printed.insert(problem.clone())) {
                 eprintln!("unisono: the cluster has settled, but: {}", Escaped(problem));
             }
         });
     }
 
-    /// Waits until each of these groups is settled.
-    pub(super) async fn wait_until_settled(
-        &self,
-        mut limit: WaitLimit,
-        groups: impl Fn(&TestClusterState) -> Vec<Vec<NodeSnapshot>>,
-    ) -> Result<Duration, Unsettled> {
+    async fn wait_until_settled(&self, mut limit: WaitLimit) -> Result<Duration, Unsettled> {
         let begin = tokio::time::Instant::now();
         loop {
             // Let the latest actions of the test reach the nodes first.
             tokio::task::yield_now().await;
-            let groups = self.shared.with_state(|stage| groups(stage));
+            let groups = self.shared.with_state(|stage| stage.connected_components(stage.snapshot_nodes()));
             let lags: Vec<String> = groups.iter().flat_map(|group| convergence_blockers(group)).collect();
             let took = begin.elapsed();
             if lags.is_empty() {
@@ -109,8 +105,4 @@ impl TestCluster {
             tokio::time::sleep(SETTLE_POLL_INTERVAL.min(limit.timeout().saturating_sub(took))).await;
         }
     }
-}
-
-fn sides(stage: &TestClusterState) -> Vec<Vec<NodeSnapshot>> {
-    stage.connected_components(stage.snapshot_nodes())
 }

@@ -77,7 +77,7 @@ impl SharedSimulation {
             #[cfg(feature = "storage")]
             disks: BTreeMap::new(),
             task_waker: None,
-            health: Health::default(),
+            health: Health::of_simulation(),
             printed: BTreeSet::new(),
             watchdog: StandstillWatchdog::start(MAX_STANDSTILL, std::io::stderr()),
         };

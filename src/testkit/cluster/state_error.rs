@@ -11,16 +11,20 @@ use crate::util::text::Escaped;
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StateError {
-    /// A task has panicked, role instances are missing, or an optional health check that
-    /// [`Convergence::strict`](super::Convergence::strict) enables has failed.
-    #[error("the application is broken:{}\nif the test expects that, add `.allow_failure(NAME)`", lines(problems))]
+    /// The application is unhealthy: for example, a task has panicked, or role instances are missing.
+    /// [`Convergence`](super::Convergence) lists the checks.
+    #[error("the application is broken:{}", lines(problems))]
     #[non_exhaustive]
     Broken {
-        /// One description per problem, naming the task, its node and the cause.
+        /// One description per problem, naming the task, its node, the cause, and the option that accepts it.
         problems: Vec<String>,
     },
     /// The nodes did not converge in time.
-    #[error("not converged after {within:?}:{}", lines(lags))]
+    #[error(
+        "not converged after {within:?}:{}\nto wait longer, add `.within(TIME)`; to accept a partition or pending \
+         moves, wait with `TestCluster::settle` instead",
+        lines(lags)
+    )]
     #[non_exhaustive]
     Unsettled {
         /// How long the test waited.

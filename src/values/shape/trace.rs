@@ -1,12 +1,12 @@
 //! Builds the shape of a type with one [probe](super::probe) for each of its parts.
 
 use std::collections::BTreeMap;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use serde::de::DeserializeOwned;
 
 use super::probe::{Names, PartRequest, Probe, ProbeStep, Prober};
 use super::{NamedPart, PartId, Shape, ShapePart};
+use crate::util::caught_panic::catch_handled_panic;
 
 /// Parts beyond this size are unknown, so that the shapes of a key and a value fit into one row.
 const MAX_SHAPE_BYTES: usize = 28 << 10;
@@ -47,7 +47,7 @@ impl Tracer {
         loop {
             let mut probe = Probe::with_choices(choices);
             // A `Deserialize` may panic at a sample, or at the end of the walk. It gets no other sample then.
-            let walked = catch_unwind(AssertUnwindSafe(|| (self.deserialize)(Prober::new(&mut probe, &self.path))));
+            let walked = catch_handled_panic(|| (self.deserialize)(Prober::new(&mut probe, &self.path)));
             probe.choices.truncate(probe.used_choices);
             if probe.found.is_some() {
                 self.choices.clone_from(&probe.choices);

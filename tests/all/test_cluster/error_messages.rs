@@ -33,7 +33,8 @@ fn differences_between_nodes_are_described() {
     });
     let expected = [
         "tests/all/test_cluster/error_messages.rs",
-        "seed 3: not one converged cluster after 120s of virtual time",
+        "seed 3: not converged after 180s",
+        "wait with `TestCluster::settle` instead",
         "larry does not have gary and mary in its view",
         "views:\n  gary and mary: see gary and mary\n  larry: see larry",
         "role \"siren\":\n",

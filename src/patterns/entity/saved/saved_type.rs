@@ -161,6 +161,14 @@ impl SavedType {
         }
         failures
     }
+
+    /// The first of [`failures`](Self::failures), with the number of its failed attempts.
+    #[cfg(feature = "testkit")]
+    pub(crate) fn first_failure(&self) -> Option<(MessageKey, u32, String)> {
+        let (key, error) = self.failures(1).pop()?;
+        let attempts = self.states.version(key.encoded())?.pending_effects.failed_work()?.failures;
+        Some((key, attempts, error))
+    }
 }
 
 /// One saved entity, for an operator. The routes of the inspector, and the nodes of all releases, have these names.

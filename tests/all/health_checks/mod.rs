@@ -1,4 +1,7 @@
-//! The options of `converged_state`, and the broken parts that only a strict one fails for.
+//! The health checks of `converged_state` and their options, on an application that can have many faults.
+
+mod injected_faults;
+mod planted_faults;
 
 use serde::{Deserialize, Serialize};
 use unisono::entity::{EntityContext, EntitySpec, SavedContext, SavedEntity};
@@ -50,12 +53,14 @@ impl SavedEntity for Printer {
 }
 
 const BAD_ADDRESS: u8 = 0;
+const SERVER_BUSY: u8 = 253;
 const SERVER_DOWN: u8 = 254;
 const ENDLESS: u8 = 255;
 
 async fn send_mail(number: u8, context: JobContext) -> RoleResult {
     match number {
         BAD_ADDRESS => return Err(context.give_up("bad address")),
+        SERVER_BUSY if context.attempt() == 1 => return Err("the server is busy".into()),
         SERVER_DOWN => return Err("the server is down".into()),
         ENDLESS => std::future::pending().await,
         _ => tokio::time::sleep(SECOND / 50).await,
@@ -63,10 +68,33 @@ async fn send_mail(number: u8, context: JobContext) -> RoleResult {
     Ok(context.cluster().table::<u8, Lww<()>>("sent")?.insert(&number, &())?)
 }
 
+fn without_barrier() -> RoleResult {
+    panic!("no barrier")
+}
+
+/// Its arguments say what it does.
 async fn gate(context: RoleContext) -> RoleResult {
     match context.arguments() {
         "listens" => drop(tokio::net::TcpListener::bind("127.0.0.1:0").await),
         "fails" => return Err("no power".into()),
+        "fails after five minutes" => {
+            if tokio::time::timeout(300 * SECOND, context.stopped()).await.is_err() {
+                return Err("the token has expired".into());
+            }
+        }
+        "panics" => return without_barrier(),
+        "spawns a panic" | "spawns an error" => {
+            let panics = context.arguments() == "spawns a panic";
+            tokio::spawn(async move { if panics { without_barrier() } else { Err("no power".into()) } });
+            context.stopped().await;
+        }
+        "sweeps" => {
+            let mut ticks = context.ticks("sweep", Every::new(SECOND))?;
+            while let Some(tick) = ticks.next().await {
+                tokio::time::sleep(SECOND / 10).await;
+                tick.done()?;
+            }
+        }
         "hangs" => std::future::pending().await,
         "drops ticks" | "holds a tick" => {
             let mut ticks = context.ticks("sweep", Every::new(SECOND))?;
@@ -99,56 +127,19 @@ async fn door(context: EntityContext<u8>) -> RoleResult {
 fn set_up(builder: Builder) -> Builder {
     builder
         .role_kind("gate", gate)
+        .declarative_roles(true)
         .stop_grace(SECOND / 2)
         .entity_kind(EntitySpec::new("door").shards(1).idle(SECOND), door)
         .saved_entity::<Printer>(EntitySpec::new("printer").shards(2))
         .job_queue(QueueSpec::new("mail").shards(1), send_mail)
 }
 
-fn with_node(test: impl AsyncFnOnce(&TestCluster, &Cluster)) {
+fn with_node<T>(test: impl AsyncFnOnce(&TestCluster, &Cluster) -> T) -> T {
     TestCluster::run(1, |cluster| async move {
         let node = cluster.start("a", set_up).await.unwrap();
-        cluster.converged_state().strict().await.unwrap();
-        test(&cluster, &node).await;
-    });
-}
-
-fn assert_only_strict_fails(name: &str, cause: &str, damage: impl AsyncFnOnce(&Cluster)) {
-    with_node(async |cluster, node| {
-        damage(node).await;
-        cluster.advance(SECOND).await;
-        cluster.converged_state().await.unwrap();
-        let error = cluster.converged_state().strict().await.unwrap_err();
-        assert!(matches!(error, StateError::Broken { .. }) && error.to_string().contains(cause), "{error}");
-        cluster.converged_state().strict().allow_failure(name).await.unwrap();
-    });
-}
-
-#[test]
-fn a_strict_check_fails_for_servers_jobs_and_alarms() {
-    assert_only_strict_fails("printer", r#"server "printer" on a: it has given up: no paper"#, async |node| {
-        node.serve(|| Printer).unwrap().call(()).await.unwrap_err();
-    });
-    assert_only_strict_fails("mail", r#"queue "mail": a job has failed permanently: bad address"#, async |node| {
-        node.jobs("mail").unwrap().enqueue(&BAD_ADDRESS).await.unwrap();
-    });
-    assert_only_strict_fails("mail", r#"queue "mail": the job is not of the handler's type"#, async |node| {
-        node.jobs("mail").unwrap().enqueue(&"text".to_owned()).await.unwrap();
-    });
-    assert_only_strict_fails("printer", "the alarm or outbox of 7 is failing: no ink", async |node| {
-        node.saved_entity::<Printer>("printer", &7).unwrap().call(None).await.unwrap();
-    });
-}
-
-#[test]
-fn a_strict_check_fails_for_a_role_that_stops_badly() {
-    for (fault, cause) in [("hangs", "on a: it was aborted"), ("flushes", "while it was stopping: disk full")] {
-        assert_only_strict_fails("gate", cause, async |node| {
-            node.add_role(RoleSpec::new("gate").arguments(fault)).await.unwrap();
-            node.converged().await.unwrap();
-            node.remove_role("gate").await.unwrap();
-        });
-    }
+        cluster.assert_converged().await;
+        test(&cluster, &node).await
+    })
 }
 
 #[test]
@@ -183,66 +174,15 @@ fn a_wait_for_jobs_names_a_queue_without_a_worker() {
     });
 }
 
-async fn assert_only_pedantic_fails(cluster: &TestCluster, name: &str, cause: &str) {
-    cluster.converged_state().strict().await.unwrap();
-    let error = cluster.converged_state().pedantic().strict().await.unwrap_err();
-    assert!(matches!(error, StateError::Broken { .. }) && error.to_string().contains(cause), "{error}");
-    cluster.converged_state().pedantic().allow_failure(name).await.unwrap();
-}
-
 #[test]
-fn a_pedantic_check_fails_for_a_job_that_keeps_failing() {
+fn a_failed_job_in_a_paused_queue_is_not_awaited() {
     with_node(async |cluster, node| {
-        node.jobs("mail").unwrap().enqueue(&SERVER_DOWN).await.unwrap();
-        cluster.advance(SECOND).await;
-        assert_only_pedantic_fails(cluster, "mail", "will be retried: the server is down").await;
-    });
-}
-
-#[test]
-fn a_pedantic_check_fails_for_a_tick_that_is_never_done() {
-    for (fault, cause) in [("drops ticks", "dropped without `done`"), ("holds a tick", "behind schedule")] {
-        with_node(async |cluster, node| {
-            node.add_role(RoleSpec::new("gate").arguments(fault)).await.unwrap();
-            cluster.advance(13 * SECOND).await;
-            assert_only_pedantic_fails(cluster, "gate", cause).await;
-        });
-    }
-}
-
-#[test]
-fn a_pedantic_check_fails_for_the_clean_up_of_an_entity_and_not_for_its_other_errors() {
-    with_node(async |cluster, node| {
-        node.entity::<Door>("door", &0_u8).unwrap().call(()).await.unwrap_err();
-        cluster.converged_state().pedantic().await.unwrap();
-        node.entity::<Door>("door", &1_u8).unwrap().call(()).await.unwrap_err();
-        cluster.advance(3 * SECOND).await;
-        assert_only_pedantic_fails(cluster, "door", "it failed while it was stopping: jammed").await;
-    });
-}
-
-#[test]
-fn a_pedantic_check_fails_for_a_table_with_two_types() {
-    TestCluster::run(1, |cluster| async move {
-        let [a, b] = cluster.start_all(["a", "b"], |builder| builder).await.unwrap();
-        let _tables = (a.table::<u8, Lww<u8>>("cars").unwrap(), b.table::<u8, Lww<bool>>("cars").unwrap());
-        assert_only_pedantic_fails(&cluster, "cars", "u8 -> Lww<u8> on a, but u8 -> Lww<bool> on b").await;
-    });
-}
-
-#[test]
-fn a_pedantic_check_fails_for_an_error_of_the_doctor_and_not_for_a_crash() {
-    TestCluster::run(1, |cluster| async move {
-        let spec = RoleSpec::new("gate").partition(PartitionPolicy::Majority);
-        let set_up = move |builder: Builder| builder.role_kind("gate", gate).role(spec.clone());
-        cluster.start_all(["a", "b", "c"], set_up).await.unwrap();
-        cluster.crash("c");
-        cluster.converged_state().pedantic().await.unwrap();
-        cluster.crash("b");
-        cluster.advance(LONG).await;
-        cluster.converged_state().strict().await.unwrap();
-        let error = cluster.converged_state().pedantic().await.unwrap_err();
-        assert!(error.to_string().contains("the doctor on a: error ("), "{error}");
+        let mail = node.jobs("mail").unwrap();
+        mail.enqueue(&SERVER_BUSY).await.unwrap();
+        cluster.advance(SECOND / 2).await;
+        mail.pause().unwrap();
+        let error = cluster.converged_state().await.unwrap_err();
+        assert!(error.to_string().contains("the queue is paused: the server is busy"), "{error}");
     });
 }
 
@@ -253,7 +193,7 @@ fn a_crash_is_no_abort_and_its_shortfall_can_be_expected() {
         cluster.settle().await.unwrap();
         cluster.crash("b");
         cluster.converged_state().await.unwrap_err();
-        assert_eq!(cluster.converged_state().strict().allow_shortfall("gate").await.unwrap().instances()["gate"], 1);
+        assert_eq!(cluster.converged_state().allow_shortfall("gate").await.unwrap().instances()["gate"], 1);
     });
 }
 
@@ -270,22 +210,35 @@ fn an_expected_shortfall_hides_no_failure_and_a_socket_gets_its_remedy() {
 
 #[cfg(feature = "slow-tests")]
 #[test]
-fn a_strict_check_waits_for_the_rollback_of_a_canary() {
-    for spec in [RoleSpec::new("gate").count(2).revision(2), RoleSpec::new("extra").kind("gate")] {
-        TestCluster::run(1, |cluster| async move {
-            let declaring = |spec: RoleSpec| {
-                move |builder: Builder| builder.role_kind("gate", gate).declarative_roles(true).role(spec.clone())
-            };
-            cluster.start_all(["a", "b"], declaring(RoleSpec::new("gate"))).await.unwrap();
-            let before = cluster.converged_state().strict().await.unwrap();
-            let canary = cluster.start("canary", declaring(spec)).await.unwrap();
-            cluster.settle().await.unwrap();
-            canary.leave().await.unwrap();
-            let (plain, strict) = tokio::join!(cluster.converged_state(), cluster.converged_state().strict());
-            assert_ne!(plain.unwrap(), before);
-            assert_eq!(strict.unwrap(), before);
-        });
-    }
+fn the_check_waits_for_the_rollback_of_a_canary() {
+    TestCluster::run(1, |cluster| async move {
+        let declaring = |spec: RoleSpec| move |builder: Builder| set_up(builder).role(spec.clone());
+        // It does not declare the role, and must not report it.
+        cluster.start("a", set_up).await.unwrap();
+        cluster.start("b", declaring(RoleSpec::new("gate"))).await.unwrap();
+        let before = cluster.converged_state().await.unwrap();
+        let canary = cluster.start("canary", declaring(RoleSpec::new("gate").count(2).revision(2))).await.unwrap();
+        cluster.settle().await.unwrap();
+        canary.leave().await.unwrap();
+        cluster.settle().await.unwrap();
+        assert_eq!(cluster.running("gate").len(), 2);
+        assert_eq!(cluster.converged_state().await.unwrap(), before);
+    });
+}
+
+#[cfg(feature = "slow-tests")]
+#[test]
+fn a_role_that_no_member_declares_is_not_awaited() {
+    with_node(async |cluster, _| {
+        let canary = cluster.start("canary", |it| set_up(it).role(RoleSpec::new("gate"))).await.unwrap();
+        cluster.settle().await.unwrap();
+        canary.leave().await.unwrap();
+        let left = cluster.elapsed();
+        cluster.converged_state().await.unwrap_err();
+        assert!(cluster.elapsed() - left < 15 * SECOND);
+        cluster.advance(300 * SECOND).await;
+        assert_eq!(cluster.converged_state().await.unwrap().hosts("gate"), None);
+    });
 }
 
 #[test]
