@@ -83,7 +83,7 @@ pub struct Convergence {
 }
 
 /// Why one check has returned no state.
-enum Delay {
+enum CheckError {
     Lagging(Vec<String>),
     /// The nodes have converged, and these problems may still go away.
     Recovering(Vec<Problem>),
@@ -175,11 +175,11 @@ impl Convergence {
         self
     }
 
-    /// Tolerates every problem of the named role, server, handler, entity type, queue or table, and does not wait for
-    /// it to recover.
+    /// Tolerates the panics, errors and missing instances of the named role, server, handler, entity type, queue or
+    /// table, and does not wait for it to recover.
     ///
-    /// The name can also be that of a [doctor check](crate::doctor::Check), such as `undecodable_messages`, or
-    /// `tokio::spawn` for the panics of spawned tasks.
+    /// For an error of the doctor, pass the name of its [check](crate::doctor::Check), such as `undecodable_messages`.
+    /// For panics in spawned tasks, pass `tokio::spawn`.
     #[doc(alias = "expect_failure")]
     pub fn allow_failure(mut self, name: impl Into<String>) -> Self {
         self.health.allowed.insert(name.into());
@@ -203,14 +203,14 @@ impl Convergence {
             // Let the latest actions of the test reach the nodes first.
             sleep(interval).await;
             self.follow_simulation();
-            let delay = match self.check(&mut forecast).await {
+            let error = match self.check(&mut forecast).await {
                 Ok(state) => return Ok(state),
-                Err(delay) => delay,
+                Err(error) => error,
             };
             let is_late = began.elapsed() >= self.limit.timeout();
-            match delay {
-                Delay::Broken(problems) => return Err(broken(&problems)),
-                Delay::Lagging(lags) => {
+            match error {
+                CheckError::Broken(problems) => return Err(broken(&problems)),
+                CheckError::Lagging(lags) => {
                     interval = POLL_INTERVAL;
                     // A write that is on its way at the timeout does not end the wait for a recovery.
                     let is_brief = first_failures.is_some() && last_converged.elapsed() < MAX_LAG_DURING_RECOVERY;
@@ -218,7 +218,7 @@ impl Convergence {
                         return Err(StateError::Unsettled { within: self.limit.timeout(), lags });
                     }
                 }
-                Delay::Recovering(problems) => {
+                CheckError::Recovering(problems) => {
                     interval = RECOVERY_POLL_INTERVAL;
                     last_converged = Instant::now();
                     let first = first_failures.get_or_insert_with(|| problems.clone());
@@ -244,7 +244,7 @@ impl Convergence {
         self.nodes.iter().any(|node| are_roles_moving(node, &self.health))
     }
 
-    async fn check(&self, forecast: &mut MoveForecast) -> Result<ConvergedState, Delay> {
+    async fn check(&self, forecast: &mut MoveForecast) -> Result<ConvergedState, CheckError> {
         let before = self.settled_nodes()?;
         self.check_placement(&before[0], forecast).await?;
         fail_on(self.health.missing_workers(&self.nodes))?;
@@ -254,7 +254,7 @@ impl Convergence {
         let mut problems = self.health.permanent_failures(&self.nodes);
         let pending = self.health.pending_failures(&self.nodes);
         if problems.is_empty() && !pending.is_empty() {
-            return Err(Delay::Recovering(pending));
+            return Err(CheckError::Recovering(pending));
         }
         let state = ConvergedState::capture(&before, forecast.is_placed_by_hash());
         // Real nodes have gone on meanwhile.
@@ -267,7 +267,7 @@ impl Convergence {
         Ok(state)
     }
 
-    async fn check_placement(&self, settled: &NodeSnapshot, forecast: &mut MoveForecast) -> Result<(), Delay> {
+    async fn check_placement(&self, settled: &NodeSnapshot, forecast: &mut MoveForecast) -> Result<(), CheckError> {
         let NodeSnapshot { node, status, .. } = settled;
         let UndeclaredRoles { undecided, dropped } = UndeclaredRoles::of(&self.nodes, self.limit.timeout()).await;
         self.wait_for(undecided.iter().map(|role| format!("no member declares the spec of the role {role:?}")))?;
@@ -277,11 +277,11 @@ impl Convergence {
             self.wait_for(gaps.iter().map(Problem::to_string))?;
         }
         fail_on(gaps)?;
-        forecast.refresh(settled).await.map_err(|why| Delay::Lagging(vec![why.to_string()]))?;
+        forecast.refresh(settled).await.map_err(|why| CheckError::Lagging(vec![why.to_string()]))?;
         let is_placed_by_hash = forecast.is_placed_by_hash();
         let mut moving: Vec<_> = status.roles.iter().filter(|it| !it.is_settled()).map(|it| &it.spec.name).collect();
         if moving.is_empty() {
-            let moves = forecast.moves().await.map_err(|why| Delay::Lagging(vec![why.to_string()]))?;
+            let moves = forecast.moves().await.map_err(|why| CheckError::Lagging(vec![why.to_string()]))?;
             moving.extend(moves.iter().map(|planned| &planned.role));
         }
         let mut lags: Vec<_> = moving.iter().map(|role| format!("the role {role:?} is yet to move")).collect();
@@ -291,7 +291,7 @@ impl Convergence {
         self.wait_for(lags)
     }
 
-    fn settled_nodes(&self) -> Result<Vec<NodeSnapshot>, Delay> {
+    fn settled_nodes(&self) -> Result<Vec<NodeSnapshot>, CheckError> {
         let nodes: Vec<_> = self.nodes.iter().map(NodeSnapshot::of).collect();
         fail_on(self.health.panics(&self.nodes))?;
         self.wait_for(if nodes.is_empty() { vec!["no node runs".to_owned()] } else { convergence_blockers(&nodes) })?;
@@ -299,18 +299,18 @@ impl Convergence {
     }
 
     /// Delays the result unless `lags` is empty. Adds the recent errors, which may be their cause.
-    fn wait_for(&self, lags: impl IntoIterator<Item = String>) -> Result<(), Delay> {
+    fn wait_for(&self, lags: impl IntoIterator<Item = String>) -> Result<(), CheckError> {
         let mut lags = Vec::from_iter(lags);
         if lags.is_empty() {
             return Ok(());
         }
         lags.extend(self.health.recent_errors().iter().map(Problem::to_string));
-        Err(Delay::Lagging(lags))
+        Err(CheckError::Lagging(lags))
     }
 }
 
-fn fail_on(problems: Vec<Problem>) -> Result<(), Delay> {
-    if problems.is_empty() { Ok(()) } else { Err(Delay::Broken(problems)) }
+fn fail_on(problems: Vec<Problem>) -> Result<(), CheckError> {
+    if problems.is_empty() { Ok(()) } else { Err(CheckError::Broken(problems)) }
 }
 
 fn broken(problems: &[Problem]) -> StateError {

@@ -70,7 +70,7 @@ impl Health {
         let mut panics = self.logged_failures(|failure| failure.is_panic);
         for node in nodes {
             for table in node.node.context.tables.names_with_panics() {
-                let why = "application code panicked on a row, which an index or a watch then skipped";
+                let why = "application code panicked on a row, which was then skipped";
                 panics.push(Problem::failure(&table, format!("table {table:?} on {}: {why}", node.node())));
             }
         }

@@ -8,7 +8,7 @@ use crate::engine::{Command, Event, Reply, RequestId};
 
 #[derive(Default)]
 pub(super) struct UndeclaredRoles {
-    /// Within seconds, a member replaces each of these specs with its own, or all members report the role.
+    /// Soon a member replaces each of these specs with its own, or else all members report the role.
     pub(super) undecided: BTreeSet<String>,
     /// No member declares these roles. They run for five more minutes.
     pub(super) dropped: BTreeSet<String>,

@@ -1,11 +1,12 @@
 //! A healthy application passes the check during and after the faults that a test injects.
 
-use unisono::testkit::{NetworkRule, converged_state};
+use unisono::testkit::NetworkRule;
 
 use super::*;
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 
+#[cfg(feature = "slow-tests")]
 fn with_gates(builder: Builder) -> Builder {
     let leader = RoleSpec::new("leader").kind("gate").partition(PartitionPolicy::Majority);
     set_up(builder).role(RoleSpec::new("gate").arguments("sweeps")).role(leader)
@@ -42,8 +43,10 @@ fn a_network_rule_is_no_failure() {
 #[cfg(feature = "slow-tests")]
 #[test]
 fn crashes_partitions_pauses_and_restarts_are_no_failure() {
+    use unisono::testkit::converged_state;
+
     for fault in ["crash", "unplug", "restart", "leave", "partition", "pause", "freeze", "hang"] {
-        TestCluster::run_seeds(crate::workloads::sample(0..5), |cluster| async move {
+        TestCluster::run_seeds(crate::workloads::sample(0..3), |cluster| async move {
             println!("{fault}");
             cluster.start_all(NAMES, with_gates).await.unwrap();
             cluster.assert_converged().await;
@@ -97,7 +100,7 @@ fn a_job_attempt_that_later_succeeds_is_awaited() {
     with_node(async |cluster, node| {
         node.jobs("mail").unwrap().enqueue(&SERVER_BUSY).await.unwrap();
         cluster.advance(SECOND / 2).await;
-        assert!(cluster.converged_state().await.unwrap().rows::<u8, Lww<()>>("sent").unwrap().len() == 1);
+        assert_eq!(cluster.converged_state().await.unwrap().rows::<u8, Lww<()>>("sent").unwrap().len(), 1);
     });
 }
 

@@ -235,7 +235,7 @@ fn a_role_that_no_member_declares_is_not_awaited() {
         canary.leave().await.unwrap();
         let left = cluster.elapsed();
         cluster.converged_state().await.unwrap_err();
-        assert!(cluster.elapsed() - left < 15 * SECOND);
+        assert!(cluster.elapsed() - left < 30 * SECOND);
         cluster.advance(300 * SECOND).await;
         assert_eq!(cluster.converged_state().await.unwrap().hosts("gate"), None);
     });

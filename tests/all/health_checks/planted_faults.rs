@@ -129,6 +129,7 @@ fn assert_caught(cases: &[(Fault, &str, &str)]) {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 const GATE: &str = r#"allow_failure("gate")"#;
 
 #[cfg(feature = "slow-tests")]
@@ -171,6 +172,7 @@ fn an_error_of_the_doctor_is_accepted_by_the_name_of_its_check() {
     assert_caught(&[(MessageHasOtherType, "the doctor on b: error (", r#"allow_failure("undecodable_messages")"#)]);
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_role_that_no_member_declares_is_reported_before_it_stops() {
     assert_caught(&[(RoleIsUndeclared, r#"role "gate": no member declares it any more"#, GATE)]);

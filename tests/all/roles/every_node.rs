@@ -44,7 +44,7 @@ fn instances_come_and_go_with_the_suitable_nodes_and_none_is_reported_missing() 
         let plain = with_role(shipper().only_on("disk", "ssd"));
         let with_ssd = || |builder| with_role(shipper().only_on("disk", "ssd"))(builder).label("disk", "ssd");
         let observer = cluster.start("plain", plain).await.unwrap();
-        cluster.assert_converged().await;
+        cluster.converged_state().allow_shortfall("shipper").await.unwrap();
         assert_eq!(wanted_and_running(&observer).await, (0, 0));
         assert_eq!(observer.roles()[0].unplaced, Some(Unplaced::NoLabels));
         let mut events = observer.events();

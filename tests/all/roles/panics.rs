@@ -35,7 +35,7 @@ fn a_role_that_panics_while_it_is_dropped_has_ended() {
         stays.wait_until(|status| status.roles.is_empty(), LONG).await.unwrap();
         cluster.advance(3 * SECOND).await;
         stays.add_role(gate(1, 1)).await.unwrap();
-        cluster.assert_converged().await;
+        cluster.converged_state().allow_failure("gate").await.unwrap();
         assert_eq!(cluster.running("gate").len(), 1);
         assert!(drain_events(&mut events).await.iter().all(|event| !matches!(event, Event::Down { .. })));
     });

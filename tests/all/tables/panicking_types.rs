@@ -75,7 +75,8 @@ fn fails<T, E>(call: impl FnOnce() -> Result<T, E>) -> bool {
     !matches!(catch_unwind(AssertUnwindSafe(call)), Ok(Ok(_)))
 }
 
-/// Runs a test on two nodes. Afterwards, each node must still write a row that the other one receives.
+/// Runs a test that plants panics on two nodes. Afterwards, each node must still write a row that the other one
+/// receives.
 fn assert_both_survive(test: impl AsyncFnOnce(&TestCluster, &Cluster, &Cluster)) {
     TestCluster::run(1, |cluster| async move {
         let [larry, gary] = nodes(&cluster, ["larry", "gary"]).await;
@@ -84,7 +85,8 @@ fn assert_both_survive(test: impl AsyncFnOnce(&TestCluster, &Cluster, &Cluster))
             levels(writer).insert(&key, &Level(7)).unwrap();
             assert_eq!(levels(reader).wait_exists(&key, LONG).await, Ok(Level(7)));
         }
-        cluster.assert_converged().await;
+        let check = cluster.converged_state().allow_failure("levels").allow_failure("peaks");
+        check.allow_failure("tokio::spawn").await.unwrap();
     });
 }
 
@@ -109,7 +111,7 @@ fn a_row_whose_deserialize_panics_is_left_out_of_an_index() {
         let table = levels(gary);
         let index = table.index(|_, level| level.0);
         numbers(larry).insert_many([(1, 1), (2, PANICS_IN_DESERIALIZE), (3, 3)]).unwrap();
-        cluster.assert_converged().await;
+        cluster.converged_state().allow_failure("levels").await.unwrap();
         assert_eq!((index.keys(), index.left_out(), table.len()), (vec![1, 3], 1, 3));
         let before = table.digest();
         assert!(fails(|| table.try_get(&2)));

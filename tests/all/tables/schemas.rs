@@ -33,7 +33,7 @@ fn both_nodes_report_different_types_and_no_row_is_lost() {
         let (ours, theirs) = ("String -> Lww<u32>", "String -> Lww<String>");
         assert_eq!(next_schema_mismatch(&larry, &mut of_larry).await, names(["cars", "gary", ours, theirs]));
         assert_eq!(next_schema_mismatch(&gary, &mut of_gary).await, names(["cars", "larry", theirs, ours]));
-        cluster.assert_converged().await;
+        cluster.converged_state().allow_failure("cars").allow_failure("stored_types_differ").await.unwrap();
         assert_eq!(texts.get(&key), None);
         assert!(texts.skipped() > 0);
         let same: Table<String, Lww<u32>> = mary.table("cars").unwrap();
@@ -51,7 +51,7 @@ fn values_of_another_form_are_another_table() {
         numbers.insert(&1, &417).unwrap();
         counts.add(&1, 3).unwrap();
         assert_eq!(next_schema_mismatch(&gary, &mut events).await.1, "larry");
-        cluster.assert_converged().await;
+        cluster.converged_state().allow_failure("passages").await.unwrap();
         assert_eq!((numbers.get(&1), counts.get(&1)), (Some(417), Some(3)));
         assert_eq!((numbers.skipped(), counts.skipped()), (0, 0));
     });

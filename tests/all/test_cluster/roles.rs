@@ -82,7 +82,7 @@ fn a_role_that_overruns_its_stop_grace_is_dropped() {
         assert_eq!(cluster.running("gate").len(), 2, "it has its grace");
         cluster.advance(Duration::from_millis(20)).await;
         assert_eq!(cluster.running("gate").len(), 1);
-        cluster.assert_converged().await;
+        cluster.converged_state().allow_failure("gate").await.unwrap();
     });
 }
 
