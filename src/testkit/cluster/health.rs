@@ -151,7 +151,8 @@ impl Health {
     }
 
     pub(super) fn dropped_roles(&self, roles: &BTreeSet<String>) -> Vec<Problem> {
-        let why = "no member declares it any more, and it stops only after five minutes; use `add_role` to keep it,                    advance the time to see it stop, or wait with `settle` instead";
+        let why = "no member declares it any more, and it stops only after five minutes; use `add_role` to keep it, \
+                   advance the time to see it stop, or wait with `settle` instead";
         self.unexpected(roles.iter().map(|role| Problem::failure(role, format!("role {role:?}: {why}"))))
     }
 
