@@ -70,7 +70,6 @@ fn a_leader_tries_each_of_the_nodes_with_the_fewest_blockers() {
             let on = |name: &str| hosts.iter().filter(|host| **host == name).count();
             let leads = cluster.running("leader")[0].to_string();
             if HOSTS.into_iter().any(|other| other != leads && on(other) < on(healthy)) {
-                println!("skipped {case} {healthy} {hosts:?}");
                 return;
             }
             leader.cut_off(&Vec::from_iter(HOSTS.into_iter().filter(|host| *host != healthy)));

@@ -80,9 +80,9 @@ fn crashes_partitions_pauses_and_restarts_are_no_failure() {
                 }
                 _ => {
                     if fault == "pause" {
-                        cluster.pause(&victim)
+                        cluster.pause(&victim);
                     } else {
-                        cluster.freeze(&victim)
+                        cluster.freeze(&victim);
                     }
                     cluster.assert_converged().await;
                     cluster.resume(&victim);

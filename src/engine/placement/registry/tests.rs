@@ -99,14 +99,11 @@ fn a_change_returns_what_it_outranked_and_is_idempotent() {
     engine.handle(NOW, Input::StoreChanged);
     assert_eq!(effective_specs(&engine), [gate_spec(2, 1)]);
     assert_eq!(
-        engine.registry.remove_role(&mut engine.cx, &mut engine.system, "gate", false),
+        engine.registry.remove_role(&mut engine.cx, &mut engine.system, "gate"),
         expected_change(Some((Some(gate_spec(2, 1)), 1, RUN_TIME)))
     );
     for unknown in ["gate", "", "lamp"] {
-        assert_eq!(
-            engine.registry.remove_role(&mut engine.cx, &mut engine.system, unknown, false),
-            Ok(RoleChange::default())
-        );
+        assert_eq!(engine.registry.remove_role(&mut engine.cx, &mut engine.system, unknown), Ok(RoleChange::default()));
     }
     engine.handle(NOW, Input::StoreChanged);
     assert_eq!(effective_specs(&engine), []);
@@ -156,37 +153,34 @@ fn a_configured_role_added_at_run_time_outranks_configurations() {
     assert_eq!(effective_specs(&engine), [gate_spec(2, 2)]);
 }
 
+fn reply_to(engine: &mut Engine, command: impl FnOnce(RequestId) -> Command) -> Option<Reply> {
+    engine.handle(NOW, Input::Command(command(RequestId(7))));
+    std::iter::from_fn(|| engine.poll_output())
+        .find_map(|output| if let Output::Reply { request: RequestId(7), reply } = output { Some(reply) } else { None })
+}
+
+fn add_gate(request: RequestId) -> Command {
+    Command::AddRole { request, spec: Box::new(gate_spec(1, 0)) }
+}
+
 #[test]
 fn a_command_is_answered_in_the_turn_that_updates_the_status() {
     let mut engine = engine(true);
-    let add = Command::AddRole { request: RequestId(7), spec: Box::new(gate_spec(1, 0)) };
-    engine.handle(NOW, Input::Command(add));
+    let reply = reply_to(&mut engine, add_gate);
     assert_eq!(effective_specs(&engine), [gate_spec(1, 0)]);
-    let reply = std::iter::from_fn(|| engine.poll_output()).find_map(|output| {
-        if let Output::Reply { request: RequestId(7), reply } = output { Some(reply) } else { None }
-    });
     assert_eq!(reply, Some(Reply::Role(Box::new(RoleChange { changed: true, outranked: None }))));
 }
 
 #[test]
-fn a_joining_or_leaving_node_changes_no_roles() {
-    let mut joining = engine(false);
-    assert_eq!(joining.registry.add_role(&mut joining.cx, &mut joining.system, gate_spec(1, 0)), Err(Denial::NotReady));
-    assert_eq!(
-        joining.registry.remove_role(&mut joining.cx, &mut joining.system, "gate", false),
-        Err(Denial::NotReady)
-    );
+fn a_joining_node_changes_no_roles_nor_does_a_leaving_one_without_tasks() {
     let mut leaving = engine(true);
-    leaving.handle(
-        NOW,
-        Input::Command(Command::Leave {
-            request: RequestId(1),
-            timeout_ms: 1_000,
-            stop_grace_ms: 1_000,
-            deadline_ms: None,
-        }),
-    );
-    assert_eq!(leaving.registry.add_role(&mut leaving.cx, &mut leaving.system, gate_spec(1, 0)), Err(Denial::Leaving));
+    let leave = Command::Leave { request: RequestId(1), timeout_ms: 1_000, stop_grace_ms: 1_000, deadline_ms: None };
+    leaving.handle(NOW, Input::Command(leave));
+    let remove_gate = |request| Command::RemoveRole { request, role: "gate".to_owned() };
+    for (mut engine, denial) in [(engine(false), Denial::NotReady), (leaving, Denial::Leaving)] {
+        assert_eq!(reply_to(&mut engine, add_gate), Some(Reply::Denied(denial.clone())));
+        assert_eq!(reply_to(&mut engine, remove_gate), Some(Reply::Denied(denial)));
+    }
 }
 
 #[test]
@@ -226,7 +220,7 @@ fn outranked_rows_are_removed_once_all_members_agree() {
         for revision in 0..3 {
             engine.registry.add_role(&mut engine.cx, &mut engine.system, gate_spec(1, revision)).unwrap();
         }
-        engine.registry.remove_role(&mut engine.cx, &mut engine.system, "gate", false).unwrap();
+        engine.registry.remove_role(&mut engine.cx, &mut engine.system, "gate").unwrap();
         assert_eq!(rows(&engine), 3, "of the last revision the removal took the place of the spec");
         let mut now = NOW;
         for _ in 0..500 {
