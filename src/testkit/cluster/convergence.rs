@@ -53,7 +53,7 @@ const MAX_LAG_DURING_RECOVERY: Duration = Duration::from_secs(1);
 /// Fails with [`StateError::Broken`] if the application does not recover within the [timeout](Self::within), or if:
 ///
 /// - a role, server, handler, entity, job, table index or watch has ever panicked, or, in a [`TestCluster`], a task
-///   from `tokio::spawn`;
+///   from `tokio::spawn`, even if it has caught the panic;
 /// - role instances are missing, except those that their partition policy prevents;
 /// - a role still runs although no member declares it any more;
 /// - a queue has due jobs and no worker, or a job is dead-lettered or fails to deserialize;

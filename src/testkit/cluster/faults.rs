@@ -58,6 +58,7 @@ impl TestCluster {
             let node = &stage.processes[name].node;
             node.mark_stopped();
             node.node.spawner.freezer().thaw();
+            stage.health.spawned_panics.stop_recording();
             #[cfg(feature = "storage")]
             stage.disk(name).end_process();
             how(&mut stage.simulation, index);

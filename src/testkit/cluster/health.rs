@@ -35,7 +35,7 @@ const SPAWNED_TASKS_NAME: &str = "tokio::spawn";
 pub(super) struct Health {
     /// Also of the processes that have ended.
     logs: Vec<(NodeId, FailureLog)>,
-    spawned_panics: SpawnedPanics,
+    pub(super) spawned_panics: SpawnedPanics,
     /// The names whose failures the test expects.
     pub(super) allowed: BTreeSet<String>,
     /// The names for which the test expects too few nodes.

@@ -12,13 +12,14 @@ use crate::util::caught_panic::is_catching_panics;
 
 thread_local! {
     /// One for each test cluster on this thread.
-    static FIRST_PANICS: RefCell<Vec<Weak<OnceLock<String>>>> = const { RefCell::new(Vec::new()) };
+    static FIRST_PANICS: RefCell<Vec<Weak<OnceLock<Option<String>>>>> = const { RefCell::new(Vec::new()) };
 }
 
 /// The default value records nothing.
 #[derive(Clone, Debug, Default)]
 pub(super) struct SpawnedPanics {
-    first: Arc<OnceLock<String>>,
+    /// It holds `None` if the recording has ended without a panic.
+    first: Arc<OnceLock<Option<String>>>,
 }
 
 impl SpawnedPanics {
@@ -41,7 +42,13 @@ impl SpawnedPanics {
 
     /// The place and the message of the first panic.
     pub(super) fn first(&self) -> Option<&str> {
-        self.first.get().map(String::as_str)
+        self.first.get()?.as_deref()
+    }
+
+    /// The tasks that a crashed process has spawned keep running here, and may panic because their node is gone.
+    /// Nothing tells them from the tasks of other nodes.
+    pub(super) fn stop_recording(&self) {
+        self.first.get_or_init(|| None);
     }
 }
 
@@ -54,7 +61,7 @@ fn on_panic(panic: &PanicHookInfo<'_>) {
     // It fails while the thread exits.
     let _ = FIRST_PANICS.try_with(|all| {
         for first in all.borrow().iter().filter_map(Weak::upgrade) {
-            first.get_or_init(|| format!("{place}: {}", panic_message(panic.payload())));
+            first.get_or_init(|| Some(format!("{place}: {}", panic_message(panic.payload()))));
         }
     });
 }

@@ -29,6 +29,30 @@ fn a_lost_majority_is_no_failure() {
 }
 
 #[test]
+fn a_spawned_task_that_outlives_its_crashed_node_is_no_failure() {
+    let heartbeat = |context: unisono::RoleContext| async move {
+        let beats = context.cluster().table::<u8, unisono::Lww<()>>("beats")?;
+        let task = tokio::spawn(async move {
+            loop {
+                tokio::time::sleep(LONG).await;
+                beats.insert(&1, &()).unwrap();
+            }
+        });
+        context.stopped().await;
+        task.abort();
+        Ok(())
+    };
+    TestCluster::run(1, |cluster| async move {
+        let set_up = move |builder: Builder| builder.role_kind("heartbeat", heartbeat).role(RoleSpec::new("heartbeat"));
+        cluster.start_all(["a", "b"], set_up).await.unwrap();
+        cluster.settle().await.unwrap();
+        cluster.crash(cluster.running("heartbeat")[0].as_str());
+        cluster.advance(LONG).await;
+        cluster.assert_converged().await;
+    });
+}
+
+#[test]
 fn a_network_rule_is_no_failure() {
     TestCluster::run(1, |cluster| async move {
         let [a, _] = cluster.start_all(["a", "b"], |builder| builder).await.unwrap();
