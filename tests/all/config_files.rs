@@ -192,15 +192,12 @@ fn every_variable_is_read_in_its_usual_spellings() {
     let durations = ["STOP_GRACE", "CONVERGE_TIMEOUT", "LEAVE_TIMEOUT", "STALL_TIMEOUT", "MONITOR_INTERVAL"];
     cases.extend(durations.map(|key| (key, "7s", &["7S", "7 s", "7 Seconds", "7000ms"][..])));
     cases.extend(["FOUNDING_WAIT", "FOUNDING_WAIT_FOR_DISKS"].map(|key| (key, "7s", &["7S"][..])));
-    cases.extend(["BROADCAST", "OWN_THREAD", "MONITOR"].map(|key| (key, "false", &["False", "0", "no", "OFF"][..])));
-    let switches = [
-        "CORDONED",
-        "DECLARATIVE_ROLES",
-        "RECORD_HASH_VALUES",
-        "FOUNDING_JOIN_ONLY",
-        "FOUNDING_NON_VOTING",
-        "FOUNDING_CONFIRM_ALONE",
-    ];
+    cases.extend(
+        ["BROADCAST", "DECLARATIVE_ROLES", "OWN_THREAD", "MONITOR"]
+            .map(|key| (key, "false", &["False", "0", "no", "OFF"][..])),
+    );
+    let switches =
+        ["CORDONED", "RECORD_HASH_VALUES", "FOUNDING_JOIN_ONLY", "FOUNDING_NON_VOTING", "FOUNDING_CONFIRM_ALONE"];
     cases.extend(switches.map(|key| (key, "true", &["TRUE", "1", "Yes", "on"][..])));
     for (key, clean, spellings) in cases {
         let expected = load_variable(key, clean).unwrap();
