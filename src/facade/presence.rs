@@ -35,6 +35,19 @@
 //!
 //! To keep entries visible during a short outage, set [`linger`](PresenceConfig::linger).
 //!
+//! # Unique entries
+//!
+//! [`register`](Presence::register) adds an entry that replaces the earlier one of its key, such as the connection of a
+//! device. [`lookup`](Presence::lookup) returns its value and node. The recipes have
+//! [a connection registry](crate::recipes#a-connection-registry).
+//!
+//! - **The latest registration wins on every node.** One that has seen another always beats it, whatever the clocks
+//!   say. Concurrent ones are ordered like writes to an [`Lww`](crate::Lww) row.
+//! - **An entry has [lost](Registration::lost) once its own node has seen a later one.** It never returns, even if the
+//!   winner is dropped. An entry stays if its successor ends before it arrives, as during a partition.
+//! - **In a network partition**, each side has its own winner. After the heal there is exactly one, unless all guards
+//!   have lost.
+//!
 //! # Caveats
 //!
 //! - **A presence entry is not a distributed lock.** Each side of a network partition shows its own entries.
@@ -47,4 +60,4 @@
 //! - **A node can open at most 64 `Presence` collections.** Each collection has any number of groups, so model a chat
 //!   room as a group.
 
-pub use crate::patterns::{Presence, PresenceConfig, PresenceError, PresenceId, Tracked};
+pub use crate::patterns::{Presence, PresenceConfig, PresenceError, PresenceId, Registered, Registration, Tracked};

@@ -28,7 +28,7 @@ pub use entity::{EntityContext, EntityMailbox, EntityRef, EntitySpec};
 pub use job::{
     CancelOutcome, Enqueued, FailedJob, JobContext, JobError, JobOptions, JobState, Jobs, QueueSpec, QueueStatus,
 };
-pub use presence::{Presence, PresenceConfig, PresenceError, PresenceId, Tracked};
+pub use presence::{Presence, PresenceConfig, PresenceError, PresenceId, Registered, Registration, Tracked};
 pub use server::{
     CallError, CastError, DistrServer, LocalServer, Refusal, ServeError, ServerConfig, ServerContext, ServerError,
     ServerLookupError, ServerResult, ServerState, StopError,

@@ -46,6 +46,7 @@ mod overload;
 mod pins;
 mod placement;
 mod presence;
+mod registry;
 mod role_cost;
 mod rules;
 mod scenarios;

@@ -3,16 +3,19 @@
 //! The lock of the index is taken under the store's lock. So no code here uses the store, or runs application code.
 
 use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
-use std::sync::{RwLock, RwLockReadGuard, RwLockWriteGuard, Weak};
-use std::time::Duration;
+use std::sync::{Arc, RwLock, RwLockReadGuard, RwLockWriteGuard, Weak};
 
-use super::row::{PresenceId, split_row_key};
+use tokio::sync::Notify;
+
+use super::group::{Group, IsVisible};
+use super::row::{FIRST_UNIQUE_NUMBER, PresenceId, encode_row_name, split_row_key};
 use super::visibility::OwnerVisibility;
 use crate::cluster::table::{LossySender, WatchSink};
 use crate::crdt::Value;
+use crate::driver::{WatchReceiver, WatchSender};
 use crate::id::ReplicaId;
 use crate::store::{ChangeSink, Origin, RowChange, Store};
+use crate::time::Stamp;
 use crate::util::sync::IgnorePoison as _;
 use crate::values::encode_key_inline;
 
@@ -31,7 +34,8 @@ pub(super) struct PresenceIndex {
     state: RwLock<PresenceIndexState>,
 }
 
-type GroupEntries = BTreeMap<PresenceId, Value>;
+/// An entry that is not decoded yet.
+pub(super) type EntryBytes = (PresenceId, Value);
 
 /// The watchers of one group, by their numbers.
 type GroupWatchers = BTreeMap<u64, WatchSink>;
@@ -39,7 +43,13 @@ type GroupWatchers = BTreeMap<u64, WatchSink>;
 pub(super) struct PresenceIndexState {
     pub(super) visibility: OwnerVisibility,
     /// All entries, also hidden ones. No group is empty.
-    pub(super) groups: BTreeMap<Box<[u8]>, GroupEntries>,
+    pub(super) groups: BTreeMap<Box<[u8]>, Group>,
+    /// The unique entries of this node that have not lost, by number: the group, and the end of the guard's future.
+    registrations: BTreeMap<u64, (Box<[u8]>, WatchSender<bool>)>,
+    last_unique_number: u64,
+    /// The names of this node's rows that have lost. They are no entries any more, and wait for their removal.
+    pub(super) lost_rows: Vec<Box<[u8]>>,
+    pub(super) has_lost_rows: Arc<Notify>,
     entries_per_owner: BTreeMap<ReplicaId, usize>,
     watchers: BTreeMap<Box<[u8]>, GroupWatchers>,
     last_watcher: u64,
@@ -47,10 +57,14 @@ pub(super) struct PresenceIndexState {
 }
 
 impl PresenceIndex {
-    pub(super) fn new(store: Weak<Store>, linger: Duration) -> Self {
+    pub(super) fn new(store: Weak<Store>, visibility: OwnerVisibility) -> Self {
         let state = PresenceIndexState {
-            visibility: OwnerVisibility::new(linger),
+            visibility,
             groups: BTreeMap::new(),
+            registrations: BTreeMap::new(),
+            last_unique_number: FIRST_UNIQUE_NUMBER,
+            lost_rows: Vec::new(),
+            has_lost_rows: Arc::default(),
             entries_per_owner: BTreeMap::new(),
             watchers: BTreeMap::new(),
             last_watcher: 0,
@@ -77,13 +91,17 @@ impl ChangeSink for PresenceIndex {
         let Some(own) = self.store.upgrade().map(|store| store.replica()) else { return false };
         let mut state = self.write();
         state.visibility.show_own(own);
-        changes.iter().for_each(|change| state.apply(change));
+        let entries = || changes.iter().filter_map(|change| Some((split_row_key(&change.key)?, change)));
+        for ((id, group), change) in entries() {
+            let has_lost = id.replica == own && id.is_unique() && !state.registrations.contains_key(&id.number);
+            state.set_entry(group, id, change.new.clone().filter(|_| !has_lost), change.origin);
+        }
+        // Only now: while the replica id changes, an entry would lose to its own former row.
+        for ((_, group), _) in entries().filter(|((id, _), change)| id.is_unique() && change.new.is_some()) {
+            state.end_lost_registrations(group, own);
+        }
         true
     }
-}
-
-fn ids_of(replica: ReplicaId) -> RangeInclusive<PresenceId> {
-    PresenceId { replica, number: 0 }..=PresenceId { replica, number: u64::MAX }
 }
 
 /// Sends a change to watchers, as the change of a row whose key is the id.
@@ -94,36 +112,82 @@ fn notify(watchers: &GroupWatchers, id: PresenceId, old: Option<Value>, new: Opt
     watchers.values().for_each(|sink| _ = sink.on_change(&change));
 }
 
+/// Tells watchers that the winner of a group, or its value, has changed. A replaced entry leaves first.
+fn notify_of_winner(watchers: &GroupWatchers, old: Option<EntryBytes>, new: Option<EntryBytes>, origin: Origin) {
+    match (old, new) {
+        (old, new) if old == new => {}
+        (Some((id, old)), Some((same, new))) if id == same => notify(watchers, id, Some(old), Some(new), origin),
+        (old, new) => {
+            old.into_iter().for_each(|(id, old)| notify(watchers, id, Some(old), None, origin));
+            new.into_iter().for_each(|(id, new)| notify(watchers, id, None, Some(new), origin));
+        }
+    }
+}
+
+fn to_owned((id, value): (PresenceId, &Value)) -> EntryBytes {
+    (id, value.clone())
+}
+
 impl PresenceIndexState {
-    fn apply(&mut self, change: &RowChange) {
-        let Some((id, group)) = split_row_key(&change.key) else { return };
+    fn is_visible(&self) -> impl IsVisible {
+        |owner| self.visibility.is_visible(owner)
+    }
+
+    fn set_entry(&mut self, group: &[u8], id: PresenceId, new: Option<Value>, origin: Origin) {
         let entries = match self.groups.get_mut(group) {
             Some(entries) => entries,
-            None => self.groups.entry(group.into()).or_default(),
+            None => self.groups.entry(group.into()).or_insert_with(Group::new),
         };
-        let old = match &change.new {
-            Some(value) => entries.insert(id, value.clone()),
-            None => entries.remove(&id),
-        };
-        let is_added = change.new.is_some();
-        let is_owner_change = !self.owner_watchers.is_empty()
-            && old.is_some() != is_added
-            && entries.range(ids_of(id.replica)).all(|(other, _)| *other == id);
-        if entries.is_empty() {
-            self.groups.remove(group);
+        let is_visible = |owner| self.visibility.is_visible(owner);
+        let watchers = self.watchers.get(group).filter(|_| is_visible(id.replica));
+        let winner = |entries: &Group| entries.winner(is_visible).map(to_owned);
+        let old_winner = watchers.filter(|_| id.is_unique()).and_then(|_| winner(entries));
+        let (was_owner, is_added) = (entries.has_owner(id.replica), new.is_some());
+        let old = entries.set(id, new.clone());
+        let is_counted = old.is_some() != is_added;
+        match watchers {
+            Some(watchers) if id.is_unique() => notify_of_winner(watchers, old_winner, winner(entries), origin),
+            Some(watchers) if old != new => notify(watchers, id, old, new, origin),
+            _ => {}
         }
-        if old == change.new {
-            return;
-        }
-        if old.is_some() != is_added {
-            self.count_entry(id.replica, is_added);
-        }
-        if is_owner_change {
+        if !self.owner_watchers.is_empty() && was_owner != entries.has_owner(id.replica) {
             let change = OwnerChange { group: group.into(), replica: id.replica, is_gained: is_added };
             self.owner_watchers.retain(|watcher| watcher.push(change.clone()));
         }
-        if let Some(watchers) = self.watchers.get(group).filter(|_| self.visibility.is_visible(id.replica)) {
-            notify(watchers, id, old, change.new.clone(), change.origin);
+        if entries.is_empty() {
+            self.groups.remove(group);
+        }
+        if is_counted {
+            self.count_entry(id.replica, is_added);
+        }
+    }
+
+    /// Numbers a unique entry of this node, above `stamp` and all known entries of the group. Call this before the row
+    /// is written. The receiver turns true when the entry has lost.
+    pub(super) fn begin_registration(&mut self, group: &[u8], stamp: Stamp) -> (u64, WatchReceiver<bool>) {
+        let known = self.groups.get(group).and_then(|entries| entries.winner(|_| true)).map_or(0, |(id, _)| id.number);
+        let number = (FIRST_UNIQUE_NUMBER | stamp.0).max(known.max(self.last_unique_number).saturating_add(1));
+        self.last_unique_number = number;
+        let has_lost = WatchSender::new(false);
+        let receiver = has_lost.subscribe();
+        self.registrations.insert(number, (group.into(), has_lost));
+        (number, receiver)
+    }
+
+    pub(super) fn forget_registration(&mut self, number: u64) {
+        self.registrations.remove(&number);
+    }
+
+    /// Ends the unique entries of this node in a group, except the winner.
+    fn end_lost_registrations(&mut self, group: &[u8], own: ReplicaId) {
+        let Some(entries) = self.groups.get(group) else { return };
+        let winner = entries.winner(self.is_visible()).map(|(id, _)| id);
+        let own_entries = entries.entries_of(own, FIRST_UNIQUE_NUMBER..).map(|(id, _)| id);
+        for id in own_entries.filter(|id| Some(*id) != winner).collect::<Vec<_>>() {
+            self.set_entry(group, id, None, Origin::Local);
+            self.registrations.remove(&id.number).into_iter().for_each(|(_, has_lost)| has_lost.set(true));
+            self.lost_rows.push(encode_row_name(id.number, group));
+            self.has_lost_rows.notify_one();
         }
     }
 
@@ -135,34 +199,60 @@ impl PresenceIndexState {
         }
     }
 
-    /// Tells the watchers that the entries of an owner have just become visible or hidden. Groups without a watcher
-    /// cost nothing.
-    pub(super) fn on_visibility_changed(&self, owner: ReplicaId) {
-        if !self.entries_per_owner.contains_key(&owner) {
+    /// Follows the owners whose entries have just become visible or hidden. It visits only the groups that have a
+    /// watcher, or a unique entry of this node.
+    pub(super) fn on_visibility_changed(&mut self, mut owners: Vec<ReplicaId>, own: ReplicaId) {
+        owners.retain(|owner| self.entries_per_owner.contains_key(owner));
+        if owners.is_empty() {
             return;
         }
-        let is_visible = self.visibility.is_visible(owner);
+        let is_visible = self.is_visible();
+        let was_visible = |owner| is_visible(owner) != owners.contains(&owner);
         for (group, watchers) in &self.watchers {
-            for (id, value) in self.groups.get(group).into_iter().flat_map(|entries| entries.range(ids_of(owner))) {
+            let Some(entries) = self.groups.get(group) else { continue };
+            for (id, value) in owners.iter().flat_map(|owner| entries.entries_of(*owner, ..FIRST_UNIQUE_NUMBER)) {
                 let value = Some(value.clone());
-                let (old, new) = if is_visible { (None, value) } else { (value, None) };
-                notify(watchers, *id, old, new, Origin::Remote(owner));
+                let (old, new) = if is_visible(id.replica) { (None, value) } else { (value, None) };
+                notify(watchers, id, old, new, Origin::Remote(id.replica));
             }
+            let (old, new) = (entries.winner(was_visible), entries.winner(is_visible));
+            if let Some((id, _)) = new.into_iter().chain(old).find(|(id, _)| owners.contains(&id.replica)) {
+                notify_of_winner(watchers, old.map(to_owned), new.map(to_owned), Origin::Remote(id.replica));
+            }
+        }
+        if owners.iter().any(|owner| is_visible(*owner)) {
+            let groups = self.registrations.values().map(|(group, _)| group);
+            let lost = groups.filter(|group| self.winner(group).is_some_and(|(id, _)| id.replica != own));
+            lost.cloned().collect::<Vec<_>>().iter().for_each(|group| self.end_lost_registrations(group, own));
         }
     }
 
-    /// The visible entries of a group, ordered by id.
-    pub(super) fn visible_entries(&self, group: &[u8]) -> impl Iterator<Item = (PresenceId, &Value)> {
-        let entries = self.groups.get(group).into_iter().flatten();
-        entries.filter(|(id, _)| self.visibility.is_visible(id.replica)).map(|(id, value)| (*id, value))
+    /// The entries of a group that this node shows, ordered by id.
+    pub(super) fn shown_entries(&self, group: &[u8]) -> Vec<EntryBytes> {
+        self.groups.get(group).into_iter().flat_map(|entries| entries.shown(self.is_visible())).map(to_owned).collect()
+    }
+
+    pub(super) fn shown_count(&self, group: &[u8]) -> usize {
+        self.groups.get(group).map_or(0, |entries| entries.shown_count(self.is_visible()))
+    }
+
+    /// The groups that show an entry, with their counts.
+    pub(super) fn shown_groups(&self) -> Vec<(Box<[u8]>, usize)> {
+        let counts = self.groups.iter().map(|(group, entries)| (group, entries.shown_count(self.is_visible())));
+        counts.filter(|(_, count)| *count > 0).map(|(group, count)| (group.clone(), count)).collect()
+    }
+
+    /// The latest unique entry of a group among the visible ones.
+    pub(super) fn winner(&self, group: &[u8]) -> Option<(PresenceId, &Value)> {
+        self.groups.get(group)?.winner(self.is_visible())
     }
 
     /// Up to `most` values of each visible owner.
     pub(super) fn samples_by_owner(&self, most: usize) -> BTreeMap<ReplicaId, Vec<Value>> {
         let mut samples: BTreeMap<ReplicaId, Vec<Value>> = BTreeMap::new();
-        for (id, value) in self.groups.values().flatten() {
+        for (id, value) in self.groups.values().flat_map(|entries| entries.shown(self.is_visible())) {
             let values = samples.entry(id.replica).or_default();
-            if values.len() < most && self.visibility.is_visible(id.replica) {
+            if values.len() < most {
                 values.push(value.clone());
             }
         }
@@ -171,9 +261,7 @@ impl PresenceIndexState {
 
     /// The replicas that have an entry in a group, visible or not, in order.
     pub(super) fn owners(&self, group: &[u8]) -> impl Iterator<Item = ReplicaId> {
-        let mut last = None;
-        let owners = self.groups.get(group).into_iter().flat_map(BTreeMap::keys).map(|id| id.replica);
-        owners.filter(move |replica| last.replace(*replica) != Some(*replica))
+        self.groups.get(group).into_iter().flat_map(Group::owners)
     }
 
     /// Adds a watcher of a group; returns its number.

@@ -10,8 +10,10 @@
 
 mod config;
 mod error;
+mod group;
 mod index;
 mod open;
+mod registration;
 mod registry;
 mod row;
 mod typed;
@@ -23,5 +25,6 @@ pub(crate) use index::OwnerChange;
 #[cfg(feature = "metrics-data")]
 pub(crate) use open::PresenceSummary;
 pub(crate) use open::{OpenPresence, PresenceEntryGuard};
+pub use registration::{Registered, Registration};
 pub use row::PresenceId;
 pub use typed::{Presence, Tracked};

@@ -8,7 +8,8 @@ use serde::Serialize;
 
 use super::config::PresenceConfig;
 use super::index::{OwnerChange, PresenceIndex, PresenceIndexState};
-use super::row::{MAX_GROUP_BYTES, PresenceId, encode_row_name};
+use super::row::{FIRST_UNIQUE_NUMBER, MAX_GROUP_BYTES, PresenceId, encode_row_name};
+use super::visibility::OwnerVisibility;
 use crate::cluster::messaging::DecodeFailure;
 use crate::cluster::node::Node;
 use crate::cluster::table::{LossyReceiver, RowReader, ShapeGuard, TableContext, WriteError, lossy_channel};
@@ -17,6 +18,7 @@ use crate::driver::{NodeSpawner, WatchReceiver};
 use crate::engine::Status;
 use crate::id::ReplicaId;
 use crate::store::{StoreWriteError, StoredTable, TableName, encode_owner_row_key, thread_holds_store_lock};
+use crate::time::Now;
 use crate::values::RowError;
 use crate::values::codec::message::DecodeError;
 
@@ -76,7 +78,9 @@ impl OpenPresence {
         guard: Option<Arc<ShapeGuard>>,
     ) -> Arc<Self> {
         let store = &node.context.store;
-        let index = Arc::new(PresenceIndex::new(Arc::downgrade(store), config.linger_or_default()));
+        let statuses = node.status_receiver();
+        let visibility = OwnerVisibility::new(config.linger_or_default(), statuses.get().node.clone());
+        let index = Arc::new(PresenceIndex::new(Arc::downgrade(store), visibility));
         let tables: Vec<_> = tables.iter().map(|name| store.table(name)).collect();
         tables.iter().for_each(|table| store.watch_with_existing_rows(table, Arc::clone(&index) as _));
         let mut reader = RowReader::new(&format!("@{}", config.name), node.spawner.clone());
@@ -89,7 +93,7 @@ impl OpenPresence {
             index,
             check_entry: OnceLock::new(),
             tables,
-            statuses: node.status_receiver(),
+            statuses,
             spawner: node.spawner.clone(),
             next_number: AtomicU64::new(0),
         });
@@ -98,9 +102,10 @@ impl OpenPresence {
         presence
     }
 
-    /// Shows and hides owners until the node ends.
+    /// Shows and hides owners, and removes the rows that have lost, until the node ends.
     async fn follow_status(self: Arc<Self>) {
         let gone = self.context.node_gone_signal();
+        let has_lost_rows = Arc::clone(&self.index.read().has_lost_rows);
         loop {
             let status = self.statuses.get();
             let expiry = self.update_visibility();
@@ -109,6 +114,7 @@ impl OpenPresence {
                 _ = gone.wait_for(|gone| *gone) => return,
                 next = self.statuses.wait_for(|next| !Arc::ptr_eq(next, &status)) => if next.is_none() { return },
                 () = tokio::time::sleep(expiry.unwrap_or_default()), if expiry.is_some() => {}
+                () = has_lost_rows.notified() => self.remove_lost_rows(),
             }
         }
     }
@@ -118,9 +124,8 @@ impl OpenPresence {
         let mut state = self.index.write();
         // Read under the lock, so that no thread applies an older status or replica id after a newer one.
         let (status, own, now) = (self.statuses.get(), self.context.store.replica(), self.context.now().instant);
-        for owner in state.visibility.update(status, own, now) {
-            state.on_visibility_changed(owner);
-        }
+        let changed = state.visibility.update(status, own, now);
+        state.on_visibility_changed(changed, own);
         state.visibility.next_expiry(now)
     }
 
@@ -139,13 +144,37 @@ impl OpenPresence {
 
     /// Adds an entry of this node to a group.
     pub(crate) fn track(self: &Arc<Self>, group: &[u8], value: &[u8]) -> Result<PresenceEntryGuard, WriteError> {
+        self.add(self.next_number.fetch_add(1, Ordering::Relaxed), group, value)
+    }
+
+    /// Adds a unique entry of this node to a group. The receiver turns true when it has lost.
+    pub(super) fn register(
+        self: &Arc<Self>,
+        group: &[u8],
+        value: &[u8],
+    ) -> Result<(PresenceEntryGuard, WatchReceiver<bool>), WriteError> {
+        if thread_holds_store_lock() {
+            return Err(StoreWriteError::Nested.into());
+        }
+        let stamp = self.context.store.tick(self.context.now_if_running()?);
+        let (number, has_lost) = self.index.write().begin_registration(group, stamp);
+        let guard = self.add(number, group, value).inspect_err(|_| self.index.write().forget_registration(number))?;
+        Ok((guard, has_lost))
+    }
+
+    fn add(self: &Arc<Self>, number: u64, group: &[u8], value: &[u8]) -> Result<PresenceEntryGuard, WriteError> {
         if group.len() > MAX_GROUP_BYTES {
             return Err(RowError::KeyTooLong { bytes: group.len(), most: MAX_GROUP_BYTES }.into());
         }
-        let number = self.next_number.fetch_add(1, Ordering::Relaxed);
         let name = encode_row_name(number, group);
-        self.put(&name, value, size_of::<u64>() + name.len() + value.len())?;
+        let now = self.admit_write(size_of::<u64>() + name.len() + value.len())?;
+        self.context.store.put_own(now, self.tables[0].name(), &name, value)?;
         Ok(PresenceEntryGuard { presence: Arc::clone(self), number, name })
+    }
+
+    fn remove_lost_rows(&self) {
+        let names = std::mem::take(&mut self.index.write().lost_rows);
+        names.iter().for_each(|name| self.remove(name));
     }
 
     /// Decodes some entries of each visible owner. This runs code of the application.
@@ -164,8 +193,8 @@ impl OpenPresence {
         failures
     }
 
-    /// Writes a row by which the presence grows by `growth` bytes.
-    fn put(&self, name: &[u8], value: &[u8], growth: usize) -> Result<(), WriteError> {
+    /// The time for a write by which the presence grows by `growth` bytes, unless the write must be refused.
+    fn admit_write(&self, growth: usize) -> Result<Now, WriteError> {
         let now = self.context.now_if_running()?;
         if let Some(guard) = &self.reader.shapes {
             guard.admit_write(&self.context.store, now, &Weak::new())?;
@@ -174,8 +203,7 @@ impl OpenPresence {
         if needed > 0 && bytes + needed > quota {
             return Err(StoreWriteError::Quota { table: self.tables[0].name().clone(), needed, bytes, quota }.into());
         }
-        self.context.store.put_own(now, self.tables[0].name(), name, value)?;
-        Ok(())
+        Ok(now)
     }
 
     fn remove(&self, name: &[u8]) {
@@ -249,13 +277,18 @@ impl PresenceEntryGuard {
 
     pub(super) fn update(&self, value: &[u8]) -> Result<(), WriteError> {
         let key = encode_owner_row_key(self.id().replica, &self.name);
-        let former = self.presence.tables[0].get(&key).map_or(0, |former| former.len());
-        self.presence.put(&self.name, value, value.len().saturating_sub(former))
+        let former = self.presence.tables[0].get(&key).map_or(value.len(), |former| former.len());
+        let now = self.presence.admit_write(value.len().saturating_sub(former))?;
+        // The row of a unique entry that has lost must not return.
+        Ok(self.presence.context.store.replace_own(now, self.presence.tables[0].name(), &self.name, value)?)
     }
 }
 
 impl Drop for PresenceEntryGuard {
     fn drop(&mut self) {
+        if self.number >= FIRST_UNIQUE_NUMBER {
+            self.presence.index.write().forget_registration(self.number);
+        }
         if !thread_holds_store_lock() {
             return self.presence.remove(&self.name);
         }

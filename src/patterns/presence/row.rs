@@ -6,6 +6,8 @@
 //!   value   the encoded value
 //! ```
 //!
+//! The number of a unique entry is a stamp with the highest bit set. Release 0.1.6 shows it as an ordinary entry.
+//!
 //! Only release 0.1.6 writes to the numbered tables, once the first one has 4,096 rows.
 
 use serde::{Deserialize, Serialize};
@@ -17,6 +19,8 @@ pub(super) const MAX_PRESENCE_NAME_BYTES: usize = TableName::MAX_BYTES - 8;
 
 pub(super) const MAX_GROUP_BYTES: usize = MAX_KEY - size_of::<ReplicaId>() - size_of::<u64>();
 
+pub(super) const FIRST_UNIQUE_NUMBER: u64 = 1 << 63;
+
 const TABLES_PER_PRESENCE: usize = 8;
 
 /// The cluster-wide identifier of one entry in a [`Presence`](super::Presence) collection.
@@ -26,8 +30,15 @@ pub struct PresenceId {
     /// The replica id of the process that added the entry. [`Cluster::members`](crate::Cluster::members) maps it to a
     /// node name, but may no longer list a process that has left.
     pub replica: ReplicaId,
-    /// A sequence number that increases with each entry that the process adds to this collection.
+    /// A sequence number that increases with each entry that the process tracks in this collection. Unique entries have
+    /// higher numbers, which order the registrations of a key.
     pub number: u64,
+}
+
+impl PresenceId {
+    pub(super) fn is_unique(self) -> bool {
+        self.number >= FIRST_UNIQUE_NUMBER
+    }
 }
 
 /// The names of the tables of a presence.

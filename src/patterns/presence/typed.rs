@@ -7,7 +7,7 @@ use std::sync::Arc;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::index::PresenceIndexState;
+use super::index::EntryBytes;
 use super::open::{OpenPresence, PresenceEntryGuard};
 use super::row::{MAX_GROUP_BYTES, PresenceId};
 use crate::cluster::table::{Watch, WriteError};
@@ -15,7 +15,7 @@ use crate::crdt::Value;
 use crate::store::MAX_VALUE;
 use crate::values::codec::message::{decode_entry, decode_message, mark_if_ambiguous};
 use crate::values::codec::message_encoder::MessageEncoder;
-use crate::values::{BorrowKey, RowError, ValueUsage, encode_compact_checked, encode_key};
+use crate::values::{BorrowKey, RowError, ValueUsage, decode_key, encode_compact_checked, encode_key};
 
 /// A replicated collection that tracks who is online. Each entry belongs to a group, and lasts as long as its guard and
 /// its node. See the [`presence`](crate::presence) module.
@@ -51,8 +51,8 @@ use crate::values::{BorrowKey, RowError, ValueUsage, encode_compact_checked, enc
 /// inserting one row per removed entry, plus a scan of all other entries.
 #[doc(alias("Tracker", "pg"))]
 pub struct Presence<G, V> {
-    shared: Arc<OpenPresence>,
-    is_named: bool,
+    pub(super) shared: Arc<OpenPresence>,
+    pub(super) is_named: bool,
     types: PhantomData<fn() -> (G, V)>,
 }
 
@@ -63,12 +63,12 @@ pub struct Presence<G, V> {
 /// the entry is removed shortly after that write. The guard does not keep its node alive.
 #[must_use = "the entry is removed when this is dropped"]
 pub struct Tracked<V> {
-    guard: PresenceEntryGuard,
+    pub(super) guard: PresenceEntryGuard,
     is_named: bool,
     value: PhantomData<fn(V)>,
 }
 
-fn encode_group(group: &(impl Serialize + ?Sized)) -> Result<Vec<u8>, RowError> {
+pub(super) fn encode_group(group: &(impl Serialize + ?Sized)) -> Result<Vec<u8>, RowError> {
     match encode_key(group) {
         Err(RowError::KeyEmpty) => Ok(Vec::new()),
         Err(RowError::KeyTooLong { bytes, .. }) => Err(RowError::KeyTooLong { bytes, most: MAX_GROUP_BYTES }),
@@ -76,7 +76,7 @@ fn encode_group(group: &(impl Serialize + ?Sized)) -> Result<Vec<u8>, RowError> 
     }
 }
 
-fn encode_value<V: Serialize + DeserializeOwned>(
+pub(super) fn encode_value<V: Serialize + DeserializeOwned>(
     value: &V,
     is_named: bool,
     presence: &OpenPresence,
@@ -91,10 +91,6 @@ fn encode_value<V: Serialize + DeserializeOwned>(
         return Err(RowError::ValueTooLong { bytes: bytes.len() });
     }
     Ok(bytes.into_vec())
-}
-
-fn undecoded_entries(state: &PresenceIndexState, group: &[u8]) -> Vec<(PresenceId, Value)> {
-    state.visible_entries(group).map(|(id, value)| (id, value.clone())).collect()
 }
 
 impl<G, V: Serialize + DeserializeOwned + 'static> Presence<G, V> {
@@ -134,7 +130,7 @@ impl<G, V: Serialize + DeserializeOwned + 'static> Presence<G, V> {
     {
         let group = encode_group(group)?;
         let guard = self.shared.track(&group, &encode_value(value, self.is_named, &self.shared)?)?;
-        Ok(Tracked { guard, is_named: self.is_named, value: PhantomData })
+        Ok(Tracked::new(guard, self.is_named))
     }
 
     /// Returns the entries of a group, ordered by id. Entries that fail to deserialize as `V` are skipped, and reported
@@ -147,20 +143,32 @@ impl<G, V: Serialize + DeserializeOwned + 'static> Presence<G, V> {
         Q: Serialize + ?Sized,
     {
         let Ok(group) = encode_group(group) else { return Vec::new() };
-        let entries = undecoded_entries(&self.shared.read(), &group);
+        let entries = self.shared.read().shown_entries(&group);
         self.decode(entries)
     }
 
     /// Returns the number of entries in a group.
     ///
-    /// This method visits each entry but deserializes none, so entries of another type are counted too.
+    /// Its cost does not depend on that number. It deserializes nothing, so entries of another type are counted too.
     pub fn count<Q>(&self, group: &Q) -> usize
     where
         G: BorrowKey<Q>,
         Q: Serialize + ?Sized,
     {
-        let count = encode_group(group).map_or(0, |group| self.shared.read().visible_entries(&group).count());
+        let count = encode_group(group).map_or(0, |group| self.shared.read().shown_count(&group));
         if self.shared.reader.check_types().is_ok() { count } else { 0 }
+    }
+
+    /// Returns each group that has an entry, with its [count](Self::count), in arbitrary order.
+    ///
+    /// Groups that fail to deserialize as `G` are skipped. Writes wait while the groups are copied.
+    pub fn groups(&self) -> Vec<(G, usize)>
+    where
+        G: DeserializeOwned,
+    {
+        let groups = self.shared.read().shown_groups();
+        let decode = |group: &[u8]| self.shared.reader.ok_or_skip(decode_key(group));
+        groups.into_iter().filter_map(|(group, count)| Some((decode(&group)?, count))).collect()
     }
 
     /// Returns the current entries of a group, and a watch that reports every subsequent change.
@@ -198,14 +206,14 @@ impl<G, V: Serialize + DeserializeOwned + 'static> Presence<G, V> {
         let index = Arc::clone(&self.shared.index);
         let (entries, number) = {
             let mut state = index.write();
-            (undecoded_entries(&state, &group), state.add_watcher(&group, sink))
+            (state.shown_entries(&group), state.add_watcher(&group, sink))
         };
         let watch = watch.with_unsubscribe(move || index.write().remove_watcher(&group, number));
         (self.decode(entries), watch)
     }
 
     /// Runs code of the application, so the caller must not hold the lock of the index.
-    fn decode(&self, entries: Vec<(PresenceId, Value)>) -> Vec<(PresenceId, V)> {
+    fn decode(&self, entries: Vec<EntryBytes>) -> Vec<(PresenceId, V)> {
         let decode = |value: Value| self.shared.reader.ok_or_skip(decode_entry(&value));
         entries.into_iter().filter_map(|(id, value)| Some((id, decode(value)?))).collect()
     }
@@ -223,6 +231,10 @@ impl<V: Serialize + DeserializeOwned> Tracked<V> {
 }
 
 impl<V> Tracked<V> {
+    pub(super) fn new(guard: PresenceEntryGuard, is_named: bool) -> Self {
+        Self { guard, is_named, value: PhantomData }
+    }
+
     /// Returns the entry's id. The id changes if this node's [replica id](crate::Cluster::replica) changes.
     ///
     /// When the id changes, watchers see the entry leave and join again.

@@ -107,6 +107,28 @@ impl Store {
         name: &[u8],
         value: &[u8],
     ) -> Result<Option<Dot>, StoreWriteError> {
+        self.put_own_if(now, table, name, value, |former| former != Some(value))
+    }
+
+    /// As [`put_own`](Self::put_own), but writes nothing if the row does not exist.
+    pub(crate) fn replace_own(
+        &self,
+        now: Now,
+        table: &TableName,
+        name: &[u8],
+        value: &[u8],
+    ) -> Result<(), StoreWriteError> {
+        self.put_own_if(now, table, name, value, |former| former.is_some_and(|former| former != value)).map(drop)
+    }
+
+    fn put_own_if(
+        &self,
+        now: Now,
+        table: &TableName,
+        name: &[u8],
+        value: &[u8],
+        replaces: impl FnOnce(Option<&[u8]>) -> bool,
+    ) -> Result<Option<Dot>, StoreWriteError> {
         check_table_and_key(table, true, size_of::<ReplicaId>() + name.len())?;
         check_value_len(value)?;
         self.check_not_held(table)?;
@@ -114,8 +136,7 @@ impl Store {
         self.run_local_write(now, |core| {
             let key = row::encode_owner_row_key(core.replica, name);
             let slot = HashedTableKey::new(&table, &key);
-            let same = slot.entry().is_some_and(|entry| entry.value.as_deref() == Some(value));
-            if same {
+            if !replaces(slot.entry().as_ref().and_then(|entry| entry.value.as_deref())) {
                 return (None, None);
             }
             let (dot, row) = core.put(now, slot, value);

@@ -3,6 +3,7 @@
 mod entries;
 mod faults;
 mod limits;
+mod registrations;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

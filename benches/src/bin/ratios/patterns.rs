@@ -38,9 +38,22 @@ fn presence(suite: &mut Suite) {
         let (_, entries) = online(lab, n);
         each(n, |i| entries[i as usize].update(&0).unwrap());
     });
-    suite.case("Presence::list, count, watch", 150).run(async |lab, n| {
+    suite.case("Presence::list, watch", 150).run(async |lab, n| {
         let (online, _entries) = online(lab, n);
-        once(|| (online.list(&0), online.count(&0), online.watch(&0)));
+        once(|| (online.list(&0), online.watch(&0)));
+    });
+    suite.case("Presence::count, once for each entry", 150).run(async |lab, n| {
+        let (online, _entries) = online(lab, n);
+        each(n, |_| online.count(&0));
+    });
+    suite.case("Presence::register, and again", 150).run(async |lab, n| {
+        let (online, _) = online(lab, 0);
+        once(|| [0, 1].map(|value| many(n, |i| online.register(&i, &value).unwrap())));
+    });
+    suite.case("Presence::lookup, groups", 150).run(async |lab, n| {
+        let (online, _) = online(lab, 0);
+        let _entries = many(n, |i| online.register(&i, &i).unwrap());
+        once(|| (many(n, |i| online.lookup(&i).unwrap()), online.groups()));
     });
     suite.case("Presence::track, a watcher for each group", 150).run(async |lab, n| {
         let (online, _) = online(lab, 0);
