@@ -33,7 +33,8 @@ pub use handle::{
 pub use handle::{ExportError, ImportError};
 pub use load::{Allocation, Usage};
 pub use messaging::{
-    AllNodes, HandlerError, Mailbox, Message, MessageError, NodeRef, Responder, RoleProtocol, RoleRef, TryNextError,
+    AllNodes, HandlerConfig, HandlerError, Mailbox, Message, MessageError, NodeRef, Responder, RoleProtocol, RoleRef,
+    TryNextError,
 };
 #[cfg(feature = "internals")]
 pub use messaging::{recode_offer, recode_packet};

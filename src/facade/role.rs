@@ -258,8 +258,8 @@ use crate::{
 };
 
 pub use crate::cluster::{
-    Aborted, AllNodes, HandlerContext, Mailbox, Message, NodeRef, PinGuard, ReadinessGuard, Responder, RoleContext,
-    RoleError, RoleProtocol, RoleRef, RoleResult,
+    Aborted, AllNodes, HandlerConfig, HandlerContext, Mailbox, Message, NodeRef, PinGuard, ReadinessGuard, Responder,
+    RoleContext, RoleError, RoleProtocol, RoleRef, RoleResult,
 };
 pub use crate::engine::{RoleHost, RoleStatus, StopReason, Unplaced};
 pub use crate::roles::{

@@ -7,12 +7,13 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::runtime::Handle as Runtime;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 
 use super::body::MessageBody;
 use super::endpoint::EndpointKind;
 use super::error::HandlerError;
-use super::inbox::{Inbox, InboxItem};
+use super::inbox::{DEFAULT_INBOX_CAPACITY, Inbox, InboxItem};
 use super::packet::UndeliveredReason;
 use super::router::MessageRouter;
 use super::span::MessageSpan;
@@ -23,8 +24,53 @@ use crate::values::codec::dropped_fields::DroppedFields;
 use crate::values::codec::message::{DecodeError, MessageEncoding, MessageParts};
 use crate::values::codec::message_encoder::MessageEncoder;
 
-/// Maximum number of concurrent calls of one handler. Further calls wait.
-const MAX_CONCURRENT_HANDLER_CALLS: usize = 256;
+const DEFAULT_CONCURRENT_CALLS: usize = 256;
+
+/// Maximum number of calls whose tasks wait for the processor. Any further backlog stays in the inbox, which can shed
+/// it.
+const MAX_UNPOLLED_CALLS: usize = DEFAULT_CONCURRENT_CALLS;
+
+/// The name and settings of a [handler](crate::Builder::handler). For the default settings, pass just the name.
+///
+/// # Examples
+///
+/// ```
+/// # unisono::internal::example::with_node(async |cluster| {
+/// use unisono::role::HandlerConfig;
+///
+/// let config = HandlerConfig::new("command").concurrency(10_000);
+/// cluster.add_handler(config, |command: String, _| async move { /* wait for a device's answer */ })?;
+/// # Ok(()) }).unwrap();
+/// ```
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[must_use = "a configuration has no effect until it is used"]
+pub struct HandlerConfig {
+    pub(crate) name: String,
+    concurrency: usize,
+}
+
+impl HandlerConfig {
+    /// Creates a configuration with the given name and default settings.
+    pub fn new(name: impl Into<String>) -> Self {
+        Self { name: name.into(), concurrency: DEFAULT_CONCURRENT_CALLS }
+    }
+
+    /// Sets how many calls run at once, at least 1. Default: 256.
+    ///
+    /// Raise it if calls wait long, for example for a socket: such a call costs only its task. Calls that wait for the
+    /// processor stay in the queue, where an overloaded handler still sheds them.
+    #[doc(alias("max_concurrent", "limit"))]
+    pub fn concurrency(mut self, calls: usize) -> Self {
+        self.concurrency = calls.max(1);
+        self
+    }
+}
+
+impl<S: Into<String>> From<S> for HandlerConfig {
+    fn from(name: S) -> Self {
+        Self::new(name)
+    }
+}
 
 type HandlerFuture = Pin<Box<dyn Future<Output = Result<Bytes, String>> + Send>>;
 
@@ -60,18 +106,26 @@ impl HandlerError {
 /// Answers the calls of a handler until the node is gone or the handler is removed.
 pub(crate) fn spawn_handler(
     router: &Arc<MessageRouter>,
-    name: &str,
+    HandlerConfig { name, concurrency }: HandlerConfig,
     handler: ErasedHandler,
 ) -> Result<(), HandlerError> {
-    HandlerError::check_name(name)?;
+    HandlerError::check_name(&name)?;
     let runtime = Runtime::try_current().map_err(|_| HandlerError::NoRuntime)?;
-    let inbox = router.add_handler(name)?;
-    // A full inbox holds four rounds of calls. So only slow calls outwait an outer timeout, and refusals seldom help
-    // them.
-    inbox.ignore_outer_timeouts();
-    let handler = NamedHandler { router: Arc::clone(router), name: name.to_owned(), function: handler };
-    runtime.spawn(run_handler_loop(inbox, Arc::new(handler)));
+    let inbox = router.add_handler(&name)?;
+    inbox.set_capacity(queue_capacity(concurrency));
+    // A full inbox then holds at most four rounds of calls. So only slow calls outwait an outer timeout, and refusals
+    // seldom help them.
+    if (DEFAULT_CONCURRENT_CALLS..=DEFAULT_INBOX_CAPACITY).contains(&concurrency) {
+        inbox.ignore_outer_timeouts();
+    }
+    let handler = NamedHandler { router: Arc::clone(router), name, function: handler };
+    runtime.spawn(run_handler_loop(inbox, Arc::new(handler), concurrency));
     Ok(())
+}
+
+/// A burst must fit while there are free slots for it.
+fn queue_capacity(free_slots: usize) -> usize {
+    free_slots.max(DEFAULT_INBOX_CAPACITY)
 }
 
 struct NamedHandler {
@@ -89,18 +143,29 @@ impl Drop for CloseInboxOnDrop {
     }
 }
 
-async fn run_handler_loop(inbox: Arc<Inbox>, handler: Arc<NamedHandler>) {
+async fn run_handler_loop(inbox: Arc<Inbox>, handler: Arc<NamedHandler>, concurrency: usize) {
     let gone = &handler.router.local_node.gone;
     let inbox = CloseInboxOnDrop(inbox);
     let mut running = JoinSet::new();
+    let unpolled = (concurrency > MAX_UNPOLLED_CALLS).then(|| Arc::new(Semaphore::new(MAX_UNPOLLED_CALLS)));
     loop {
+        if concurrency > DEFAULT_INBOX_CAPACITY {
+            inbox.0.set_capacity(queue_capacity(concurrency - running.len()));
+        }
+        let next = async {
+            let permit = match &unpolled {
+                Some(unpolled) => Arc::clone(unpolled).acquire_owned().await.ok(),
+                None => None,
+            };
+            inbox.0.next().await.map(|item| (item, permit))
+        };
         tokio::select! {
             biased;
             _ = gone.wait_for(|gone| *gone) => return,
             Some(_) = running.join_next(), if !running.is_empty() => {}
-            item = inbox.0.next(), if running.len() < MAX_CONCURRENT_HANDLER_CALLS => {
-                let Some(item) = item else { break };
-                running.spawn(handle_call(item, Arc::clone(&handler)));
+            next = next, if running.len() < concurrency => {
+                let Some((item, permit)) = next else { break };
+                running.spawn(handle_call(item, Arc::clone(&handler), permit));
             }
         }
     }
@@ -111,7 +176,8 @@ async fn run_handler_loop(inbox: Arc<Inbox>, handler: Arc<NamedHandler>) {
     }
 }
 
-async fn handle_call(item: InboxItem, handler: Arc<NamedHandler>) {
+async fn handle_call(item: InboxItem, handler: Arc<NamedHandler>, unpolled: Option<OwnedSemaphorePermit>) {
+    drop(unpolled);
     let InboxItem { body: MessageBody::Bytes(request), caller: Some(caller), from, trace, .. } = item else { return };
     let endpoint = EndpointKind::Handler.named(&handler.name);
     let span = trace.map(|trace| MessageSpan::receive(&trace, true, endpoint)).unwrap_or_default();

@@ -60,6 +60,7 @@ pub(crate) use endpoint::EndpointKind;
 pub use error::{HandlerError, MessageError, TryNextError};
 #[cfg(feature = "testkit")]
 pub(crate) use failures::{Failure, FailureLog};
+pub use handler::HandlerConfig;
 pub(crate) use handler::{ErasedHandler, erase_handler_types, spawn_handler};
 pub(crate) use inbox::Inbox;
 pub(crate) use keyed_inbox::{

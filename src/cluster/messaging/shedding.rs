@@ -32,7 +32,7 @@ const TOLERANCE_DIVISOR: u32 = 16;
 const LEAK_DIVISOR: u32 = 32;
 /// A shorter wait is no backlog, so ordinary calls cost nothing here.
 const MIN_BACKLOG_WAIT: Duration = Duration::from_millis(2);
-/// More than a handler runs at a time.
+/// More than a handler runs at a time, unless its calls wait for something other than the processor.
 const MAX_STARTED_CALLS: usize = 512;
 /// Beside patient callers, an outer timeout must have wasted this much. A shorter overload gains too little.
 const MAX_TOLERATED_WASTE: Duration = Duration::from_secs(30);

@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::cluster::Cluster;
-use crate::cluster::messaging::{ErasedHandler, HandlerError, erase_handler_types, spawn_handler};
+use crate::cluster::messaging::{ErasedHandler, HandlerConfig, HandlerError, erase_handler_types, spawn_handler};
 use crate::configuration::ConfigError;
 use crate::id::ReplicaId;
 
@@ -53,33 +53,33 @@ type CallHandlerFactory = Arc<dyn Fn(Cluster) -> ErasedHandler + Send + Sync>;
 /// The handlers that a builder collects.
 #[derive(Clone, Default)]
 pub(crate) struct CallHandlerFactories {
-    by_name: BTreeMap<String, CallHandlerFactory>,
+    by_name: BTreeMap<String, (HandlerConfig, CallHandlerFactory)>,
     /// The error of the first handler that cannot be registered; the start of the node returns it.
     pub(crate) first_error: Option<ConfigError>,
 }
 
 impl CallHandlerFactories {
-    pub(crate) fn add<Q, R, F, Fut>(&mut self, name: String, handler: F)
+    pub(crate) fn add<Q, R, F, Fut>(&mut self, config: HandlerConfig, handler: F)
     where
         Q: DeserializeOwned,
         R: Serialize,
         F: Fn(Q, HandlerContext) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = R> + Send + 'static,
     {
-        let handler = Arc::new(handler);
+        let (name, handler) = (config.name.clone(), Arc::new(handler));
         let make: CallHandlerFactory = Arc::new(move |cluster| with_handler_context(cluster, Arc::clone(&handler)));
         if HandlerError::check_name(&name).is_err() {
             self.first_error.get_or_insert(ConfigError::HandlerName { handler: name });
-        } else if self.by_name.insert(name.clone(), make).is_some() {
+        } else if self.by_name.insert(name.clone(), (config, make)).is_some() {
             self.first_error.get_or_insert(ConfigError::HandlerTwice { handler: name });
         }
     }
 
     /// Serves the handlers until the node is gone.
     pub(crate) fn spawn_all(self, cluster: &Cluster) -> Result<(), HandlerError> {
-        self.by_name
-            .iter()
-            .try_for_each(|(name, make)| spawn_handler(&cluster.node.router, name, make(cluster.clone_non_owning())))
+        self.by_name.into_values().try_for_each(|(config, make)| {
+            spawn_handler(&cluster.node.router, config, make(cluster.clone_non_owning()))
+        })
     }
 }
 
@@ -122,14 +122,18 @@ impl Cluster {
     /// assert!(cluster.remove_handler("double"));
     /// # Ok(()) }).unwrap();
     /// ```
-    pub fn add_handler<Q, R, F, Fut>(&self, name: impl Into<String>, handler: F) -> Result<(), HandlerError>
+    pub fn add_handler<Q, R, F, Fut>(&self, config: impl Into<HandlerConfig>, handler: F) -> Result<(), HandlerError>
     where
         Q: DeserializeOwned,
         R: Serialize,
         F: Fn(Q, HandlerContext) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = R> + Send + 'static,
     {
-        spawn_handler(&self.node.router, &name.into(), with_handler_context(self.clone_non_owning(), Arc::new(handler)))
+        spawn_handler(
+            &self.node.router,
+            config.into(),
+            with_handler_context(self.clone_non_owning(), Arc::new(handler)),
+        )
     }
 
     /// Removes a handler, and returns whether it was registered.

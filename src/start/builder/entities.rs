@@ -237,9 +237,9 @@ impl Builder {
             Ok(shards) => {
                 if self.factories.shards.is_empty() {
                     let handlers = &mut self.factories.handlers;
-                    handlers.add(LIVE_KEYS_HANDLER.to_owned(), list_live_keys);
-                    handlers.add(INSPECT_ENTITY_HANDLER.to_owned(), inspect_entity);
-                    handlers.add(INSPECT_TYPE_HANDLER.to_owned(), inspect_type);
+                    handlers.add(LIVE_KEYS_HANDLER.into(), list_live_keys);
+                    handlers.add(INSPECT_ENTITY_HANDLER.into(), inspect_entity);
+                    handlers.add(INSPECT_TYPE_HANDLER.into(), inspect_type);
                 }
                 self.factories.shards.extend(shards);
                 true

@@ -7,6 +7,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::Builder;
+use crate::cluster::HandlerConfig;
 use crate::cluster::role::{HandlerContext, RoleContext, RoleResult};
 use crate::patterns::server::{DistrServer, role_message_source_factory, run_server_as_role};
 use crate::roles::{Balance, RoleSpec};
@@ -172,9 +173,9 @@ impl Builder {
     /// [`Cluster::on_node`](crate::Cluster::on_node).
     ///
     /// The handler receives the request, and a [`HandlerContext`] with the caller and the local node. Up to 256 calls
-    /// run concurrently, each as a task; 1,024 more are queued, and further calls are rejected. If the handler panics,
-    /// the caller gets an error. To register a handler on a running node, use
-    /// [`Cluster::add_handler`](crate::Cluster::add_handler).
+    /// run concurrently, each as a task; 1,024 more are queued, and further calls are rejected. For another limit, pass
+    /// a [`HandlerConfig`] instead of the name. If the handler panics, the caller gets an error. To register a handler
+    /// on a running node, use [`Cluster::add_handler`](crate::Cluster::add_handler).
     ///
     /// # Examples
     ///
@@ -186,14 +187,14 @@ impl Builder {
     /// assert_eq!(doubled, 42);
     /// # Ok(()) }).unwrap();
     /// ```
-    pub fn handler<Q, R, F, Fut>(mut self, name: impl Into<String>, handler: F) -> Self
+    pub fn handler<Q, R, F, Fut>(mut self, config: impl Into<HandlerConfig>, handler: F) -> Self
     where
         Q: DeserializeOwned,
         R: Serialize,
         F: Fn(Q, HandlerContext) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = R> + Send + 'static,
     {
-        self.factories.handlers.add(name.into(), handler);
+        self.factories.handlers.add(config.into(), handler);
         self
     }
 }

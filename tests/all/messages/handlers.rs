@@ -1,5 +1,6 @@
 //! Named handlers of a node.
 
+use unisono::role::{HandlerConfig, NodeRef};
 use unisono::{NodeId, error::HandlerError};
 
 use super::*;
@@ -73,6 +74,68 @@ fn a_handler_limits_its_running_and_waiting_calls() {
         let full = outcomes.iter().filter(|outcome| matches!(outcome, Err(MessageError::Full { .. }))).count();
         assert_eq!((full, outcomes.iter().filter(|outcome| outcome.is_ok()).count()), (100, 1_280));
         assert!(cluster.elapsed() - began > 48 * SECOND, "256 at once");
+    });
+}
+
+/// The outcomes of a burst of calls.
+async fn burst(node: &NodeRef, calls: usize, timeout: Duration) -> Vec<Result<(), MessageError>> {
+    let call = |_| {
+        let node = node.clone();
+        async move { node.call_within("work", &(), timeout).await }
+    };
+    (0..calls).map(call).collect::<tokio::task::JoinSet<_>>().join_all().await
+}
+
+/// Handlers whose limit is `concurrency` run that many calls at once, and queue 1,024 more.
+fn assert_limit(concurrency: usize) {
+    TestCluster::run(1, |cluster| async move {
+        let config = HandlerConfig::new("work").concurrency(concurrency);
+        let set_up = move |builder: Builder| builder.handler(config.clone(), |(), _| tokio::time::sleep(10 * SECOND));
+        let [larry, gary] = cluster.start_all(["larry", "gary"], set_up).await.unwrap();
+        cluster.settle().await.unwrap();
+        let node = larry.on_node(gary.node());
+        let (first, later) = tokio::join!(burst(&node, concurrency.max(1), 11 * SECOND), async {
+            cluster.advance(SECOND).await;
+            burst(&node, 1_024 + 100, 15 * SECOND).await
+        });
+        assert!(first.iter().all(Result::is_ok));
+        let full = later.iter().filter(|outcome| matches!(outcome, Err(MessageError::Full { .. }))).count();
+        assert!(full == 100 && later.iter().all(Result::is_err), "{full}");
+    });
+}
+
+#[test]
+fn a_handler_has_its_own_limit() {
+    [0, 3, 300].into_iter().for_each(assert_limit);
+}
+
+#[cfg(feature = "slow-tests")]
+#[test]
+fn a_handler_serves_ten_thousand_calls_at_once() {
+    assert_limit(10_000);
+}
+
+#[cfg(feature = "slow-tests")]
+#[test]
+fn calls_that_wait_for_the_processor_do_not_start_after_their_timeout() {
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    TestCluster::run(1, |cluster| async move {
+        let larry = cluster.start("larry", |builder| builder).await.unwrap();
+        cluster.settle().await.unwrap();
+        let started = Arc::new(AtomicUsize::new(0));
+        let counted = Arc::clone(&started);
+        let work = move |(), _| {
+            counted.fetch_add(1, Ordering::Relaxed);
+            // Like computing, this lets time pass within one poll.
+            tokio::time::advance(SECOND / 1_000)
+        };
+        larry.add_handler(HandlerConfig::new("work").concurrency(10_000), work).unwrap();
+        burst(&larry.on_node(larry.node()), 8_000, SECOND).await;
+        cluster.advance(10 * SECOND).await;
+        let started = started.load(Ordering::Relaxed);
+        assert!((900..=1_000 + 256).contains(&started), "{started}");
     });
 }
 
