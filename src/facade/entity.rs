@@ -207,8 +207,10 @@
 //! # Operate saved entities
 //!
 //! For dashboards and reports, [`saved_state`](crate::Cluster::saved_state) and
-//! [`saved_states`](crate::Cluster::saved_states) read the local replica without starting any entity. The local replica
-//! may be slightly stale, or include changes that are not yet safely replicated.
+//! [`saved_states`](crate::Cluster::saved_states) read the local replica without starting any entity, and
+//! [`watch_saved_state`](crate::Cluster::watch_saved_state) and
+//! [`watch_saved_states`](crate::Cluster::watch_saved_states) follow it. The local replica may be slightly stale, or
+//! include changes that are not yet safely replicated.
 //!
 //! Point the CLI at the inspector of a node that has registered the entity type. `unisono set` and `unisono remove`
 //! need the inspector's `allow_changes` setting.

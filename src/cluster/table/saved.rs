@@ -4,11 +4,15 @@ use std::marker::PhantomData;
 use std::sync::{Arc, Weak};
 use std::task::Waker;
 
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
 use super::pending_effects_index::{PendingEffectsIndex, WorkKind};
-use super::{Table, WriteError};
+use super::watch::{Watch, WatchDetail, WatchSink, decode_saved_state_change};
+use super::{Rows, Table, WriteError};
 use crate::sabotage::{Rule, is_broken};
 use crate::store::StoreTransaction;
-use crate::values::entity_state::saved::{Saved, SavedVersion, ranked_versions};
+use crate::values::entity_state::saved::{Saved, SavedVersion, winning_version};
 use crate::values::{ReplicaShareRows, ReplicaSharesOfKey, RowError, replica_share_row_key, replica_share_row_value};
 
 /// A table of saved states, without its types.
@@ -17,17 +21,21 @@ pub(crate) struct SavedTable(Table<(), Saved<()>>);
 
 impl<K, V> From<Table<K, Saved<V>>> for SavedTable {
     fn from(table: Table<K, Saved<V>>) -> Self {
-        let Table { context, shared, reader, .. } = table;
-        Self(Table {
-            context,
-            shared,
-            reader,
-            checks_keys: false,
-            checks_values: false,
-            creation: Weak::new(),
-            fence: None,
-            types: PhantomData,
-        })
+        Self(retyped(table))
+    }
+}
+
+fn retyped<K, V, FormerK, FormerV>(table: Table<FormerK, Saved<FormerV>>) -> Table<K, Saved<V>> {
+    let Table { context, shared, reader, .. } = table;
+    Table {
+        context,
+        shared,
+        reader,
+        checks_keys: false,
+        checks_values: false,
+        creation: Weak::new(),
+        fence: None,
+        types: PhantomData,
     }
 }
 
@@ -70,7 +78,36 @@ impl SavedTable {
 
     /// The winning version of a key.
     pub(crate) fn version(&self, key: &[u8]) -> Option<SavedVersion> {
-        ranked_versions(&self.shares(key).live).ok()?.into_iter().next()
+        winning_version(&self.shares(key).live)
+    }
+
+    /// All states, and a watch of their changes.
+    pub(crate) fn watch_states<K, E>(&self) -> (Rows<K, E>, Watch<K, E>)
+    where
+        K: Serialize + DeserializeOwned + 'static,
+        E: Serialize + DeserializeOwned + 'static,
+    {
+        let (watch, sink) = self.new_state_watch();
+        let (snapshot, watch) = retyped::<K, E, _, _>(self.0.clone()).attach_watch(watch, sink);
+        let states = snapshot.into_rows().filter_map(|(key, state)| Some(Ok((key, state?))));
+        (Rows::new(states, self.0.reader.clone()), watch)
+    }
+
+    /// The winning version of a key, and a watch of the changes of its state.
+    pub(crate) fn watch_state<K, E>(&self, key: &[u8]) -> (Option<SavedVersion>, Watch<K, E>)
+    where
+        K: Serialize + DeserializeOwned,
+        E: Serialize + DeserializeOwned + 'static,
+    {
+        let (watch, sink) = self.new_state_watch();
+        retyped::<K, E, _, _>(self.0.clone()).attach_key_watch(key.to_vec(), watch, sink, |_| self.version(key))
+    }
+
+    fn new_state_watch<K: DeserializeOwned, E: Serialize + DeserializeOwned>(&self) -> (Watch<K, E>, WatchSink) {
+        let ended = self.0.context.membership_end_signal();
+        let (watch, mut sink) = Watch::new(ended, self.0.reader.clone(), None, decode_saved_state_change);
+        sink.detail = WatchDetail::SavedStates;
+        (watch, sink)
     }
 
     /// Uses the keys that have work. No row of this table can change meanwhile.

@@ -159,7 +159,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     }
 
     /// Attaches a watch to an encoded key. `read` gets the rows at the moment from which the watch receives changes.
-    fn attach_key_watch<V, R>(
+    pub(super) fn attach_key_watch<V, R>(
         &self,
         key: Vec<u8>,
         watch: Watch<K, V>,

@@ -11,7 +11,9 @@ use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
+use bytes::Bytes;
 use futures_core::Stream;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::lagged::Lagged;
@@ -21,7 +23,10 @@ use crate::crdt::Value;
 use crate::driver::WatchReceiver;
 use crate::store::{self, ChangeSink, Origin};
 use crate::values::codec::message::decode_entry;
-use crate::values::{ReplicaShareRows, RowError, TableValue, WatchedElements, decode_key, merge_replica_shares};
+use crate::values::entity_state::saved::winning_version;
+use crate::values::{
+    Encoding, Named, ReplicaShareRows, RowError, TableValue, WatchedElements, decode_key, merge_replica_shares,
+};
 
 /// Default maximum number of unread changes. Beyond it, the watcher misses the oldest.
 const DEFAULT_WATCH_CAPACITY: usize = 16_384;
@@ -60,6 +65,11 @@ pub(super) trait WatchedValue: Clone {
     fn is_one_element(&self) -> bool {
         false
     }
+
+    /// The state of the winning version, if it is the versions of a saved entity.
+    fn saved_state(&self) -> Option<Bytes> {
+        None
+    }
 }
 
 impl WatchedValue for Value {
@@ -71,6 +81,10 @@ impl WatchedValue for Value {
 impl WatchedValue for ReplicaShareRows {
     fn undecoded(change: store::RowChange<Self>) -> UndecodedTableChange {
         UndecodedTableChange::Shares(change)
+    }
+
+    fn saved_state(&self) -> Option<Bytes> {
+        winning_version(self)?.state
     }
 }
 
@@ -229,13 +243,27 @@ fn decode_entry_change<K: DeserializeOwned, V: DeserializeOwned>(
     raw: &UndecodedTableChange,
     _: &RowReader,
 ) -> Result<Change<K, V>, RowError> {
+    decode_row_change(raw, decode_entry)
+}
+
+pub(super) fn decode_saved_state_change<K: DeserializeOwned, V: Serialize + DeserializeOwned>(
+    raw: &UndecodedTableChange,
+    _: &RowReader,
+) -> Result<Change<K, V>, RowError> {
+    decode_row_change(raw, Named::value)
+}
+
+fn decode_row_change<K: DeserializeOwned, V>(
+    raw: &UndecodedTableChange,
+    decode: fn(&[u8]) -> Result<V, RowError>,
+) -> Result<Change<K, V>, RowError> {
     let UndecodedTableChange::Row(store::RowChange { key, old, new, origin }) = raw else {
-        unreachable!("a presence reports only changes of rows")
+        unreachable!("entries and saved states are reported as rows")
     };
     Ok(Change {
         key: decode_key(key)?,
-        old: old.as_ref().and_then(|row| decode_entry(row).ok()),
-        new: new.as_ref().map(|row| decode_entry(row)).transpose()?,
+        old: old.as_ref().and_then(|row| decode(row).ok()),
+        new: new.as_ref().map(|row| decode(row)).transpose()?,
         origin: *origin,
     })
 }
@@ -292,6 +320,8 @@ pub(super) enum WatchDetail {
     Keys,
     /// Each added and each removed element.
     Elements,
+    /// The state of a saved entity before and after, if they differ.
+    SavedStates,
 }
 
 impl<V: WatchedValue> ChangeSink<V> for WatchSink {
@@ -302,10 +332,18 @@ impl<V: WatchedValue> ChangeSink<V> for WatchSink {
         if !is_wanted {
             return self.sender.has_receiver();
         }
-        self.sender.push(if self.detail == WatchDetail::Keys {
-            UndecodedTableChange::Key((*change.key).into(), change.old.is_some(), change.new.is_some(), change.origin)
-        } else {
-            V::undecoded(change.clone())
+        let store::RowChange { key, old, new, origin } = change;
+        self.sender.push(match self.detail {
+            WatchDetail::Keys => UndecodedTableChange::Key((**key).into(), old.is_some(), new.is_some(), *origin),
+            WatchDetail::Values | WatchDetail::Elements => V::undecoded(change.clone()),
+            WatchDetail::SavedStates => {
+                let [old, new] = [old, new].map(|versions| versions.as_ref()?.saved_state());
+                if old == new {
+                    return self.sender.has_receiver();
+                }
+                let [old, new] = [old, new].map(|state| state.as_deref().map(Value::from));
+                UndecodedTableChange::Row(store::RowChange { key: key.clone(), old, new, origin: *origin })
+            }
         })
     }
 

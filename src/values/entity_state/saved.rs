@@ -277,6 +277,11 @@ pub(crate) fn ranked_versions(live: &ReplicaShareRows) -> Result<Vec<SavedVersio
     rank_shares(&shares)
 }
 
+/// The first of the [`ranked_versions`].
+pub(crate) fn winning_version(live: &ReplicaShareRows) -> Option<SavedVersion> {
+    ranked_versions(live).ok()?.into_iter().next()
+}
+
 fn rank_shares(shares: &[DecodedReplicaShare<'_>]) -> Result<Vec<SavedVersion>, RowError> {
     let mut versions = Vec::with_capacity(shares.len());
     for share in shares {

@@ -20,6 +20,7 @@ mod saved_uses;
 #[cfg(feature = "storage")]
 mod transfers;
 mod unchanged_versions;
+mod watches;
 
 use std::time::Duration;
 

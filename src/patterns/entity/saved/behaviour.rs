@@ -72,14 +72,25 @@ pub trait SavedEntity: Default + Serialize + DeserializeOwned + Send + 'static {
     ///
     /// If this method returns `None`, as it does by default, the first version wins, and the others are
     /// [stored](Cluster::kept_versions) for an operator to review. For a CRDT, return [`merge_versions`]. The merged
-    /// state gets the earliest alarm of all versions. If the merged state is `Default` and one version was deleted, the
-    /// entity stays deleted.
+    /// state gets the earliest alarm of all versions, unless you implement [`resolve_with_alarms`] instead. If the
+    /// merged state is `Default` and one version was deleted, the entity stays deleted.
     ///
     /// The host resolves a conflict within seconds, even without a call, and reports stored losing versions with
     /// [`Event::EntityConflicts`](crate::Event::EntityConflicts).
+    ///
+    /// [`resolve_with_alarms`]: Self::resolve_with_alarms
     fn resolve(versions: Vec<Self>) -> Option<Self> {
         drop(versions);
         None
+    }
+
+    /// Like [`resolve`](Self::resolve), but also sees when each version's [alarm](SavedContext::alarm) is due, and
+    /// chooses the alarm of the merged state: one of these, another [cluster time](Cluster::now), or none.
+    ///
+    /// The default implementation calls `resolve`, and chooses the earliest alarm.
+    fn resolve_with_alarms(versions: Vec<(Self, Option<WallTime>)>) -> Option<(Self, Option<WallTime>)> {
+        let (states, alarms): (Vec<_>, Vec<_>) = versions.into_iter().unzip();
+        Some((Self::resolve(states)?, alarms.into_iter().flatten().min()))
     }
 }
 

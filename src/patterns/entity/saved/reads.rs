@@ -5,8 +5,8 @@ use super::kept::AnyValue;
 use super::saved_ref::EntityKey;
 use super::saved_type::states_table;
 use crate::cluster::handle::Cluster;
-use crate::cluster::table::{SavedTable, TableError};
-use crate::values::entity_state::saved::{SAVED_LAYOUT, Saved};
+use crate::cluster::table::{Rows, SavedTable, TableError, Watch};
+use crate::values::entity_state::saved::{SAVED_LAYOUT, Saved, SavedVersion};
 use crate::values::{Encoding, Named, RowError, encode_key_for_layout};
 
 /// An error from reading saved entity states with [`Cluster::saved_state`].
@@ -76,9 +76,7 @@ impl Cluster {
         entity: &str,
         key: &(impl EntityKey<E::Key> + ?Sized),
     ) -> Result<Option<E>, SavedStateError> {
-        self.node.context.check_synced()?;
-        let table = self.table::<E::Key, Saved<AnyValue>>(states_table(entity))?;
-        Ok(read_state(&table.into(), key)?)
+        Ok(read_state(&self.synced_states::<E>(entity)?, key)?)
     }
 
     /// Reads the key and [state](Self::saved_state) of every saved entity of the given type from the local replica. The
@@ -91,9 +89,78 @@ impl Cluster {
     /// Returns a [`TableError`] if the table cannot be opened, or this node has not synced yet.
     #[expect(clippy::type_complexity, reason = "an alias would hide the two levels of errors")]
     pub fn saved_states<E: SavedEntity>(&self, entity: &str) -> Result<Vec<(E::Key, Result<E, RowError>)>, TableError> {
-        let table = self.table::<E::Key, Saved<AnyValue>>(states_table(entity))?.into();
+        let table = self.synced_states::<E>(entity)?;
         let with_state = |key| read_state(&table, &key).transpose().map(|state| (key, state));
         Ok(self.saved_keys::<E>(entity)?.into_iter().filter_map(with_state).collect())
+    }
+
+    /// Returns the [state](Self::saved_state) of a saved entity, and a watch that reports each later change of it.
+    ///
+    /// The watch starts no entity, and follows the local replica. It skips failed calls, and changes that only move the
+    /// alarm. A [`Change`](crate::table::Change) without `new` is a deletion. Rapid changes may be coalesced, and a
+    /// state that fails to deserialize is skipped.
+    ///
+    /// **The watch always ends at what `saved_state` returns, so the state can go back** after a failover, a conflict
+    /// or a restore. After [`Lagged`](crate::table::Lagged), call this method again.
+    ///
+    /// # Errors
+    ///
+    /// Returns the same errors as [`saved_state`](Self::saved_state).
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use unisono::{entity::{EntitySpec, SavedContext, SavedEntity}, role::RoleError};
+    /// # #[derive(Default, serde::Serialize, serde::Deserialize)]
+    /// # struct Account { balance: u64 }
+    /// # impl SavedEntity for Account {
+    /// #     type Key = String; type Call = u64; type Reply = ();
+    /// #     async fn call(&mut self, amount: u64, _: &mut SavedContext<Self>) -> Result<(), RoleError> {
+    /// #         self.balance += amount;
+    /// #         Ok(())
+    /// #     }
+    /// # }
+    /// # unisono::internal::example::with_builder(async |builder| {
+    /// # let cluster = builder.saved_entity::<Account>(EntitySpec::new("account").shards(8)).start().await?;
+    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// let (now, mut changes) = cluster.watch_saved_state::<Account>("account", "ada")?;
+    /// assert!(now.is_none());
+    ///
+    /// cluster.saved_entity::<Account>("account", "ada")?.call(100).await?; // on any node
+    /// let change = changes.next().await.ok_or("the node has stopped")??;
+    /// assert_eq!(change.new.map(|account| account.balance), Some(100));
+    /// # Ok(()) }).unwrap();
+    /// ```
+    #[expect(clippy::type_complexity, reason = "the pair is that of `Table::watch_key`")]
+    pub fn watch_saved_state<E: SavedEntity>(
+        &self,
+        entity: &str,
+        key: &(impl EntityKey<E::Key> + ?Sized),
+    ) -> Result<(Option<E>, Watch<E::Key, E>), SavedStateError> {
+        let key = encode_key_for_layout(key, Some(SAVED_LAYOUT))?;
+        let (version, watch) = self.synced_states::<E>(entity)?.watch_state(&key);
+        Ok((decode_state(version)?, watch))
+    }
+
+    /// Returns the states of all saved entities of the given type, and a watch that continues from them without a gap.
+    ///
+    /// The watch behaves like that of [`watch_saved_state`](Self::watch_saved_state). States that fail to deserialize
+    /// are skipped; [`saved_states`](Self::saved_states) lists them.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`TableError`] if the table cannot be opened, or this node has not synced yet.
+    #[expect(clippy::type_complexity, reason = "the pair is that of `Table::watch_with_rows`")]
+    pub fn watch_saved_states<E: SavedEntity>(
+        &self,
+        entity: &str,
+    ) -> Result<(Rows<E::Key, E>, Watch<E::Key, E>), TableError> {
+        Ok(self.synced_states::<E>(entity)?.watch_states())
+    }
+
+    fn synced_states<E: SavedEntity>(&self, entity: &str) -> Result<SavedTable, TableError> {
+        self.node.context.check_synced()?;
+        Ok(self.table::<E::Key, Saved<AnyValue>>(states_table(entity))?.into())
     }
 }
 
@@ -101,6 +168,9 @@ fn read_state<E: SavedEntity>(
     table: &SavedTable,
     key: &(impl serde::Serialize + ?Sized),
 ) -> Result<Option<E>, RowError> {
-    let version = table.version(&encode_key_for_layout(key, Some(SAVED_LAYOUT))?);
+    decode_state(table.version(&encode_key_for_layout(key, Some(SAVED_LAYOUT))?))
+}
+
+fn decode_state<E: SavedEntity>(version: Option<SavedVersion>) -> Result<Option<E>, RowError> {
     version.and_then(|version| version.state).map(|state| Named::value(&state)).transpose()
 }

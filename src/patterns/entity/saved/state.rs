@@ -7,7 +7,9 @@ use super::draft::{DraftContent, MAX_STATE_BYTES};
 use super::protocol::Answer;
 use crate::driver::panic_guard::catch_panic;
 use crate::store::Store;
+use crate::time::WallTime;
 use crate::values::entity_state::origins::Origins;
+use crate::values::entity_state::pending_effects::{Due, RetryState};
 use crate::values::{Encoding, Named, RowError, encode_state, update_state};
 
 /// The state of a draft, decoded.
@@ -47,32 +49,36 @@ impl<E: SavedEntity> LoadedState<E> {
 
 /// Lets the type make one state of the winner and the losers. If it cannot, they stay as they are.
 pub(super) fn resolve<E: SavedEntity>(content: &mut DraftContent, store: &Store, on_panic: impl FnOnce(String)) {
-    let Ok(Some(state)) = catch_panic(|| resolved_state::<E>(content, store)).map_err(on_panic) else { return };
-    let timeline = store.timeline();
+    let Ok(Some((state, alarm))) = catch_panic(|| resolved::<E>(content, store)).map_err(on_panic) else { return };
+    content.losers.clear();
     let version = &mut content.version;
-    let alarms =
-        content.losers.drain(..).map(|loser| loser.pending_effects.alarm).chain([version.pending_effects.alarm.take()]);
-    let earliest = alarms.flatten().min_by_key(|alarm| {
-        let time = alarm.due.time(&timeline);
-        (time.is_none(), time)
-    });
-    version.pending_effects.alarm = earliest.filter(|_| state.is_some());
+    version.pending_effects.alarm = alarm;
     version.origins = Origins::default();
     version.state = state;
     content.is_resolved = true;
 }
 
-/// `Some(None)` if the entity stays deleted.
-fn resolved_state<E: SavedEntity>(content: &DraftContent, store: &Store) -> Option<Option<Bytes>> {
-    let states = || [&content.version].into_iter().chain(&content.losers).map(|version| version.state.as_ref());
-    let versions: Result<Vec<E>, _> = states().map(decode_state).collect();
-    let resolved = E::resolve(versions.ok()?)?;
-    let encoded = encode(&resolved, store).ok()?;
-    if states().any(|state| state.is_none()) && encoded == encode(&E::default(), store).ok()? {
-        return Some(None);
+/// The merged state and its alarm. An entity that stays deleted has neither.
+fn resolved<E: SavedEntity>(content: &DraftContent, store: &Store) -> Option<(Option<Bytes>, Option<RetryState>)> {
+    let versions = || [&content.version].into_iter().chain(&content.losers);
+    let timeline = store.timeline();
+    let time_of = |alarm: &RetryState| alarm.due.time(&timeline).unwrap_or(WallTime::from_millis(u64::MAX));
+    let decoded = versions().map(|version| {
+        Some((decode_state(version.state.as_ref()).ok()?, version.pending_effects.alarm.as_ref().map(time_of)))
+    });
+    let (state, time) = E::resolve_with_alarms(decoded.collect::<Option<_>>()?)?;
+    let encoded = encode(&state, store).ok()?;
+    if versions().any(|version| version.state.is_none()) && encoded == encode(&E::default(), store).ok()? {
+        return Some((None, None));
     }
+    // The alarm of a version keeps its failures, and stays a delay that clock corrections do not change.
+    let alarms = || content.losers.iter().chain([&content.version]).filter_map(|it| it.pending_effects.alarm.as_ref());
+    let alarm = time.map(|time| {
+        alarms().find(|alarm| time_of(alarm) == time).cloned().unwrap_or_else(|| RetryState::new(Due::At(time)))
+    });
     let complete = content.version.state.as_ref().map(|stored| with_unknown_fields::<E>(stored, &encoded));
-    Some(complete.unwrap_or(encoded)).filter(|state| state.len() <= MAX_STATE_BYTES).map(Some)
+    let state = complete.unwrap_or(encoded);
+    (state.len() <= MAX_STATE_BYTES).then_some((Some(state), alarm))
 }
 
 fn decode_state<E: SavedEntity>(stored: Option<&Bytes>) -> Result<E, RowError> {
