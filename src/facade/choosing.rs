@@ -12,10 +12,12 @@
 //! | scheduled work | a [timer] | The latest due tick runs. |
 //! | publish/subscribe | a [topic] | Delivery is at-most-once, and losses are reported. |
 //! | to know who is online | a [presence] | An entry disappears when its node stops. |
+//! | to find the node that holds a connection | a [unique entry] | The latest registration of a key wins. |
 //! | the least busy node | [load signals] | Every node knows the recent load of all nodes. |
 //!
 //! There are recipes for [leader election](crate::recipes#leader-election), [a cache](crate::recipes#a-cache),
-//! [a rate limiter](crate::recipes#a-rate-limiter) and [a client pool](crate::recipes#a-client-pool).
+//! [a rate limiter](crate::recipes#a-rate-limiter), [a client pool](crate::recipes#a-client-pool) and
+//! [a connection registry](crate::recipes#a-connection-registry), which replaces Horde's `Registry`, Swarm or syn.
 //!
 //! # Failure behaviour
 //!
@@ -59,6 +61,7 @@
 //! [job]: crate::job
 //! [topic]: crate::topic
 //! [presence]: crate::presence
+//! [unique entry]: crate::presence#unique-entries
 //! [timer]: crate::timer
 //! [load signals]: crate::load
 //! [`Lww`]: crate::Lww

@@ -140,7 +140,7 @@
 //! | In Horde | In unisono | What differs |
 //! |---|---|---|
 //! | `DynamicSupervisor.start_child` | [`add_role`](crate::Cluster::add_role) | Every role has a unique name. For one task per user or device, use [entities](crate::entity). |
-//! | `Horde.Registry` | [`role`](crate::Cluster::role), [`lookup`](crate::Cluster::lookup) | You call a role by its name, without registering it. |
+//! | `Horde.Registry` | [`role`](crate::Cluster::role), or [a connection registry](crate::recipes#a-connection-registry) | You call a role by its name, without registering it. A task that is tied to its node registers a unique entry. |
 //! | `UniformQuorumDistribution` | [`Majority`](crate::role::PartitionPolicy::Majority) | The quorum requirement is set per role. |
 //! | `process_redistribution` | [`balance`](crate::Config::balance) | By default, running roles are rebalanced onto new nodes. `off` corresponds to `:passive`. |
 //! | `members: :auto` | no setting | Every node automatically qualifies for the role kinds that it registers. |
@@ -161,5 +161,6 @@
 //! |---|---|---|---|
 //! | [memberlist](https://github.com/hashicorp/memberlist) | the member list | [members](crate::member) | Both use SWIM. Within one subnet, a unisono node needs no seed address. |
 //! | [chitchat](https://github.com/quickwit-oss/chitchat) | node state | [presence](crate::presence), [tables](crate::table) | A presence entry belongs to its node, but any node can write any key of a table. |
+//! | [Swarm](https://github.com/bitwalker/swarm), [syn](https://github.com/ostinelli/syn) | a registered name | [a connection registry](crate::recipes#a-connection-registry) | A later registration replaces the earlier one, whose guard is told. |
 //! | [Orleans](https://github.com/dotnet/orleans) | a grain with persistent state | a [saved entity](crate::entity) | The nodes themselves store the state, without a storage provider or a `WriteStateAsync` call. |
 //! | [Oban](https://github.com/oban-bg/oban) | queues and workers | [job queues](crate::job) | The nodes themselves store the jobs, so you cannot enqueue a job inside your database transaction. |

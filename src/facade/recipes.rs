@@ -1,4 +1,4 @@
-//! Four everyday programs: leader election, a distributed cache, a rate limiter and a client pool.
+//! Everyday programs: leader election, a cache, a rate limiter, sessions, a client pool and a connection registry.
 //!
 //! Each recipe is a file in `examples/recipes`, which the tests run through a network partition and a crash.
 //!
@@ -98,6 +98,20 @@
 //! - **To route by key**, pass the nodes of `usable` to [`rendezvous_ranking`](crate::role::rendezvous_ranking).
 //!   [`Cluster::rendezvous_ranking`] still includes a leaving node.
 //! - **Requests to a crashed server fail** until its node is Down, so retry those that are idempotent.
+//!
+//! # A connection registry
+//!
+//! Devices connect to any node. A [unique entry](crate::presence#unique-entries) says where each one is, and a
+//! [saved entity](crate::entity) whether it counts as online. Your listener calls `serve` for each socket.
+//!
+//! ```
+#![doc = include_str!("../../examples/recipes/connection_registry.rs")]
+//! ```
+//!
+//! - **A device is offline after a minute without a connection**, and has that minute again after a failover or a
+//!   full-cluster restart. An alarm in the shadow would be overdue after the restart, and fire at once.
+//! - **In a network partition**, each side marks the other side's devices as offline, until the partition heals.
+//! - **A command runs at most once.** One that fails may have reached the device.
 //!
 //! # Table idioms
 //!

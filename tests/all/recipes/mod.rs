@@ -2,6 +2,7 @@
 
 mod cache;
 mod client_pool;
+mod connection_registry;
 mod leader_election;
 mod rate_limiter;
 mod sessions;
