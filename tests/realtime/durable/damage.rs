@@ -100,7 +100,7 @@ async fn a_node_with_a_damaged_file_keeps_it_and_takes_the_rows_of_a_member() {
     let [rows, _] = DataFile::open(&Directory::lock(&directory.join("gary"), "durable-damaged").unwrap())
         .and_then(|mut file| file.read_rows())
         .unwrap();
-    assert_eq!(rows.into_rows().filter(|row| !row.table.is_reserved()).count(), 500);
+    assert_eq!(rows.into_rows().filter(|row| row.table.as_str() == "settings").count(), 500);
 }
 
 #[tokio::test]

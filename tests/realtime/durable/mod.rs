@@ -200,7 +200,7 @@ async fn the_file_does_not_grow_under_overwrites_and_removals() {
     // The tombstones leave the file too.
     let stored_rows = || {
         let [rows, _] = open_copy(&directory, "larry")?.read_rows().ok()?;
-        Some(rows.into_rows().filter(|row| !row.table.is_reserved()).count())
+        Some(rows.into_rows().filter(|row| row.table.as_str() == "texts").count())
     };
     directory.poll_until("the file has only live rows", || stored_rows() == Some(100)).await;
 }
