@@ -1,18 +1,25 @@
-//! The entries of one group by owner, and which of them are shown.
+//! The entries of one group, and which of them are shown.
 
 use std::collections::BTreeMap;
+use std::ops::{Bound, RangeInclusive};
 
 use super::row::{FIRST_UNIQUE_NUMBER, PresenceId};
 use crate::crdt::Value;
 use crate::id::ReplicaId;
 
-/// The entries of one owner, by their numbers. The unique ones come last.
-type OwnerEntries = BTreeMap<u64, Value>;
+pub(super) const ORDINARY: RangeInclusive<u64> = 0..=FIRST_UNIQUE_NUMBER - 1;
+pub(super) const UNIQUE: RangeInclusive<u64> = FIRST_UNIQUE_NUMBER..=u64::MAX;
+
+/// A group with more entries keeps their counts. Most groups are smaller, and save that memory.
+const MAX_UNCOUNTED_ENTRIES: usize = 32;
 
 /// All entries of a group, also hidden ones.
+#[derive(Default)]
 pub(super) struct Group {
-    /// Ordered by owner. Each has an entry.
-    owners: Vec<(ReplicaId, OwnerEntries)>,
+    entries: BTreeMap<PresenceId, Value>,
+    /// The number of ordinary entries of each owner that has any.
+    #[expect(clippy::box_collection, reason = "a small group takes one word")]
+    counts: Option<Box<BTreeMap<ReplicaId, usize>>>,
 }
 
 /// Whether the entries of an owner are visible.
@@ -20,79 +27,79 @@ pub(super) trait IsVisible: Fn(ReplicaId) -> bool + Copy {}
 
 impl<F: Fn(ReplicaId) -> bool + Copy> IsVisible for F {}
 
-impl Group {
-    pub(super) fn new() -> Self {
-        // Many groups have only one entry.
-        Self { owners: Vec::with_capacity(1) }
+/// Counts an entry that is added or removed.
+pub(super) fn count_entry(counts: &mut BTreeMap<ReplicaId, usize>, owner: ReplicaId, is_added: bool) {
+    let count = counts.entry(owner).or_default();
+    *count = if is_added { *count + 1 } else { *count - 1 };
+    if *count == 0 {
+        counts.remove(&owner);
     }
+}
 
+impl Group {
     /// Adds, replaces or removes an entry. Returns its former value.
     pub(super) fn set(&mut self, id: PresenceId, value: Option<Value>) -> Option<Value> {
-        match (self.position_of(id.replica), value) {
-            (Ok(place), Some(value)) => self.owners[place].1.insert(id.number, value),
-            (Ok(place), None) => {
-                let old = self.owners[place].1.remove(&id.number);
-                if self.owners[place].1.is_empty() {
-                    self.owners.remove(place);
-                }
-                old
+        let is_added = value.is_some();
+        let old = match value {
+            Some(value) => self.entries.insert(id, value),
+            None => self.entries.remove(&id),
+        };
+        match &mut self.counts {
+            Some(counts) if old.is_some() != is_added && !id.is_unique() => count_entry(counts, id.replica, is_added),
+            None if self.entries.len() > MAX_UNCOUNTED_ENTRIES => {
+                let counts = self.counts.insert(Box::default());
+                self.entries.keys().filter(|id| !id.is_unique()).for_each(|id| count_entry(counts, id.replica, true));
             }
-            (Err(place), Some(value)) => {
-                self.owners.insert(place, (id.replica, [(id.number, value)].into()));
-                None
-            }
-            (Err(_), None) => None,
+            _ => {}
         }
-    }
-
-    fn position_of(&self, owner: ReplicaId) -> Result<usize, usize> {
-        self.owners.binary_search_by_key(&owner, |(owner, _)| *owner)
+        old
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.owners.is_empty()
+        self.entries.is_empty()
     }
 
     pub(super) fn has_owner(&self, owner: ReplicaId) -> bool {
-        self.position_of(owner).is_ok()
+        self.entries_of(owner, 0..=u64::MAX).next().is_some()
     }
 
+    /// In order. It skips their other entries.
     pub(super) fn owners(&self) -> impl Iterator<Item = ReplicaId> {
-        self.owners.iter().map(|(owner, _)| *owner)
+        std::iter::successors(self.entries.keys().next().map(|id| id.replica), |&replica| {
+            let behind = (Bound::Excluded(PresenceId { replica, number: u64::MAX }), Bound::Unbounded);
+            self.entries.range(behind).next().map(|(id, _)| id.replica)
+        })
     }
 
     /// The entries of an owner whose numbers lie in a range.
     pub(super) fn entries_of(
         &self,
         replica: ReplicaId,
-        numbers: impl std::ops::RangeBounds<u64>,
-    ) -> impl Iterator<Item = (PresenceId, &Value)> {
-        let entries = self.position_of(replica).ok().map(|place| self.owners[place].1.range(numbers));
-        entries.into_iter().flatten().map(move |(number, value)| (PresenceId { replica, number: *number }, value))
+        numbers: RangeInclusive<u64>,
+    ) -> impl DoubleEndedIterator<Item = (PresenceId, &Value)> {
+        let ids = PresenceId { replica, number: *numbers.start() }..=PresenceId { replica, number: *numbers.end() };
+        self.entries.range(ids).map(|(id, value)| (*id, value))
     }
 
     /// The latest unique entry of the visible owners.
     pub(super) fn winner(&self, is_visible: impl IsVisible) -> Option<(PresenceId, &Value)> {
-        let latest = self.owners.iter().filter_map(|(replica, entries)| {
-            let (number, value) = entries.last_key_value()?;
-            let id = PresenceId { replica: *replica, number: *number };
-            (id.is_unique() && is_visible(*replica)).then_some((id, value))
-        });
-        latest.max_by_key(|(id, _)| (id.number, id.replica))
+        let visible = self.owners().filter(|owner| is_visible(*owner));
+        visible
+            .filter_map(|owner| self.entries_of(owner, UNIQUE).next_back())
+            .max_by_key(|(id, _)| (id.number, id.replica))
     }
 
     /// The ordinary entries of the visible owners and the winner, ordered by id.
     pub(super) fn shown(&self, is_visible: impl IsVisible) -> impl Iterator<Item = (PresenceId, &Value)> {
-        let winner = self.winner(is_visible);
-        self.owners().filter(move |owner| is_visible(*owner)).flat_map(move |owner| {
-            self.entries_of(owner, ..FIRST_UNIQUE_NUMBER).chain(winner.filter(|(id, _)| id.replica == owner))
-        })
+        let winner = self.winner(is_visible).map(|(id, _)| id);
+        let is_shown = move |id: PresenceId| if id.is_unique() { Some(id) == winner } else { is_visible(id.replica) };
+        self.entries.iter().map(|(id, value)| (*id, value)).filter(move |(id, _)| is_shown(*id))
     }
 
-    /// The number of [shown](Self::shown) entries. It visits only the owners and the unique entries.
+    /// The number of [shown](Self::shown) entries. In a large group, it visits only the owners.
     pub(super) fn shown_count(&self, is_visible: impl IsVisible) -> usize {
-        let visible = self.owners.iter().filter(|(owner, _)| is_visible(*owner));
-        let ordinary = visible.map(|(_, entries)| entries.len() - entries.range(FIRST_UNIQUE_NUMBER..).count());
+        let Some(counts) = &self.counts else { return self.shown(is_visible).count() };
+        let ordinary = counts.iter().filter(|(owner, _)| is_visible(**owner)).map(|(_, count)| count);
         ordinary.sum::<usize>() + usize::from(self.winner(is_visible).is_some())
     }
 }

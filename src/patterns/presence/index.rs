@@ -7,7 +7,7 @@ use std::sync::{Arc, RwLock, RwLockReadGuard, RwLockWriteGuard, Weak};
 
 use tokio::sync::Notify;
 
-use super::group::{Group, IsVisible};
+use super::group::{Group, IsVisible, ORDINARY, UNIQUE, count_entry};
 use super::row::{FIRST_UNIQUE_NUMBER, PresenceId, encode_row_name, split_row_key};
 use super::visibility::OwnerVisibility;
 use crate::cluster::table::{LossySender, WatchSink};
@@ -136,13 +136,14 @@ impl PresenceIndexState {
     fn set_entry(&mut self, group: &[u8], id: PresenceId, new: Option<Value>, origin: Origin) {
         let entries = match self.groups.get_mut(group) {
             Some(entries) => entries,
-            None => self.groups.entry(group.into()).or_insert_with(Group::new),
+            None => self.groups.entry(group.into()).or_default(),
         };
         let is_visible = |owner| self.visibility.is_visible(owner);
         let watchers = self.watchers.get(group).filter(|_| is_visible(id.replica));
         let winner = |entries: &Group| entries.winner(is_visible).map(to_owned);
         let old_winner = watchers.filter(|_| id.is_unique()).and_then(|_| winner(entries));
-        let (was_owner, is_added) = (entries.has_owner(id.replica), new.is_some());
+        let was_owner = (!self.owner_watchers.is_empty()).then(|| entries.has_owner(id.replica));
+        let is_added = new.is_some();
         let old = entries.set(id, new.clone());
         let is_counted = old.is_some() != is_added;
         match watchers {
@@ -150,7 +151,7 @@ impl PresenceIndexState {
             Some(watchers) if old != new => notify(watchers, id, old, new, origin),
             _ => {}
         }
-        if !self.owner_watchers.is_empty() && was_owner != entries.has_owner(id.replica) {
+        if was_owner.is_some_and(|was_owner| was_owner != entries.has_owner(id.replica)) {
             let change = OwnerChange { group: group.into(), replica: id.replica, is_gained: is_added };
             self.owner_watchers.retain(|watcher| watcher.push(change.clone()));
         }
@@ -158,7 +159,7 @@ impl PresenceIndexState {
             self.groups.remove(group);
         }
         if is_counted {
-            self.count_entry(id.replica, is_added);
+            count_entry(&mut self.entries_per_owner, id.replica, is_added);
         }
     }
 
@@ -182,20 +183,12 @@ impl PresenceIndexState {
     fn end_lost_registrations(&mut self, group: &[u8], own: ReplicaId) {
         let Some(entries) = self.groups.get(group) else { return };
         let winner = entries.winner(self.is_visible()).map(|(id, _)| id);
-        let own_entries = entries.entries_of(own, FIRST_UNIQUE_NUMBER..).map(|(id, _)| id);
+        let own_entries = entries.entries_of(own, UNIQUE).map(|(id, _)| id);
         for id in own_entries.filter(|id| Some(*id) != winner).collect::<Vec<_>>() {
             self.set_entry(group, id, None, Origin::Local);
             self.registrations.remove(&id.number).into_iter().for_each(|(_, has_lost)| has_lost.set(true));
             self.lost_rows.push(encode_row_name(id.number, group));
             self.has_lost_rows.notify_one();
-        }
-    }
-
-    fn count_entry(&mut self, owner: ReplicaId, is_added: bool) {
-        let count = self.entries_per_owner.entry(owner).or_default();
-        *count = if is_added { *count + 1 } else { *count - 1 };
-        if *count == 0 {
-            self.entries_per_owner.remove(&owner);
         }
     }
 
@@ -210,7 +203,7 @@ impl PresenceIndexState {
         let was_visible = |owner| is_visible(owner) != owners.contains(&owner);
         for (group, watchers) in &self.watchers {
             let Some(entries) = self.groups.get(group) else { continue };
-            for (id, value) in owners.iter().flat_map(|owner| entries.entries_of(*owner, ..FIRST_UNIQUE_NUMBER)) {
+            for (id, value) in owners.iter().flat_map(|owner| entries.entries_of(*owner, ORDINARY)) {
                 let value = Some(value.clone());
                 let (old, new) = if is_visible(id.replica) { (None, value) } else { (value, None) };
                 notify(watchers, id, old, new, Origin::Remote(id.replica));

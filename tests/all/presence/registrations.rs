@@ -135,3 +135,22 @@ fn groups_are_listed_with_the_counts_of_what_is_shown() {
         assert_eq!(single.groups(), [((), 1)]);
     });
 }
+
+#[test]
+fn the_count_of_a_large_group_follows_its_list() {
+    TestCluster::run(1, |cluster| async move {
+        let [larry, gary] = nodes(&cluster, ["larry", "gary"]).await;
+        let counts = || (online(&larry).count("lobby"), lobby(&larry).len());
+        let _registered = [&larry, &gary].map(|node| online(node).register("lobby", &0).unwrap());
+        let track = |node: &Cluster| Vec::from_iter((0..50).map(|user| online(node).track("lobby", &user).unwrap()));
+        let (mut own, _others) = (track(&larry), track(&gary));
+        own[0].update(&7).unwrap();
+        own.truncate(45);
+        cluster.advance(SECOND).await;
+        assert_eq!(counts(), (96, 96));
+        let _latest = online(&larry).register("lobby", &1).unwrap();
+        cluster.crash("gary");
+        cluster.advance(SECOND).await;
+        assert_eq!(counts(), (46, 46));
+    });
+}
