@@ -112,20 +112,20 @@ pub(crate) fn spawn_handler(
     HandlerError::check_name(&name)?;
     let runtime = Runtime::try_current().map_err(|_| HandlerError::NoRuntime)?;
     let inbox = router.add_handler(&name)?;
-    inbox.set_capacity(queue_capacity(concurrency));
-    // A full inbox then holds at most four rounds of calls. So only slow calls outwait an outer timeout, and refusals
+    make_room_for_bursts(&inbox, concurrency, 0);
+    // A full inbox holds four rounds of calls by default. So only slow calls outwait an outer timeout, and refusals
     // seldom help them.
-    if (DEFAULT_CONCURRENT_CALLS..=DEFAULT_INBOX_CAPACITY).contains(&concurrency) {
-        inbox.ignore_outer_timeouts();
-    }
+    inbox.ignore_outer_timeouts();
     let handler = NamedHandler { router: Arc::clone(router), name, function: handler };
     runtime.spawn(run_handler_loop(inbox, Arc::new(handler), concurrency));
     Ok(())
 }
 
-/// A burst must fit while there are free slots for it.
-fn queue_capacity(free_slots: usize) -> usize {
-    free_slots.max(DEFAULT_INBOX_CAPACITY)
+/// With a raised limit, a burst that arrives before its calls can start must not fill the inbox.
+fn make_room_for_bursts(inbox: &Inbox, concurrency: usize, running: usize) {
+    if concurrency > DEFAULT_CONCURRENT_CALLS {
+        inbox.set_capacity(DEFAULT_INBOX_CAPACITY.saturating_add(concurrency - running));
+    }
 }
 
 struct NamedHandler {
@@ -149,9 +149,7 @@ async fn run_handler_loop(inbox: Arc<Inbox>, handler: Arc<NamedHandler>, concurr
     let mut running = JoinSet::new();
     let unpolled = (concurrency > MAX_UNPOLLED_CALLS).then(|| Arc::new(Semaphore::new(MAX_UNPOLLED_CALLS)));
     loop {
-        if concurrency > DEFAULT_INBOX_CAPACITY {
-            inbox.0.set_capacity(queue_capacity(concurrency - running.len()));
-        }
+        make_room_for_bursts(&inbox.0, concurrency, running.len());
         let next = async {
             let permit = match &unpolled {
                 Some(unpolled) => Arc::clone(unpolled).acquire_owned().await.ok(),
