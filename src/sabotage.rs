@@ -194,6 +194,10 @@ rules! {
     ///
     /// Breaks rule 19 of `src/patterns/entity/saved/DESIGN.md`.
     ReplacedHostGuardsReply = "replaced-host-guards-reply";
+    /// A host sends a guarded reply before its disk has the version.
+    ///
+    /// Breaks rule 19 of `src/patterns/entity/saved/DESIGN.md`.
+    GuardedReplyBeforeDisk = "guarded-reply-before-disk";
     /// The caller's node releases a guarded reply before it holds the version.
     ///
     /// Breaks rule 19 of `src/patterns/entity/saved/DESIGN.md`.

@@ -22,12 +22,14 @@ async fn time_of(bank: &Bank, caller: &str, order: Order) -> Duration {
 
 #[test]
 fn a_save_takes_one_round_trip() {
-    TestCluster::run(1, |cluster| async move {
-        let bank = Bank::open(cluster, spec(), false).await;
-        let _far = bank.cluster.network().add(NetworkRule::delay(Delay::Fixed(Duration::from_millis(2))));
-        let read = time_of(&bank, "third", Order::Read).await;
-        assert!(time_of(&bank, "third", Order::Deposit(2)).await < read * 3 / 2);
-    });
+    for has_disks in [false, true] {
+        TestCluster::run(1, |cluster| async move {
+            let bank = Bank::open(cluster, spec(), has_disks).await;
+            let _far = bank.cluster.network().add(NetworkRule::delay(Delay::Fixed(Duration::from_millis(2))));
+            let read = time_of(&bank, "third", Order::Read).await;
+            assert!(time_of(&bank, "third", Order::Deposit(2)).await < read * 3 / 2);
+        });
+    }
 }
 
 #[cfg(feature = "slow-tests")]

@@ -37,6 +37,7 @@ fn a_crash_loses_nothing_and_doubles_nothing() {
         rules::host_dies_before_its_row_has_left,
         rules::host_dies_before_its_answer_has_left,
         guarded_replies::reply_arrives_without_its_row,
+        guarded_replies::power_fails_between_the_row_and_the_commit,
         guarded_replies::only_the_host_knows_of_its_successor,
         guarded_replies::only_the_caller_knows_of_the_successor,
         rules::successor_lacks_the_last_row,

@@ -161,6 +161,11 @@ const CANARIES: &[Canary] = &[
     canary(Rule::AnswerBeforeCopy, Nodes(Entities, saved::host_dies_before_its_row_has_left), "is lost"),
     canary(Rule::WitnessNeverRefuses, Nodes(Entities, saved::host_is_frozen), "is lost"),
     canary(Rule::GuardedReplyBeforeCopy, Nodes(Failover, guarded_replies::reply_arrives_without_its_row), "is lost"),
+    canary(
+        Rule::GuardedReplyBeforeDisk,
+        Workload::Scenario(guarded_replies::power_fails_between_the_row_and_the_commit),
+        "is lost",
+    ),
     // These two show after a split, where the random trials allow a conflict.
     canary(
         Rule::ReplacedHostGuardsReply,

@@ -1,9 +1,9 @@
 //! For each check of a guarded reply, a history that loses a deposit without it. The caller is `third`.
 
-use unisono::testkit::NetworkRule;
+use unisono::testkit::{DiskFault, NetworkRule, TestCluster};
 
-use super::Order;
 use super::rules::{Bank, in_bank};
+use super::{Order, spec};
 use crate::workloads::{MS, SECOND};
 
 /// A query with its reply is shorter than this, and the row of a version is longer.
@@ -17,6 +17,25 @@ pub fn reply_arrives_without_its_row(seed: u64) -> Result<(), String> {
         bank.cluster.unplug("host");
         bank.audit().await;
     })
+}
+
+/// The row has reached the witnesses, and no disk.
+pub fn power_fails_between_the_row_and_the_commit(seed: u64) -> Result<(), String> {
+    const NAMES: [&str; 3] = ["host", "next", "third"];
+    TestCluster::run(seed, |cluster| async move {
+        let bank = Bank::open(cluster, spec(), true).await;
+        bank.cluster.advance(SECOND).await;
+        NAMES.iter().for_each(|name| bank.cluster.disk(name).set_fault(DiskFault::Stuck));
+        bank.begin("third", Order::Deposit(2)).await;
+        bank.cluster.advance(100 * MS).await;
+        NAMES.iter().for_each(|name| bank.cluster.unplug(name));
+        for name in NAMES {
+            bank.cluster.disk(name).repair();
+            bank.cluster.restart(name).await.unwrap();
+        }
+        bank.audit().await;
+    });
+    Ok(())
 }
 
 pub fn only_the_host_knows_of_its_successor(seed: u64) -> Result<(), String> {

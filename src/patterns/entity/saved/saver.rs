@@ -12,6 +12,7 @@ use super::protocol::{Answer, Caller};
 use super::terms::{SavedShard, ShardTerm};
 use crate::cluster::table::{WaitError, WriteError};
 use crate::engine::{PendingReply, Verdict};
+use crate::sabotage::{Rule, is_broken};
 use crate::time::Stamp;
 use crate::util::sync::IgnorePoison as _;
 use crate::values::entity_state::saved::{Ballot, sole_version_id};
@@ -176,8 +177,7 @@ impl Saver {
             let mut replies = Vec::new();
             if may_write {
                 waiters.extend(self.write(generation, term, writer)?);
-                // The engine knows nothing of the wait for the disk.
-                if !self.shard.saved.waits_for_disk {
+                if !self.shard.saved.waits_for_disk || self.shard.needs_one_witness() {
                     replies = answers.iter_mut().filter_map(|(caller, answer)| caller.prepare_reply(answer)).collect();
                 }
             }
@@ -243,7 +243,13 @@ impl Saver {
     /// Waits until all writes of this node are safe. Returns `false` if the members have changed: a version names those
     /// that may confirm it, so it must be written again with the changed `writer`.
     async fn confirm(&self, writer: &mut Ballot, replies: Vec<PendingReply>) -> Result<bool, SaveFailure> {
-        let (verdict, disk) = tokio::join!(self.shard.ask_for_copy(*writer, replies), self.wait_for_disk());
+        let (verdict, disk) = if replies.is_empty() || is_broken(Rule::GuardedReplyBeforeDisk) {
+            tokio::join!(self.shard.ask_for_copy(*writer, replies), self.wait_for_disk())
+        } else {
+            // The engine sends the replies, and knows nothing of the disk. The row is on its way meanwhile.
+            self.wait_for_disk().await?;
+            (self.shard.ask_for_copy(*writer, replies).await, Ok(()))
+        };
         match verdict {
             Some(Verdict::Granted(_)) => disk.map(|()| true),
             Some(Verdict::MembersChanged(members)) => {

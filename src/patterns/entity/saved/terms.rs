@@ -145,6 +145,14 @@ impl SavedShard {
         self.context().cluster().status().member_sets.0.of(self.quorum)
     }
 
+    /// Whether a caller's node can be the only witness of a save. Only speed depends on this.
+    pub(super) fn needs_one_witness(&self) -> bool {
+        matches!(self.quorum, Quorum::OneUnlessAlone | Quorum::One) || {
+            let status = self.context().cluster().status();
+            status.members.len() <= 3 && status.members.iter().all(|member| !member.non_voting)
+        }
+    }
+
     /// Whether these members have confirmed this term lately.
     pub(super) fn was_granted_by(&self, members: MemberSetId, max_age: Duration) -> bool {
         let Some((granted_by, asked)) = *self.last_grant.lock().ignore_poison() else { return false };
