@@ -10,8 +10,7 @@ use std::hint::black_box;
 use std::time::{Duration, Instant};
 
 use unisono::internal::roles::{
-    Balance, Candidate, Claim, ClaimState, ClaimWithHolder, FencingToken, InstanceId, PlacementInput,
-    assign_roles,
+    Balance, Candidate, Claim, ClaimState, ClaimWithHolder, FencingToken, InstanceId, PlacementInput, assign_roles,
 };
 use unisono::internal::testkit::Rng;
 use unisono::internal::time::Stamp;

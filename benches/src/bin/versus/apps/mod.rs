@@ -55,7 +55,10 @@ fn ports(numbers: &[u64]) -> Result<Vec<u16>> {
     numbers.iter().map(|number| Ok(u16::try_from(*number)?)).collect()
 }
 
-struct Commands(mpsc::UnboundedReceiver<String>);
+struct Commands {
+    lines: mpsc::UnboundedReceiver<String>,
+    has_data_dir: bool,
+}
 
 impl Commands {
     /// Reads the standard input on a thread, which ends the process at the end of the input.
@@ -71,11 +74,16 @@ impl Commands {
             }
             std::process::exit(0)
         });
-        Self(lines)
+        Self { lines, has_data_dir: false }
+    }
+
+    /// Gives the node of `start_node` a data directory.
+    fn with_data_dir(self) -> Self {
+        Self { has_data_dir: true, ..self }
     }
 
     async fn next(&mut self) -> Result<(String, Vec<u64>)> {
-        let line = self.0.recv().await.context("the input has ended")?;
+        let line = self.lines.recv().await.context("the input has ended")?;
         let mut words = line.split(' ');
         let word = words.next().unwrap_or_default().to_owned();
         Ok((word, words.map(str::parse).collect::<Result<_, _>>()?))
@@ -90,7 +98,12 @@ impl Commands {
     /// Carries out the command `start` with a node of unisono. `configure` also gets whether it is the first.
     async fn start_node(&mut self, configure: impl FnOnce(Builder, bool) -> Builder) -> Result<Cluster> {
         let ports = self.start().await?;
-        let cluster = node::start(configure(node::builder(Side::Unisono, &ports)?, ports.is_empty())).await?;
+        let mut builder = node::builder(Side::Unisono, &ports)?;
+        if self.has_data_dir {
+            let name = format!("node-{}", std::process::id());
+            builder = builder.data_dir(std::path::absolute(&name)?).node(name);
+        }
+        let cluster = node::start(configure(builder, ports.is_empty())).await?;
         answer(&[cluster.address().port().into()])?;
         Ok(cluster)
     }
@@ -105,16 +118,18 @@ async fn serve(app: String, side: Side) -> Result<()> {
         ("caster", _) => caster::serve(commands).await,
         ("durable", _) => durable::serve(commands).await,
         ("entities", _) => entities::serve(commands).await,
-        ("jobs", Side::Valkey) => jobs::serve_valkey(commands).await,
+        ("jobs" | "jobs-on-disk", Side::Valkey) => jobs::serve_valkey(commands).await,
         ("jobs", _) => jobs::serve(commands).await,
+        ("jobs-on-disk", _) => jobs::serve(commands.with_data_dir()).await,
         ("load", _) => load::serve(commands).await,
         ("local", _) => local::serve(commands).await,
         ("ordinary", _) => ordinary::serve(commands, Duration::ZERO).await,
         ("ordinary-interval", _) => ordinary::serve(commands, Duration::from_secs(1)).await,
         ("presence", _) => presence::serve(commands).await,
         ("roles", _) => roles::serve(commands).await,
-        ("saved", Side::Valkey) => saved::serve_valkey(commands).await,
+        ("saved" | "saved-on-disk", Side::Valkey) => saved::serve_valkey(commands).await,
         ("saved", _) => saved::serve(commands).await,
+        ("saved-on-disk", _) => saved::serve(commands.with_data_dir()).await,
         ("simulated", _) => simulated::serve(commands).await,
         ("stalls", Side::Valkey) => stalls::serve_valkey(commands).await,
         ("stalls", _) => stalls::serve(commands).await,

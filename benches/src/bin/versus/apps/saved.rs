@@ -45,8 +45,12 @@ pub async fn serve(mut commands: Commands) -> Result<()> {
         answer(&match (word.as_str(), &numbers[..]) {
             ("converge", &[count]) => entities::converge(&cluster, count.try_into()?).await.map(|()| vec![])?,
             ("compare-calls", &[process, count]) => compare_calls(&cluster, process, count).await?,
+            ("call-in-turn", &[process, count]) => {
+                let account = cluster.saved_entity::<Account>("account", &find_account(&cluster, process).await?)?;
+                vec![median_time(count, async || Ok(account.call(()).await.map(drop)?)).await?]
+            }
             ("call-at-once", &[keys, each]) => {
-                vec![call_at_once(&cluster, each, move |caller, _| caller % keys).await?]
+                vec![call_at_once(&cluster, each, move |caller, call| key_of(caller, call, keys)).await?]
             }
             ("call-one", &[process, each]) => {
                 let key = find_account(&cluster, process).await?;
@@ -75,10 +79,29 @@ pub async fn serve_valkey(mut commands: Commands) -> Result<()> {
             ("replicate", &[replica]) => {
                 ReplicatedCounter::add_replica(port, replica.try_into()?).await.map(|()| vec![])?
             }
+            ("call-in-turn", &[_, count]) => {
+                let mut counter = ReplicatedCounter::connect(port).await?;
+                vec![median_time(count, async || counter.increment(0).await).await?]
+            }
             ("call-at-once", &[keys, each]) => vec![increment_at_once(port, keys, each).await?],
             _ => return Err(unknown(&word)),
         })?;
     }
+}
+
+/// No two callers share a key, if there are enough.
+fn key_of(caller: u64, call: u64, keys: u64) -> u64 {
+    (call * CALLERS as u64 + caller) % keys
+}
+
+async fn median_time(count: u64, mut call: impl AsyncFnMut() -> Result<()>) -> Result<u64> {
+    let mut times = Vec::new();
+    for _ in 0..count {
+        let began = now();
+        call().await?;
+        times.push(now() - began);
+    }
+    median(times).context("no call")
 }
 
 async fn find_account(cluster: &Cluster, process: u64) -> Result<u64> {
@@ -129,15 +152,15 @@ async fn call_at_once(
 
 async fn increment_at_once(port: u16, keys: u64, each: u64) -> Result<u64> {
     let mut counters = Vec::new();
-    for caller in 0..CALLERS as u64 {
-        counters.push(ReplicatedCounter::connect(port, caller % keys).await?);
+    for _ in 0..CALLERS {
+        counters.push(ReplicatedCounter::connect(port).await?);
     }
     let began = now();
     let mut callers = JoinSet::new();
-    for mut counter in counters {
+    for (caller, mut counter) in (0..).zip(counters) {
         callers.spawn(async move {
-            for _ in 0..each {
-                counter.increment().await?;
+            for call in 0..each {
+                counter.increment(key_of(caller, call, keys)).await?;
             }
             Ok(())
         });

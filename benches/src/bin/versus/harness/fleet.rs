@@ -66,7 +66,8 @@ impl Fleet {
 
     /// Returns its port.
     pub fn add_server(&mut self) -> Result<u16> {
-        let server = Server::start(self.side, &self.directory.0)?;
+        let server =
+            Server::start(self.side, &self.directory.0, self.servers.is_empty() && self.app.ends_with("-on-disk"))?;
         let port = server.port;
         self.servers.push(server);
         Ok(port)
@@ -98,6 +99,10 @@ impl Fleet {
 
     pub fn sent_bytes(&mut self) -> Result<u64> {
         Ok(self.ask_all("sent-bytes")?.iter().flatten().sum())
+    }
+
+    pub fn disk_bytes(&self) -> Result<u64> {
+        self.processes().into_iter().map(counters::disk_bytes).sum()
     }
 
     pub fn resident_bytes(&self) -> Result<u64> {

@@ -43,7 +43,7 @@ impl Server {
     }
 
     /// Returns when the server accepts connections.
-    pub(super) fn start(side: Side, parent: &Path) -> Result<Self> {
+    pub(super) fn start(side: Side, parent: &Path, syncs_each_write: bool) -> Result<Self> {
         let ([port, peer_port], (program, _)) = (free_ports()?, find(side).context("the server is not in PATH")?);
         let (mut command, directory) = (Command::new(program), parent.join(port.to_string()));
         std::fs::create_dir(&directory)?;
@@ -56,6 +56,9 @@ impl Server {
             command.args(["--addr", "127.0.0.1", "--port", &port.to_string()]);
         } else {
             command.args(["--bind", "127.0.0.1", "--port", &port.to_string(), "--save", ""]);
+            if syncs_each_write {
+                command.args(["--appendonly", "yes", "--appendfsync", "always"]);
+            }
             // By default a slow subscriber is cut off, and a new replica waits 5 s and stores its copy in a file.
             command.args(["--client-output-buffer-limit", "pubsub 0 0 0"]);
             command.args(["--repl-diskless-sync-delay", "0", "--repl-diskless-load", "swapdb"]);

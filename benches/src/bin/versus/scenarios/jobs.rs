@@ -54,7 +54,10 @@ pub fn all() -> Vec<Scenario> {
 }
 
 fn empty_jobs(lab: &Lab, side: Side) -> Result<Vec<Figure>> {
-    let mut fleet = if side == Valkey { start_valkey(lab, "jobs")? } else { Fleet::start(lab, side, "jobs", 3)? };
+    time_empty_jobs(lab, if side == Valkey { start_valkey(lab, "jobs")? } else { Fleet::start(lab, side, "jobs", 3)? })
+}
+
+pub fn time_empty_jobs(lab: &Lab, mut fleet: Fleet) -> Result<Vec<Figure>> {
     fleet.nodes[0].ask("run-jobs 20")?;
     let each = lab.size(500);
     let ([time], cost) = fleet.meter(CALLERS * each, |fleet| fleet.nodes[0].ask_for(&format!("run-jobs {each}")))?;

@@ -11,6 +11,7 @@ mod ordinary;
 mod patterns;
 mod roles;
 mod saved;
+mod saved_on_disk;
 mod stalls;
 mod topics;
 mod writes;
@@ -30,6 +31,7 @@ pub fn all() -> Vec<Scenario> {
         fleet::all,
         topics::all,
         patterns::all,
+        saved_on_disk::all,
         saved::all,
         jobs::all,
         durable::all,

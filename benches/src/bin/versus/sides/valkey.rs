@@ -105,14 +105,14 @@ impl ReplicatedCounter {
         commands.flush().await
     }
 
-    pub async fn connect(port: u16, key: u64) -> Result<Self> {
-        let mut commands = Vec::new();
-        put_command(&mut commands, &[b"INCR", &key.to_le_bytes()]);
-        put_command(&mut commands, &[b"WAIT", b"1", b"0"]);
-        Ok(Self { connection: Connection::open(port).await?, commands })
+    pub async fn connect(port: u16) -> Result<Self> {
+        Ok(Self { connection: Connection::open(port).await?, commands: Vec::new() })
     }
 
-    pub async fn increment(&mut self) -> Result<()> {
+    pub async fn increment(&mut self, key: u64) -> Result<()> {
+        self.commands.clear();
+        put_command(&mut self.commands, &[b"INCR", &key.to_le_bytes()]);
+        put_command(&mut self.commands, &[b"WAIT", b"1", b"0"]);
         self.connection.send(&self.commands).await?;
         let is_replicated = |rest: &mut &[u8]| {
             take_item(rest)?;
