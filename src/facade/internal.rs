@@ -6,6 +6,10 @@
 // What `signals!` expands to, in every build.
 pub use pastey::paste;
 
+// For the command `unisono`.
+#[cfg(feature = "storage")]
+pub use crate::persistence::merge_log;
+
 #[cfg(feature = "config")]
 pub mod configuration {
     pub use crate::configuration::variables_by_toml_key;

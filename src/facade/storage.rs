@@ -148,8 +148,8 @@
 //!
 //! # Operate the disks
 //!
-//! Keep free disk space of at least the size of the data file `rows.redb`. The data file shrinks automatically after
-//! rows are removed. [`Cluster::storage`] returns the disk's status, and [troubleshooting](crate::troubleshooting) has
+//! Keep free disk space of at least the size of the data file `rows.redb`, plus 4 MiB for its write-ahead log,
+//! `rows.log`. The data file shrinks automatically after rows are removed. [`Cluster::storage`] returns the disk's status, and [troubleshooting](crate::troubleshooting) has
 //! remedies for these problems:
 //!
 //! | Problem | What the node does |
@@ -162,7 +162,7 @@
 //!
 //! ## Commit interval
 //!
-//! By default, a node commits to disk 5 ms after each change, and each commit rewrites whole pages. To greatly reduce
+//! By default, a node commits to disk 5 ms after each change, and each commit writes at least one page. To reduce
 //! write amplification under steady load, set [`commit_interval`](StorageConfig::commit_interval), up to 1 s. **If all
 //! processes are killed or lose power, the writes of the last commit interval are lost, including acknowledged entity
 //! changes and jobs.** A single node's crash loses only the last interval's unreplicated writes, including those to
@@ -191,7 +191,7 @@
 //!
 //! ## Move or copy a directory
 //!
-//! Stop the node first, because a copy taken from a running node may be corrupt. The node's host, address and name may
+//! Stop the node first, because a copy taken from a running node may be corrupt. Copy the whole directory. The node's host, address and name may
 //! change, but the cluster name must not. To replace a disk while other nodes run, start the node with an empty data
 //! directory.
 //!

@@ -6,10 +6,9 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until};
 
+use super::commit::Commit;
 use super::data_file::{DataFile, DataFileError, FileCopy};
 use super::volume::Volume;
-use crate::crdt::Record;
-use crate::store::DiskChanges;
 use crate::time::ExponentialBackoff;
 use crate::util::log::log;
 use crate::util::text::Escaped;
@@ -17,10 +16,8 @@ use crate::util::text::Escaped;
 /// A file with less free room than this is left alone.
 const SLACK_BYTES: u64 = 1 << 20;
 
-/// A larger commit ends the compaction: such commits need the free room, and would make its steps long.
-const MAX_ROWS_PER_COMMIT: usize = 4_096;
-const MAX_BYTES_PER_COMMIT: usize = 4 << 20;
-/// The time after such a commit in which no compaction begins.
+/// A large commit ends the compaction: such commits need the free room, and would make its steps long. For this long
+/// after one, no compaction begins.
 const PAUSE_AFTER_LARGE_COMMIT: Duration = Duration::from_secs(1);
 
 /// The time between two compactions. It grows to the second limit while they fail, as they do on a disk without room.
@@ -64,16 +61,22 @@ impl Compaction {
         }
     }
 
-    /// Call this before each commit.
-    pub(super) fn note_changes(&mut self, volume: &dyn Volume, changes: &[Option<DiskChanges>; 2]) {
-        if changes.iter().flatten().any(is_large) {
+    /// Call this before each commit to the data file.
+    pub(super) fn note_commit(&mut self, volume: &dyn Volume, commit: &Commit) {
+        if commit.is_large() {
             self.cancel(volume);
             self.is_interrupted = true;
-        } else if let Some(copy) = &mut self.copy {
-            copy.note_changes(changes);
         }
-        if changes[0].is_some() {
+        self.note_changes(commit);
+        if commit.0[0].is_some() {
             self.not_before.get_or_insert_with(Instant::now);
+        }
+    }
+
+    /// Call this before changes from the log reach the data file.
+    pub(super) fn note_changes(&mut self, commit: &Commit) {
+        if let Some(copy) = &mut self.copy {
+            copy.note_changes(&commit.0);
         }
     }
 
@@ -131,13 +134,6 @@ impl Compaction {
         volume.discard_new_file();
         self.not_before = Some(Instant::now() + self.pauses.next_pause());
     }
-}
-
-fn is_large(changes: &DiskChanges) -> bool {
-    let records = changes.rows.iter().filter_map(|(_, _, record)| record.as_ref());
-    changes.replaces_all
-        || changes.rows.len() > MAX_ROWS_PER_COMMIT
-        || records.map(Record::key_value_len).sum::<usize>() > MAX_BYTES_PER_COMMIT
 }
 
 /// redb doubles a file that needs one more page, so twice the length of a copy is no sign of waste.

@@ -5,12 +5,14 @@
 //!   header   "format" ─▶ 4 bytes;   "state" ─▶ owner, checkpoints, sum of the hashes of all rows
 //!            "types", "local_types" ─▶ the types of the tables that have rows
 //!            "disk_list", "disk_list_writer", "down_disks" ─▶ the disks of the cluster
+//!            "log" ─▶ which records of the log follow
 //! ```
 //!
 //! One commit holds rows and checkpoint together, so the context never runs ahead of the rows.
 
 mod copy;
 mod disk_list;
+mod recovery;
 mod totals;
 
 use std::io;
@@ -21,16 +23,20 @@ use redb::{
 };
 use serde::{Deserialize, Serialize};
 
+use super::commit::{Commit, to_record};
+use super::log_file::LogPosition;
 use super::volume::Volume;
-use crate::crdt::codec::BorrowedBytes;
-use crate::crdt::{EncodedEntry, Record};
+use crate::crdt::Record;
 use crate::store::{Checkpoint, DiskChange, DiskChanges, LoadedRows, TableName, TypesByTable};
 use crate::util::caught_panic::catch_handled_panic;
 pub(super) use copy::FileCopy;
 use totals::RowTotals;
 
-/// The format of the data directories that this release writes.
+/// The format of the data file, and of a directory without a log.
 pub(super) const FORMAT: u32 = 1;
+
+/// The format of a directory with a log.
+pub(super) const FORMAT_WITH_LOG: u32 = 2;
 
 const ROWS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("rows");
 const HEADER: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("header");
@@ -112,25 +118,37 @@ pub struct DataFile {
     pub(super) directory: Option<u64>,
     /// The types of the tables when the file was opened, by scope.
     pub(super) types: [TypesByTable; 2],
+    /// The position in the log, which each commit writes.
+    pub(super) log: Option<LogPosition>,
+    /// What the log of the last process has beyond the file.
+    recovered: Commit,
 }
 
 impl DataFile {
-    /// Opens or creates the file, and verifies the checksums of all its pages.
+    /// Opens or creates the file, verifies the checksums of all its pages, and reads its log.
     ///
     /// # Errors
     /// [`DataFileError`].
     pub fn open(volume: &dyn Volume) -> Result<Self, DataFileError> {
+        let mut file = Self::open_without_log(volume)?;
+        file.recover(volume).map(|()| file)
+    }
+
+    fn open_without_log(volume: &dyn Volume) -> Result<Self, DataFileError> {
         catch_damage(|| {
             let database =
                 volume.open(settings().set_check_integrity_on_open(true)).map_err(DataFileError::of_database)?;
-            Ok(Self {
+            let file = Self {
                 state: read_state(&database)?,
                 row_bytes: [0; 2],
                 types: read_types(&database)?,
                 directory: read_directory(&database),
                 database,
                 is_in_doubt: false,
-            })
+                log: None,
+                recovered: Commit::default(),
+            };
+            Ok(Self { log: file.read_log_position(), ..file })
         })
     }
 
@@ -146,17 +164,12 @@ impl DataFile {
 
     /// Opens the file after a failed commit. Unless it has the synced state, no stored row is trusted.
     pub(super) fn reopen(volume: &dyn Volume, synced: Option<&FileState>) -> Result<Self, DataFileError> {
-        Self::open(volume).map(|file| Self { is_in_doubt: synced != Some(&file.state), ..file })
+        Self::open_without_log(volume).map(|file| Self { is_in_doubt: synced != Some(&file.state), ..file })
     }
 
     /// Who has written the file; `None` if it is new.
     pub fn owner(&self) -> Option<&Owner> {
         Some(&self.state.owner).filter(|_| self.state.checkpoints.iter().any(Option::is_some))
-    }
-
-    /// The checkpoints of the replicated and of the local tables.
-    pub fn checkpoints(&self) -> &[Option<Checkpoint>; 2] {
-        &self.state.checkpoints
     }
 
     /// Reads the rows of the replicated and of the local tables.
@@ -166,6 +179,10 @@ impl DataFile {
     pub fn read_rows(&mut self) -> Result<[LoadedRows; 2], DataFileError> {
         let mut rows = <[LoadedRows; 2]>::default();
         let mut totals = [RowTotals::default(); 2];
+        let recovered = SCOPES.map(|scope| {
+            let changes = self.recovered.0[usize::from(scope)].as_ref();
+            last_changes_by_key(scope, changes.map(|changes| changes.rows.clone()).unwrap_or_default())
+        });
         catch_damage(|| {
             let transaction = self.database.begin_read().map_err(DataFileError::of_database)?;
             let table = match transaction.open_table(ROWS) {
@@ -179,10 +196,18 @@ impl DataFile {
                 let scope = scope_of(key)?;
                 let (table, record) = decode_row(&key[1..], value, &mut last_table).ok_or_else(undecodable_row)?;
                 totals[scope].add(key, value);
-                rows[scope].push(table, record);
+                if recovered[scope].binary_search_by(|row| row.0[..].cmp(key)).is_err() {
+                    rows[scope].push(table, record);
+                }
             }
             self.check_totals(&totals)
         })?;
+        let mut last_table = None;
+        for (rows, recovered) in rows.iter_mut().zip(recovered) {
+            for (key, record) in recovered.into_iter().filter_map(|(key, record)| Some((key, record?))) {
+                rows.push(decode_key(&key[1..], &mut last_table).ok_or_else(undecodable_row)?.0, record);
+            }
+        }
         self.row_bytes = totals.map(|totals| totals.bytes);
         Ok(rows)
     }
@@ -199,19 +224,20 @@ impl DataFile {
     /// # Errors
     /// [`DataFileError`]. The file holds this commit or the one before, and must be opened again.
     pub fn commit(&mut self, owner: &Owner, changes: [Option<DiskChanges>; 2]) -> Result<(), DataFileError> {
-        let mut state = self.state.clone();
-        // Local tables are written before the node has joined, and it may still be refused.
-        if changes[0].is_some() || state.checkpoints[0].is_none() {
-            state.owner = owner.clone();
-        }
+        let mut state = FileState { owner: owner.clone(), ..self.state.clone() };
         self.row_bytes = catch_damage(|| self.write(&mut state, changes).map_err(DataFileError::of_database))?;
         (self.state, self.is_in_doubt) = (state, false);
         Ok(())
     }
 
-    /// Whether these changes, which replace all rows, have fewer bytes than the stored rows.
+    /// As [`commit`](Self::commit), for changes from the log.
+    pub(super) fn commit_as_same_owner(&mut self, commit: Commit) -> Result<(), DataFileError> {
+        self.commit(&self.state.owner.clone(), commit.0)
+    }
+
+    /// Whether these changes replace all rows, and have fewer bytes than the stored rows.
     pub(super) fn is_shrunk_by(&self, changes: &[Option<DiskChanges>; 2]) -> Result<bool, DataFileError> {
-        if self.owner().is_none() || changes.iter().any(Option::is_none) {
+        if self.owner().is_none() || !changes.iter().all(|it| it.as_ref().is_some_and(|it| it.replaces_all)) {
             return Ok(false);
         }
         let mut new_bytes = 0;
@@ -275,6 +301,7 @@ impl DataFile {
         if let Some(directory) = self.directory {
             header.insert("directory", &directory.to_be_bytes()[..])?;
         }
+        self.write_log_position(&mut header, state)?;
         header.insert("format", &FORMAT.to_be_bytes()[..])?;
         header.insert("state", &postcard::to_stdvec(state).map_err(io::Error::other)?[..])?;
         Ok(())
@@ -390,16 +417,19 @@ fn read_types(database: &Database) -> Result<[TypesByTable; 2], DataFileError> {
     Ok(types)
 }
 
-/// Decodes a row from its key without the scope. It shares the name of its table with the last row, if it can.
-fn decode_row<'a>(key: &[u8], value: &[u8], last_table: &'a mut Option<TableName>) -> Option<(&'a TableName, Record)> {
+/// Splits a key without its scope. It shares the name of its table with the last row, if it can.
+fn decode_key<'a, 'k>(key: &'k [u8], last_table: &'a mut Option<TableName>) -> Option<(&'a TableName, &'k [u8])> {
     let (length, rest) = key.split_first()?;
     let (name, key) = rest.split_at_checked(usize::from(*length))?;
     if last_table.as_ref().is_none_or(|table| table.as_str().as_bytes() != name) {
         *last_table = TableName::new(str::from_utf8(name).ok()?).ok();
     }
-    let (meta, value) =
-        postcard::from_bytes::<EncodedEntry<BorrowedBytes<'_>>>(value).ok()?.into_meta_and_value().ok()?;
-    Some((last_table.as_ref()?, Record::new(key, meta, value.as_deref().unwrap_or_default())))
+    Some((last_table.as_ref()?, key))
+}
+
+fn decode_row<'a>(key: &[u8], value: &[u8], last_table: &'a mut Option<TableName>) -> Option<(&'a TableName, Record)> {
+    let (table, key) = decode_key(key, last_table)?;
+    Some((table, to_record(key, postcard::from_bytes(value).ok()?)?))
 }
 
 /// The database may panic on a page that is damaged.

@@ -8,9 +8,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::time::Duration;
 
+use redb::StorageBackend;
+use redb::backends::FileBackend;
 use serde::{Deserialize, Serialize};
 
-use super::data_file::FORMAT;
+use super::data_file::{FORMAT, FORMAT_WITH_LOG};
 use super::error::StorageError;
 use super::reserve::Reserve;
 use super::volume::Volume;
@@ -19,10 +21,15 @@ use crate::util::sync::IgnorePoison as _;
 
 const LOCK_FILE: &str = "lock";
 const LABEL_FILE: &str = "unisono.json";
+/// Release 0.1.6 would take a torn label for one of format 1, so a new one is renamed into its place.
+const NEW_LABEL_FILE: &str = "unisono.new";
+const LOG_FILE: &str = "rows.log";
 const RESERVE_FILE: &str = "reserve";
 const DATA_FILE: &str = "rows.redb";
 /// A data file has this name until it is a valid database with all rows. So one that is empty or incomplete is damaged.
 const NEW_DATA_FILE: &str = "rows.new";
+
+const LOG_BYTES: usize = 4 << 20;
 
 /// A process that has just been killed may still hold the lock. The lock is tried this often, with this pause.
 const LOCK_ATTEMPTS: u32 = 100;
@@ -44,17 +51,26 @@ impl Label {
         let checksum = xxhash_rust::xxh3::xxh3_64(format!("{format} {cluster}").as_bytes());
         Self { format, cluster: cluster.to_owned(), checksum: format!("{checksum:016x}") }
     }
+
+    /// `None` if it is missing, or is no label.
+    fn read(directory: &Path) -> io::Result<Option<Self>> {
+        match fs::read(directory.join(LABEL_FILE)) {
+            Ok(bytes) => Ok(serde_json::from_slice(&bytes).ok()),
+            Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(why) => Err(why),
+        }
+    }
 }
 
 /// A data directory that this process has locked.
 #[derive(Debug)]
 pub struct Directory {
     path: PathBuf,
-    /// The label to write, if there is no intact one.
-    missing_label: Option<Vec<u8>>,
+    cluster: String,
     reserve: Reserve,
     /// That of the data file when it was last opened or renamed.
     opened_file: Mutex<Option<FileId>>,
+    created_log: Mutex<Option<FileId>>,
     _lock: File,
 }
 
@@ -74,29 +90,59 @@ impl Directory {
         })?;
         // A relative path must not follow a later change of the working directory.
         let path = std::path::absolute(path).map_err(io_error)?;
-        let label = match fs::read(path.join(LABEL_FILE)) {
-            Ok(bytes) => serde_json::from_slice::<Label>(&bytes).ok(),
-            Err(why) if why.kind() == io::ErrorKind::NotFound => None,
-            Err(why) => return Err(io_error(why)),
-        };
-        let missing_label = match label {
+        match Label::read(&path).map_err(io_error)? {
             // A checksum that fits an earlier format shows that the number is damaged.
             Some(Label { format, cluster, checksum })
-                if format > FORMAT && (1..=FORMAT).all(|known| Label::new(known, &cluster).checksum != checksum) =>
+                if format > FORMAT_WITH_LOG
+                    && (1..=FORMAT_WITH_LOG).all(|known| Label::new(known, &cluster).checksum != checksum) =>
             {
-                return Err(StorageError::NewerFormat { path, format, supported: FORMAT });
+                return Err(StorageError::NewerFormat { path, format, supported: FORMAT_WITH_LOG });
             }
-            Some(label) if label == Label::new(FORMAT, cluster) => None,
-            Some(label) if label == Label::new(label.format, &label.cluster) => {
+            Some(label) if label.cluster != cluster && label == Label::new(label.format, &label.cluster) => {
                 return Err(StorageError::OtherCluster { path, cluster: label.cluster });
             }
-            _ => Some(serde_json::to_vec(&Label::new(FORMAT, cluster)).map_err(|why| io_error(why.into()))?),
-        };
+            _ => {}
+        }
         let lock = open_private(&path.join(LOCK_FILE)).map_err(io_error)?;
         if !try_lock(&lock).map_err(io_error)? {
             return Err(StorageError::InUse { path });
         }
-        Ok(Self { path, missing_label, reserve: Reserve::default(), opened_file: Mutex::default(), _lock: lock })
+        let (opened_file, created_log) = Default::default();
+        Ok(Self {
+            path,
+            cluster: cluster.to_owned(),
+            reserve: Reserve::default(),
+            opened_file,
+            created_log,
+            _lock: lock,
+        })
+    }
+
+    /// As [`lock`](Self::lock), for a directory that a node of any cluster has written.
+    pub(super) fn lock_existing(path: &Path) -> Result<Self, StorageError> {
+        let io_error = |why| StorageError::Io { path: path.to_owned(), why };
+        let label = Label::read(path).map_err(io_error)?.filter(|_| path.join(DATA_FILE).exists());
+        let no_label = || io::Error::new(io::ErrorKind::NotFound, format!("it lacks {LABEL_FILE} or {DATA_FILE}"));
+        Self::lock(path, &label.ok_or_else(no_label).map_err(io_error)?.cluster)
+    }
+
+    fn set_format(&self, format: u32) -> io::Result<()> {
+        let label = Label::new(format, &self.cluster);
+        if Label::read(&self.path)?.as_ref() == Some(&label) {
+            return Ok(());
+        }
+        let mut file = open_private(&self.path.join(NEW_LABEL_FILE))?;
+        file.set_len(0)?;
+        file.write_all(&serde_json::to_vec(&label)?)?;
+        // The label must stay readable for the node, also if root has merged the log.
+        #[cfg(unix)]
+        if let Ok(data_file) = fs::metadata(self.path.join(DATA_FILE)) {
+            let _ = std::os::unix::fs::fchown(&file, Some(data_file.uid()), Some(data_file.gid()));
+        }
+        file.sync_all()?;
+        drop(file);
+        fs::rename(self.path.join(NEW_LABEL_FILE), self.path.join(LABEL_FILE))?;
+        self.sync()
     }
 
     fn sync(&self) -> io::Result<()> {
@@ -152,20 +198,46 @@ impl Volume for Directory {
         let _ = fs::remove_file(self.path.join(NEW_DATA_FILE));
     }
 
-    fn claim(&self) -> io::Result<()> {
-        let Some(label) = &self.missing_label else { return Ok(()) };
-        let mut file = open_private(&self.path.join(LABEL_FILE))?;
+    fn open_log(&self) -> io::Result<Option<Box<dyn StorageBackend>>> {
+        let path = self.path.join(LOG_FILE);
+        Ok(if path.try_exists()? { Some(Box::new(FileBackend::new(open_private(&path)?))) } else { None })
+    }
+
+    fn create_log(&self) -> io::Result<Box<dyn StorageBackend>> {
+        self.set_format(FORMAT_WITH_LOG)?;
+        let path = self.path.join(LOG_FILE);
+        let file = open_private(&path)?;
         file.set_len(0)?;
-        file.write_all(label)?;
-        file.sync_all()?;
-        self.sync()
+        *self.created_log.lock().ignore_poison() = file_id(&path);
+        sync_directory(&self.path)?;
+        Ok(Box::new(FileBackend::new(file)))
+    }
+
+    fn remove_log(&self) -> io::Result<()> {
+        match fs::remove_file(self.path.join(LOG_FILE)) {
+            Err(why) if why.kind() != io::ErrorKind::NotFound => Err(why),
+            _ => self.set_format(FORMAT),
+        }
+    }
+
+    fn log_bytes(&self) -> usize {
+        LOG_BYTES
+    }
+
+    fn has_lost_log(&self) -> bool {
+        file_id(&self.path.join(LOG_FILE)) != *self.created_log.lock().ignore_poison()
+    }
+
+    fn claim(&self) -> io::Result<()> {
+        self.set_format(if self.path.join(LOG_FILE).try_exists()? { FORMAT_WITH_LOG } else { FORMAT })
     }
 
     fn set_aside(&self, label: &str) -> io::Result<PathBuf> {
         let mut names = (1_u64..).map(|number| self.path.join(format!("{label}-{number}.redb")));
         let path = names.find(|path| path.symlink_metadata().is_err()).ok_or(io::ErrorKind::AlreadyExists)?;
         fs::rename(self.path.join(DATA_FILE), &path)?;
-        // `open` follows, and syncs the directory. A failure here would hide that the file is renamed.
+        // A failure from here on would hide that the file is renamed. `open` follows, and syncs the directory.
+        let _ = fs::rename(self.path.join(LOG_FILE), path.with_extension("log"));
         Ok(path)
     }
 

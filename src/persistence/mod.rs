@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   start:    Volume ── open, check ─▶ DataFile ── load ─▶ inputs of the engine
-//!   running:  store ── take_disk_changes ─▶ DiskWriter ── one commit ─▶ DataFile
+//!   running:  store ── take_disk_changes ─▶ DiskWriter ── one commit ─▶ WriteAheadLog ── many ─▶ DataFile
 //!                                               ├─▶ Disk: callers of `wait_durable`, status
 //!                                               └─▶ Compaction: a step between two commits
 //! ```
@@ -10,6 +10,8 @@
 //! Neither the engine nor a write waits for the disk. The store decides what is durable and how a restart merges it;
 //! this module only keeps the bytes. `src/persistence/DESIGN.md` describes the files.
 
+#[cfg(feature = "storage")]
+mod commit;
 #[cfg(feature = "storage")]
 mod compaction;
 mod config;
@@ -22,6 +24,10 @@ mod error;
 #[cfg(feature = "storage")]
 mod full_disk;
 #[cfg(feature = "storage")]
+mod log_file;
+#[cfg(feature = "storage")]
+mod merge_log;
+#[cfg(feature = "storage")]
 mod opened_volume;
 #[cfg(feature = "storage")]
 mod reserve;
@@ -29,6 +35,8 @@ mod reserve;
 mod set_aside_files;
 #[cfg(feature = "storage")]
 mod volume;
+#[cfg(feature = "storage")]
+mod write_ahead_log;
 #[cfg(feature = "storage")]
 mod writer;
 
@@ -39,6 +47,8 @@ pub use data_file::{DataFile, DataFileError, Owner};
 pub use directory::Directory;
 pub use disk::{Disk, FlushError, StorageStatus};
 pub use error::StorageError;
+#[cfg(feature = "storage")]
+pub use merge_log::merge_log;
 #[cfg(feature = "storage")]
 pub use opened_volume::OpenedVolume;
 #[cfg(feature = "storage")]

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::config::StorageConfig;
-use super::data_file::{DataFile, DataFileError, FORMAT, Owner};
+use super::data_file::{DataFile, DataFileError, FORMAT_WITH_LOG, Owner};
 use super::disk::Disk;
 use super::error::StorageError;
 use super::set_aside_files::{self, as_unicode};
@@ -48,7 +48,7 @@ impl OpenedVolume {
                     if let Some(owner) = file.owner().filter(|owner| owner.cluster != cluster) {
                         return Err(StorageError::OtherCluster { path, cluster: owner.cluster.clone() });
                     }
-                    let [mut checkpoint, local_checkpoint] = file.checkpoints().clone();
+                    let [mut checkpoint, local_checkpoint] = file.checkpoints().map(Option::<&_>::cloned);
                     if !config.detach {
                         file.read_disk_list(&mut rows[0]);
                     } else if let Some(checkpoint) = &mut checkpoint {
@@ -70,7 +70,7 @@ impl OpenedVolume {
                 Err(DataFileError::Damaged(why)) => return Err(io_error(std::io::Error::other(why))),
                 Err(DataFileError::Io(why)) => return Err(io_error(why)),
                 Err(DataFileError::NewerFormat(format)) => {
-                    return Err(StorageError::NewerFormat { path, format, supported: FORMAT });
+                    return Err(StorageError::NewerFormat { path, format, supported: FORMAT_WITH_LOG });
                 }
             };
             let kept = volume.set_aside("damaged").map(as_unicode).map_err(io_error)?;

@@ -4,7 +4,9 @@ use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// The place of one data file. Its user has it alone.
+use redb::StorageBackend;
+
+/// The place of one data file and its log. Its user has it alone.
 pub trait Volume: fmt::Debug + Send + Sync {
     /// The directory, for messages.
     fn path(&self) -> &Path;
@@ -30,6 +32,37 @@ pub trait Volume: fmt::Debug + Send + Sync {
     /// Deletes that file, if there is one.
     fn discard_new_file(&self);
 
+    /// Opens the log, if there is one.
+    ///
+    /// # Errors
+    /// Those of the file system.
+    fn open_log(&self) -> io::Result<Option<Box<dyn StorageBackend>>>;
+
+    /// Creates an empty log. From then on, a release that knows no log refuses this place.
+    ///
+    /// # Errors
+    /// Those of the file system.
+    fn create_log(&self) -> io::Result<Box<dyn StorageBackend>>;
+
+    /// Deletes the log, if there is one. It is closed.
+    ///
+    /// # Errors
+    /// Those of the file system.
+    fn remove_log(&self) -> io::Result<()>;
+
+    /// The length of a log, in bytes.
+    fn log_bytes(&self) -> usize;
+
+    /// Whether the log has been deleted or replaced since it was created.
+    fn has_lost_log(&self) -> bool {
+        false
+    }
+
+    /// Whether no other thread may use it.
+    fn is_simulated(&self) -> bool {
+        false
+    }
+
     /// Marks the place as that of this cluster, once its data file has passed the checks.
     ///
     /// # Errors
@@ -39,6 +72,7 @@ pub trait Volume: fmt::Debug + Send + Sync {
     }
 
     /// Renames the data file, which is closed, to a name that begins with `label` and is not in use. Returns its path.
+    /// A log gets the same name, with its own extension.
     ///
     /// # Errors
     /// Those of the file system.

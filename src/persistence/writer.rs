@@ -1,4 +1,4 @@
-//! Commits the changes of the store to a data file.
+//! Commits the changes of the store to a data file and its log.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -6,15 +6,19 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::commit::Commit;
 use super::compaction::Compaction;
 use super::data_file::{DataFile, DataFileError, FileState, Owner};
 use super::disk::Disk;
 use super::full_disk::commit_to_full_disk;
 use super::set_aside_files::{self, as_unicode};
 use super::volume::Volume;
+use super::write_ahead_log::WriteAheadLog;
 use crate::engine::{Event, SetAsideReason};
 use crate::store::{Store, TypeChange};
 use crate::time::{ExponentialBackoff, Now};
+use crate::util::log::log;
+use crate::util::text::Escaped;
 
 /// How long changes are collected for one commit, unless a caller waits.
 const COMMIT_DELAY: Duration = Duration::from_millis(5);
@@ -26,8 +30,9 @@ const MAX_RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// Commits the changes of a store. Dropping it closes the file and frees the volume.
 #[derive(Debug)]
 pub struct DiskWriter {
-    /// `None` after a failure.
+    /// `None` after a failure, and during a merge.
     file: Option<DataFile>,
+    log: WriteAheadLog,
     /// After a failure: the state of the last commit that is known to be on the disk.
     synced: Option<FileState>,
     /// `None` only while this is dropped.
@@ -46,7 +51,7 @@ pub struct DiskWriter {
 
 impl DiskWriter {
     pub(super) fn new(
-        file: DataFile,
+        mut file: DataFile,
         volume: Box<dyn Volume>,
         owner: Owner,
         directory: u64,
@@ -55,6 +60,7 @@ impl DiskWriter {
         commit_interval: Duration,
     ) -> Self {
         Self {
+            log: WriteAheadLog::new(file.take_recovered()),
             file: Some(file),
             synced: None,
             volume: Some(volume),
@@ -105,6 +111,7 @@ impl DiskWriter {
                     () = collected => {}
                     () = set_aside_files::refresh_due(&disk) => {}
                     () = self.compaction.due() => {}
+                    () = self.log.due() => {}
                 }
             };
             is_last = tokio::select! { biased; () = disk.closing.notified() => true, () = due => false };
@@ -114,10 +121,36 @@ impl DiskWriter {
                 retry_pause = None;
                 if !is_last {
                     self.compact();
+                    self.begin_log();
                 }
             } else {
                 retry_pause = Some(backoff.next_pause());
             }
+        }
+        self.end_log();
+    }
+
+    /// While a member runs the last release, a rollback of this node is likely, and needs a directory without a log.
+    fn begin_log(&mut self) {
+        let (Some(volume), Some(file)) = (self.volume.as_deref(), &mut self.file) else { return };
+        if self.store.are_members_upgraded() && self.log.begin(volume, file).is_err() {
+            self.check_file_in_next_round();
+        }
+    }
+
+    /// That round opens whichever file has the name, while the store still has all rows, and reports a failure.
+    fn check_file_in_next_round(&mut self) {
+        self.close_file();
+        self.rewrite_all();
+        self.disk.changed.notify_one();
+    }
+
+    /// Leaves all rows in the data file, if that is possible. Otherwise the log keeps them.
+    fn end_log(&mut self) {
+        let merged = self.log.finish_merge(&mut self.file);
+        let (Some(volume), Some(file)) = (self.volume.as_deref(), &mut self.file) else { return };
+        if let Err(why) = merged.and_then(|()| self.log.end(volume, file)) {
+            log!(warn, why = %Escaped(why), "the log was not merged into the data file, and stays beside it");
         }
     }
 
@@ -178,6 +211,7 @@ impl DiskWriter {
     /// Returns whether there was anything to write.
     fn commit(&mut self, now: Now, emit: &impl Fn(Event)) -> Result<bool, DataFileError> {
         if let Some(age) = self.store.stale_disk_age() {
+            self.end_log();
             self.close_file();
             self.set_aside("stale", SetAsideReason::Stale { age }, emit)?;
             // The new file does not stand for the former one in the list of disks.
@@ -185,14 +219,20 @@ impl DiskWriter {
             self.rewrite_all();
             self.store.set_stale_disk_age(None);
         }
-        let file = match self.file.take() {
-            Some(file) => file,
-            None => self.reopen(emit)?,
-        };
-        let file = self.file.insert(file);
-        file.directory = Some(self.directory);
-        let changes = [self.store.take_disk_changes(now), self.store.unsent().take_disk_changes(now)];
-        for (store, changes) in [&self.store, self.store.unsent()].into_iter().zip(&changes) {
+        if self.log.has_merge_ended() {
+            self.log.finish_merge(&mut self.file)?;
+        }
+        if self.log.is_merge_due() {
+            self.begin_merge()?;
+        }
+        if self.file.is_none() && !self.log.is_merging() {
+            let file = self.reopen(emit)?;
+            if self.file.insert(file).checkpoints()[0].is_none() {
+                self.log.forget_unmerged();
+            }
+        }
+        let commit = Commit([self.store.take_disk_changes(now), self.store.unsent().take_disk_changes(now)]);
+        for (store, changes) in [&self.store, self.store.unsent()].into_iter().zip(&commit.0) {
             // Before its first changes, a store does not know which of its tables have rows.
             if changes.is_none() {
                 continue;
@@ -201,16 +241,14 @@ impl DiskWriter {
                 emit(Event::StoredTypesDiffer { table, stored, ours });
             }
         }
-        if changes.iter().all(Option::is_none) {
+        if commit.is_empty() {
             return self.check_file_has_its_name().map(|()| false);
         }
-        if let Some(volume) = &self.volume {
-            self.compaction.note_changes(&**volume, &changes);
-        }
-        let contexts = changes.each_ref().map(|changes| changes.as_ref().map(|it| it.checkpoint.context.clone()));
-        match &self.volume {
-            Some(volume) if self.is_full => commit_to_full_disk(&**volume, file, &self.owner, changes)?,
-            _ => file.commit(&self.owner, changes)?,
+        let contexts = commit.0.each_ref().map(|changes| changes.as_ref().map(|it| it.checkpoint.context.clone()));
+        if self.prepare_append(&commit)? {
+            self.log.append(commit).map_err(DataFileError::Io)?;
+        } else {
+            self.commit_to_data_file(commit)?;
         }
         self.check_file_has_its_name()?;
         self.disk.progress.send_if_modified(|progress| {
@@ -224,11 +262,45 @@ impl DiskWriter {
         Ok(true)
     }
 
+    /// Makes room for a commit in the log. Returns `false` if it has to go to the data file.
+    fn prepare_append(&mut self, commit: &Commit) -> Result<bool, DataFileError> {
+        // Merges would keep the data file from the steps of a compaction.
+        if commit.is_large() || self.compaction.has_copy() {
+            return Ok(false);
+        }
+        let has_room = self.log.prepare(commit).map_err(DataFileError::Io)?;
+        if has_room == Some(false) {
+            self.begin_merge()?;
+        }
+        Ok(has_room.is_some())
+    }
+
+    /// Waits for the merge before, so a log that fills faster than it is merged slows the commits down.
+    fn begin_merge(&mut self) -> Result<(), DataFileError> {
+        self.log.finish_merge(&mut self.file)?;
+        let (Some(volume), Some(file)) = (self.volume.as_deref(), self.file.take()) else { return Err(not_open()) };
+        self.synced = file.synced_state();
+        self.compaction.note_changes(self.log.unmerged());
+        self.log.begin_merge(volume, file).map_err(DataFileError::Io)
+    }
+
+    fn commit_to_data_file(&mut self, commit: Commit) -> Result<(), DataFileError> {
+        self.log.finish_merge(&mut self.file)?;
+        let (Some(volume), Some(file)) = (self.volume.as_deref(), &mut self.file) else { return Err(not_open()) };
+        file.directory = Some(self.directory);
+        self.compaction.note_commit(volume, &commit);
+        self.compaction.note_changes(self.log.unmerged());
+        self.log.bypass(volume, file, (&self.owner, commit), |file, owner, all| {
+            if self.is_full { commit_to_full_disk(volume, file, owner, all.0) } else { file.commit(owner, all.0) }
+        })
+    }
+
     /// The system accepts writes to a file that has no name any more. No earlier commit counts then.
     fn check_file_has_its_name(&self) -> Result<(), DataFileError> {
         let why = match &self.volume {
             Some(volume) if volume.file_bytes() == 0 => "the data file was deleted",
             Some(volume) if volume.is_replaced() => "another program has replaced the data file",
+            Some(volume) if self.log.is_active() && volume.has_lost_log() => "the log was deleted or replaced",
             _ => return Ok(()),
         };
         self.disk.progress.send_if_modified(|progress| {
@@ -245,10 +317,7 @@ impl DiskWriter {
             self.compaction.on_failure(volume, &why);
         }
         if self.file.is_none() || matches!(why, DataFileError::Damaged(_)) {
-            // The next round checks whichever file has the name, while the store still has all rows.
-            self.close_file();
-            self.rewrite_all();
-            self.disk.changed.notify_one();
+            self.check_file_in_next_round();
         }
     }
 
@@ -266,6 +335,9 @@ impl DiskWriter {
     }
 
     fn close_file(&mut self) {
+        self.log.stop_appending();
+        // The log keeps the changes of a merge that fails, until all rows have been written again.
+        let _ = self.log.finish_merge(&mut self.file);
         if let Some(volume) = &self.volume {
             self.compaction.cancel(&**volume);
         }
@@ -296,7 +368,7 @@ impl DiskWriter {
 
     /// Opens the file after a failure. If it is damaged, begins a new one: the store has all rows.
     fn reopen(&mut self, emit: &impl Fn(Event)) -> Result<DataFile, DataFileError> {
-        let volume = self.volume.as_deref().ok_or_else(|| DataFileError::Io(std::io::ErrorKind::NotFound.into()))?;
+        let volume = self.volume.as_deref().ok_or_else(not_open)?;
         // It may be the only copy of a backup.
         if volume.is_replaced() {
             self.set_aside("stale", SetAsideReason::Replaced, emit)?;
@@ -314,6 +386,10 @@ impl DiskWriter {
         self.is_creating = true;
         DataFile::open(volume).inspect(|_| self.is_creating = false)
     }
+}
+
+fn not_open() -> DataFileError {
+    DataFileError::Io(std::io::ErrorKind::NotFound.into())
 }
 
 impl Drop for DiskWriter {

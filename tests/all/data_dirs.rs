@@ -9,8 +9,8 @@
 //!
 //! With `UNISONO_RELEASE=VERSION`, that test writes the fixture of this release.
 //!
-//! A fixture has the label, and the data file in run-length encoding: pairs of a count and a byte. A count of 0 is
-//! followed by a length and that many bytes as they are.
+//! A fixture has the label, and the data file and any log in run-length encoding: pairs of a count and a byte. A count
+//! of 0 is followed by a length and that many bytes as they are.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -31,7 +31,7 @@ const YEAR: Duration = Duration::from_secs(365 * 86_400);
 
 const LABEL_FILE: &str = "unisono.json";
 const DATA_FILE: &str = "rows.redb";
-const ENCODED_DATA_FILE: &str = "rows.redb.rle";
+const LOG_FILE: &str = "rows.log";
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 struct Car {
@@ -86,13 +86,18 @@ pub(crate) fn save_fixture(directory: &Path, fixture: &Path) {
     }
     fs::create_dir_all(fixture).unwrap();
     fs::copy(directory.join(LABEL_FILE), fixture.join(LABEL_FILE)).unwrap();
-    fs::write(fixture.join(ENCODED_DATA_FILE), encode_runs(&fs::read(directory.join(DATA_FILE)).unwrap())).unwrap();
+    for name in [DATA_FILE, LOG_FILE].into_iter().filter(|name| directory.join(name).exists()) {
+        fs::write(fixture.join(format!("{name}.rle")), encode_runs(&fs::read(directory.join(name)).unwrap())).unwrap();
+    }
 }
 
 pub(crate) fn copy_fixture(fixture: &Path, directory: &Path) {
     fs::copy(fixture.join(LABEL_FILE), directory.join(LABEL_FILE)).unwrap();
-    let encoded = fs::read(fixture.join(ENCODED_DATA_FILE)).unwrap();
-    fs::write(directory.join(DATA_FILE), decode_runs(&encoded)).unwrap();
+    for name in [DATA_FILE, LOG_FILE] {
+        if let Ok(encoded) = fs::read(fixture.join(format!("{name}.rle"))) {
+            fs::write(directory.join(name), decode_runs(&encoded)).unwrap();
+        }
+    }
 }
 
 async fn start(directory: &Path) -> Cluster {
@@ -120,10 +125,15 @@ async fn token_of_gate(cluster: &Cluster) -> FencingToken {
     cluster.lookup("north")[0].token
 }
 
-/// Writes every kind of table. There are two runs of the node, so that values have the shares of two replicas.
-async fn write_directory(directory: &Path) {
-    for run in [1_u8, 2] {
+/// Writes every kind of table. There are two runs of the node, so that values have the shares of two replicas. The
+/// last one is still running.
+async fn write_directory(directory: &Path) -> Cluster {
+    let mut run = 0;
+    loop {
+        run += 1;
         let larry = start(directory).await;
+        // The later commits go to the log.
+        larry.wait_durable(TIMEOUT).await.unwrap();
         durable::<Lww<String>>(&larry, "lww").insert(&run, &format!("run {run}")).unwrap();
         durable::<Lww<Car, Named>>(&larry, "named").insert(&1, &car()).unwrap();
         durable::<Counter>(&larry, "counter").add(&1, 20 + i64::from(run)).unwrap();
@@ -141,6 +151,8 @@ async fn write_directory(directory: &Path) {
             tickets.insert_for(&2, &2, Duration::from_secs(1)).unwrap();
             larry.add_role(gate_spec()).await.unwrap();
             durable::<Lww<FencingToken>>(&larry, "token").insert(&1, &token_of_gate(&larry).await).unwrap();
+            larry.wait_durable(TIMEOUT).await.unwrap();
+            return larry;
         }
         larry.leave().await.unwrap();
     }
@@ -213,7 +225,12 @@ async fn what_a_release_stored_without_a_clock_keeps_its_ttls() {
 #[tokio::test]
 async fn the_present_format_has_a_fixture() {
     let directory = ScratchDir::new("data-dir-present");
-    write_directory(&directory).await;
+    let larry = write_directory(&directory).await;
+    if std::env::var_os("UNISONO_ACCEPT").is_some() {
+        save_fixture(&directory, &fixture(2));
+    }
+    assert_eq!(fs::read(fixture(2).join(LABEL_FILE)).ok(), fs::read(directory.join(LABEL_FILE)).ok(), "with a log");
+    larry.leave().await.unwrap();
     let label = fs::read_to_string(directory.join(LABEL_FILE)).unwrap();
     let fixture = fixture(serde_json::from_str::<serde_json::Value>(&label).unwrap()["format"].as_u64().unwrap());
     if std::env::var_os("UNISONO_ACCEPT").is_some() {

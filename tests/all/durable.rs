@@ -7,6 +7,7 @@ mod commit_interval;
 mod compaction;
 mod returning_disks;
 mod unused_files;
+mod write_ahead_log;
 mod wrong_clocks;
 
 use std::sync::{Arc, Mutex};

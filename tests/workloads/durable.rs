@@ -56,7 +56,7 @@ pub async fn flush_and_unplug(cluster: &TestCluster, names: &[&str]) {
     names.iter().for_each(|name| cluster.unplug(name));
 }
 
-/// Writes rows of 60 kB to the disk, and removes all but the first ones.
+/// Writes rows of 60 kB to the disk, and removes all but the first ones and the last, which keeps the file long.
 pub async fn leave_file_mostly_free(node: &Cluster, rows: u32, kept: u32) {
     let ballast = node.table::<u32, Lww<String>>(TableConfig::new("ballast").local().durable()).unwrap();
     let text = "x".repeat(60_000);
@@ -65,7 +65,7 @@ pub async fn leave_file_mostly_free(node: &Cluster, rows: u32, kept: u32) {
         let _ = ballast.insert_many((first..rows).take(40).map(|key| (key, text.clone())));
         let _ = node.wait_durable(SECOND).await;
     }
-    let _ = ballast.remove_many(&(kept..rows).collect::<Vec<_>>());
+    let _ = ballast.remove_many(&(kept..rows - 1).collect::<Vec<_>>());
     let _ = node.wait_durable(SECOND).await;
 }
 

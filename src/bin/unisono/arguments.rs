@@ -271,6 +271,13 @@ pub(crate) enum LocalCliCommand {
     },
     /// Generate and print a new cluster key
     Keygen,
+    /// Merge the log of a data directory into its data file, so that release 0.1.6 can open the directory
+    ///
+    /// A node does this itself when it shuts down gracefully. Run it after a crash, while no node uses the directory.
+    MergeLog {
+        /// The data directory
+        directory: PathBuf,
+    },
     /// Replay a recorded run, and verify that each step has the same outcome
     ///
     /// Recordings from all earlier versions are supported. If a step diverges, the command prints the remaining steps

@@ -37,6 +37,11 @@ pub(crate) async fn run_local_command(verb: LocalCliCommand, out: CliOutputPrint
             let key = Key::generate()?;
             return out.print(&json!({ "key": key.expose_base64(), "id": key.id() }), |_| key.expose_base64());
         }
+        LocalCliCommand::MergeLog { directory } => {
+            unisono::internal::merge_log(&directory)?;
+            return out
+                .print(&json!({ "format": 1 }), |_| "the data file has all rows, and the directory has format 1");
+        }
         LocalCliCommand::Replay { file, steps } => return run_replay(&file, steps, out),
         LocalCliCommand::Man { to: Some(directory) } => {
             let written = clap_mangen::generate_to(CliArguments::command(), &directory);

@@ -73,6 +73,8 @@ impl FileCopy {
     }
 
     fn copy_changed_rows(&mut self, from: &StoredRows, to: &mut RowTable<'_>) -> Result<(), DataFileError> {
+        self.changed_keys.sort_unstable();
+        self.changed_keys.dedup();
         for key in std::mem::take(&mut self.changed_keys) {
             let value = from.get(&key[..]).map_err(DataFileError::of_database)?;
             let value = value.as_ref().map(|value| value.value());

@@ -41,6 +41,10 @@ pub(super) fn write_disk_list(
 impl DataFile {
     /// Appends the rows of the list, if the file has a valid one.
     pub(in crate::persistence) fn read_disk_list(&self, rows: &mut LoadedRows) {
+        let recovered = self.recovered.0[0].as_ref().and_then(|changes| changes.disk_list.as_ref());
+        if let (Some(list), Ok(table)) = (recovered, TableName::new(DISK_LIST_TABLE)) {
+            return list.iter().for_each(|record| rows.push(&table, record.clone()));
+        }
         let mut last_table = None;
         for (key, value) in self.encoded_disk_list().unwrap_or_default() {
             if let Some((table, record)) = key.get(1..).and_then(|key| decode_row(key, &value, &mut last_table)) {
@@ -50,6 +54,9 @@ impl DataFile {
     }
 
     pub(in crate::persistence) fn read_down_disks(&self) -> Option<DownDisks> {
+        if let Some(down) = self.recovered.0[0].as_ref().and_then(|changes| changes.down_disks.clone()) {
+            return Some(down);
+        }
         let header = self.database.begin_read().ok()?.open_table(HEADER).ok()?;
         postcard::from_bytes(header.get(DOWN_KEY).ok()??.value()).ok()
     }

@@ -70,7 +70,7 @@ pub type TypesByTable = BTreeMap<String, RowTypes>;
 pub type DiskChange = (TableName, RowKey, Option<Record>);
 
 /// What one commit writes.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct DiskChanges {
     /// Whether all rows on the disk are to be deleted first.
     pub replaces_all: bool,

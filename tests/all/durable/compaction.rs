@@ -251,7 +251,8 @@ fn damage_that_a_compaction_finds_is_repaired_from_memory() {
         for _ in 0..30 {
             cluster.disk("n1").flip_byte();
         }
-        cluster.advance(5 * SECOND).await;
+        // The removals reach the data file with the next merge.
+        cluster.advance(10 * SECOND).await;
         assert!(matches!(node.storage().unwrap().set_aside, Some((_, SetAsideReason::Damaged { .. }))));
         flush_and_unplug(&cluster, &["n1"]).await;
         assert_eq!(rounds(&start(&cluster, "n1").await), [(0, 1)].into());

@@ -4,6 +4,7 @@ mod copies;
 mod damage;
 mod processes;
 mod refusals;
+mod write_ahead_log;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -21,6 +22,7 @@ use crate::support::scratch::ScratchDir;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 const DATA_FILE: &str = "rows.redb";
+const LOG_FILE: &str = "rows.log";
 const LABEL_FILE: &str = "unisono.json";
 
 /// A node without discovery, whose data directory has its name.
@@ -154,6 +156,8 @@ async fn only_the_owner_can_read_the_files() {
 fn open_copy(directory: &Path, name: &str) -> Option<DataFile> {
     let copy = Directory::lock(&directory.join("copy"), "copy").unwrap();
     fs::copy(directory.join(name).join(DATA_FILE), directory.join("copy").join(DATA_FILE)).unwrap();
+    // There is none at first.
+    let _ = fs::copy(directory.join(name).join(LOG_FILE), directory.join("copy").join(LOG_FILE));
     DataFile::open(&copy).ok()
 }
 

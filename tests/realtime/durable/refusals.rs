@@ -52,12 +52,12 @@ async fn a_directory_of_a_newer_format_is_refused() {
     let path = directory.join("larry");
     fs::create_dir(&path).unwrap();
     fs::write(path.join(DATA_FILE), "what a later release writes").unwrap();
-    for label in [r#"{"format":2,"cluster":"durable-newer","checksum":"0123456789abcdef"}"#, r#"{"format":2,"new":1}"#]
+    for label in [r#"{"format":3,"cluster":"durable-newer","checksum":"0123456789abcdef"}"#, r#"{"format":3,"new":1}"#]
     {
         fs::write(path.join(LABEL_FILE), label).unwrap();
         let before = files(&path);
         let error = refusal(node("durable-newer", &directory, "larry"), &path, "run a later release").await;
-        assert!(matches!(error, StorageError::NewerFormat { format: 2, supported: 1, .. }), "{error:?}");
+        assert!(matches!(error, StorageError::NewerFormat { format: 3, supported: 2, .. }), "{error:?}");
         assert!(files(&path) == before);
     }
 }

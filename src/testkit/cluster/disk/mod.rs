@@ -18,7 +18,7 @@ use std::{fmt, io};
 
 use file::{Content, SimulatedFile};
 use tokio::sync::oneshot;
-use volume::{DATA_FILE, SimulatedVolume};
+use volume::{DATA_FILE, LOG_FILE, SimulatedVolume};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::TestCluster;
@@ -126,7 +126,7 @@ impl SimulatedDisk {
         self.replace_fault(None);
     }
 
-    /// Returns the sorted paths of all files. A data directory's data file is named `rows.redb`.
+    /// Returns the sorted paths of all files. A data directory's data file is named `rows.redb`, and its log `rows.log`.
     pub fn files(&self) -> Vec<PathBuf> {
         self.lock().files.keys().cloned().collect()
     }
@@ -166,10 +166,11 @@ impl SimulatedDisk {
         disk.files.insert(to.into(), file);
     }
 
-    /// Corrupts each data file by inverting one byte, chosen by the seed. The byte may be in an unused page.
+    /// Corrupts each data file and log by inverting one byte, chosen by the seed. The byte may be unused.
     pub fn flip_byte(&self) {
         let DiskState { files, rng, .. } = &mut *self.lock();
-        files.iter_mut().filter(|(path, _)| path.ends_with(DATA_FILE)).for_each(|(_, file)| file.flip_byte(rng));
+        let is_read = |path: &Path| path.ends_with(DATA_FILE) || path.ends_with(LOG_FILE);
+        files.iter_mut().filter(|(path, _)| is_read(path)).for_each(|(_, file)| file.flip_byte(rng));
     }
 
     pub(super) fn new(host: &str, seed: u64) -> Self {

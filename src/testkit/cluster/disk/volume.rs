@@ -10,6 +10,9 @@ use super::{DiskFault, DiskState, SimulatedDisk};
 use crate::persistence::Volume;
 
 pub(super) const DATA_FILE: &str = "rows.redb";
+pub(super) const LOG_FILE: &str = "rows.log";
+/// Shorter than a real one, so that short tests fill it.
+const LOG_BYTES: usize = 64 << 10;
 const NEW_DATA_FILE: &str = "rows.new";
 
 /// The chance in 100 that an expected power cut comes at a write, and at a sync.
@@ -110,12 +113,37 @@ impl Volume for SimulatedVolume {
         let _ = self.with_disk(|disk, _| Ok(disk.files.remove(&self.directory.join(NEW_DATA_FILE))));
     }
 
+    fn open_log(&self) -> io::Result<Option<Box<dyn StorageBackend>>> {
+        let log = Self { file_name: LOG_FILE, ..self.clone() };
+        Ok(log.with_disk(|disk, path| Ok(disk.files.contains_key(&path)))?.then(|| Box::new(log) as _))
+    }
+
+    fn create_log(&self) -> io::Result<Box<dyn StorageBackend>> {
+        self.remove_log()?;
+        Ok(Box::new(Self { file_name: LOG_FILE, ..self.clone() }))
+    }
+
+    fn remove_log(&self) -> io::Result<()> {
+        self.with_disk(|disk, _| Ok(disk.files.remove(&self.directory.join(LOG_FILE)))).map(drop)
+    }
+
+    fn log_bytes(&self) -> usize {
+        LOG_BYTES
+    }
+
+    fn is_simulated(&self) -> bool {
+        true
+    }
+
     fn set_aside(&self, label: &str) -> io::Result<PathBuf> {
         self.with_disk(|disk, path| {
             let mut names = (1..=u32::MAX).map(|number| self.directory.join(format!("{label}-{number}.redb")));
             let name = names.find(|name| !disk.files.contains_key(name)).ok_or(io::ErrorKind::AlreadyExists)?;
             let file = disk.files.remove(&path).ok_or(io::ErrorKind::NotFound)?;
             disk.files.insert(name.clone(), file);
+            if let Some(log) = disk.files.remove(&self.directory.join(LOG_FILE)) {
+                disk.files.insert(name.with_extension("log"), log);
+            }
             Ok(name)
         })
     }
