@@ -117,7 +117,12 @@ pub fn run<'a>(scenarios: &'a [Scenario], options: &Options) -> Result<Results<'
 fn run_scenario(scenario: &Scenario, sides: &[Side], options: &Options) -> Result<BTreeMap<Side, Samples>> {
     let sides = scenario.sides.iter().filter(|side| sides.contains(side));
     let mut all: BTreeMap<_, _> = sides.map(|side| (*side, Samples::default())).collect();
-    let lab = |is_counting| Lab { is_counting, is_smoke: options.is_smoke, baseline: options.baseline.clone() };
+    let lab = |is_counting| Lab {
+        is_counting,
+        is_smoke: options.is_smoke,
+        has_slow_syncs: false,
+        baseline: options.baseline.clone(),
+    };
     // These take the most time, and are so far from the others that one round says enough.
     let is_brief = |side| matches!(side, Side::Chitchat | Side::Etcd) && !scenario.depends_on(side);
     for round in 0..options.rounds.unwrap_or(if options.is_smoke { 1 } else { scenario.rounds }) {

@@ -27,6 +27,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail};
 use tokio::sync::mpsc;
+use unisono::role::PartitionPolicy;
 use unisono::{Builder, Cluster};
 
 use crate::sides::chitchat::{BULK_INTERVAL, Chitchat, DEFAULT_INTERVAL, SHORT_INTERVAL};
@@ -128,8 +129,10 @@ async fn serve(app: String, side: Side) -> Result<()> {
         ("presence", _) => presence::serve(commands).await,
         ("roles", _) => roles::serve(commands).await,
         ("saved" | "saved-on-disk", Side::Valkey) => saved::serve_valkey(commands).await,
-        ("saved", _) => saved::serve(commands).await,
-        ("saved-on-disk", _) => saved::serve(commands.with_data_dir()).await,
+        ("saved", _) => saved::serve(commands, 0, PartitionPolicy::default()).await,
+        ("saved-on-disk", _) => saved::serve(commands.with_data_dir(), 0, PartitionPolicy::default()).await,
+        ("large-on-disk", _) => saved::serve(commands.with_data_dir(), 8_000, PartitionPolicy::default()).await,
+        ("majority-on-disk", _) => saved::serve(commands.with_data_dir(), 0, PartitionPolicy::Majority).await,
         ("simulated", _) => simulated::serve(commands).await,
         ("stalls", Side::Valkey) => stalls::serve_valkey(commands).await,
         ("stalls", _) => stalls::serve(commands).await,

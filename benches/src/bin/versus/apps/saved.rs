@@ -1,15 +1,17 @@
 //! The application with saved counters, and plain entities to compare them with. With Valkey, it is its clients.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
-use unisono::entity::{EntitySpec, SavedContext, SavedEntity};
-use unisono::role::RoleError;
+use unisono::Cluster;
+use unisono::entity::{EntitySpec, SavedContext, SavedEntity, SavedRef};
+use unisono::role::{PartitionPolicy, RoleError};
 use unisono::table::MultiValue;
-use unisono::{Builder, Cluster};
 
+use super::calls::{Caller, call_in_turn};
 use super::entities::{self, CALLERS, Locate};
 use super::{Commands, answer, unknown};
 use crate::sides::valkey::ReplicatedCounter;
@@ -18,7 +20,12 @@ use crate::{median, now};
 #[derive(Default, Serialize, Deserialize)]
 struct Account {
     balance: u64,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    notes: String,
 }
+
+/// The length of the notes of each account.
+static NOTES_BYTES: AtomicUsize = AtomicUsize::new(0);
 
 impl SavedEntity for Account {
     type Key = u64;
@@ -28,16 +35,17 @@ impl SavedEntity for Account {
 
     async fn call(&mut self, (): (), _: &mut SavedContext<Self>) -> Result<u64, RoleError> {
         self.balance += 1;
+        if self.balance == 1 {
+            self.notes = "x".repeat(NOTES_BYTES.load(Ordering::Relaxed));
+        }
         Ok(std::process::id().into())
     }
 }
 
-fn configure(builder: Builder, is_first: bool) -> Builder {
-    let spec = EntitySpec::new("account").idle(Duration::from_millis(200));
-    entities::configure(builder, is_first).saved_entity::<Account>(spec)
-}
-
-pub async fn serve(mut commands: Commands) -> Result<()> {
+pub async fn serve(mut commands: Commands, notes_bytes: usize, policy: PartitionPolicy) -> Result<()> {
+    NOTES_BYTES.store(notes_bytes, Ordering::Relaxed);
+    let spec = EntitySpec::new("account").idle(Duration::from_millis(200)).partition(policy);
+    let configure = |builder, is_first| entities::configure(builder, is_first).saved_entity::<Account>(spec);
     let cluster = commands.start_node(configure).await?;
     let rows = cluster.table::<u64, MultiValue<u64>>("rows")?;
     loop {
@@ -47,7 +55,7 @@ pub async fn serve(mut commands: Commands) -> Result<()> {
             ("compare-calls", &[process, count]) => compare_calls(&cluster, process, count).await?,
             ("call-in-turn", &[process, count]) => {
                 let account = cluster.saved_entity::<Account>("account", &find_account(&cluster, process).await?)?;
-                vec![median_time(count, async || Ok(account.call(()).await.map(drop)?)).await?]
+                vec![call_in_turn(account, count, Duration::ZERO).await?]
             }
             ("call-at-once", &[keys, each]) => {
                 vec![call_at_once(&cluster, each, move |caller, call| key_of(caller, call, keys)).await?]
@@ -80,8 +88,7 @@ pub async fn serve_valkey(mut commands: Commands) -> Result<()> {
                 ReplicatedCounter::add_replica(port, replica.try_into()?).await.map(|()| vec![])?
             }
             ("call-in-turn", &[_, count]) => {
-                let mut counter = ReplicatedCounter::connect(port).await?;
-                vec![median_time(count, async || counter.increment(0).await).await?]
+                vec![increment_in_turn(port, count).await?]
             }
             ("call-at-once", &[keys, each]) => vec![increment_at_once(port, keys, each).await?],
             _ => return Err(unknown(&word)),
@@ -94,11 +101,18 @@ fn key_of(caller: u64, call: u64, keys: u64) -> u64 {
     (call * CALLERS as u64 + caller) % keys
 }
 
-async fn median_time(count: u64, mut call: impl AsyncFnMut() -> Result<()>) -> Result<u64> {
-    let mut times = Vec::new();
+impl Caller for SavedRef<Account> {
+    async fn echo(&self, number: u64) -> Result<u64> {
+        Ok(self.call(()).await.map(|_| number)?)
+    }
+}
+
+/// Returns the median time.
+async fn increment_in_turn(port: u16, count: u64) -> Result<u64> {
+    let (mut counter, mut times) = (ReplicatedCounter::connect(port).await?, Vec::new());
     for _ in 0..count {
         let began = now();
-        call().await?;
+        counter.increment(0).await?;
         times.push(now() - began);
     }
     median(times).context("no call")

@@ -76,6 +76,15 @@ impl LargeTables {
                 (0..rows).try_for_each(|number| self.counters.add_for(&key(number), 1, ttl).map(drop))?;
                 self.last_expiry = Instant::now() + ttl;
             }
+            ("count-with-pauses", &[rows, ttl]) => {
+                let ttl = Duration::from_millis(ttl);
+                for first in (0..rows).step_by(1_000) {
+                    let mut numbers = (first..rows).take(1_000);
+                    numbers.try_for_each(|number| self.counters.add_for(&key(number), 1, ttl).map(drop))?;
+                    tokio::time::sleep(Duration::from_millis(5)).await;
+                }
+                self.last_expiry = Instant::now() + ttl;
+            }
             ("create-views", []) => {
                 let (ordered, index) = (self.rows.ordered(), self.rows.index(|key, _| key.0[0]));
                 ensure!(

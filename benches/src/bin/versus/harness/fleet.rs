@@ -1,9 +1,10 @@
 //! The nodes and servers of one side in one round.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Instant;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use unisono::security::Key;
 
 use super::child::Scratch;
@@ -20,9 +21,20 @@ pub struct Fleet {
     key: Key,
     servers: Vec<Server>,
     is_counting: bool,
+    /// The library that all processes load first.
+    preload: Option<PathBuf>,
     system_calls: Option<SystemCalls>,
     /// The working directory of all. It is the last field, so that it is removed after they have ended.
     directory: Scratch,
+}
+
+fn build_slow_sync(directory: &Path) -> Result<PathBuf> {
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/slow_sync.rs");
+    let library = directory.join("slow_sync.so");
+    let status =
+        Command::new("rustc").args(["--edition=2024", "--crate-type=cdylib", source, "-o"]).arg(&library).status()?;
+    ensure!(status.success(), "rustc has failed on {source}");
+    Ok(library)
 }
 
 impl Drop for Fleet {
@@ -42,8 +54,9 @@ impl Fleet {
             // Unlike the path of the program, this stays valid if the program is built again during a run.
             _ => (PathBuf::from("/proc/self/exe"), side),
         };
-        let mut fleet =
-            Self { nodes: vec![], program, side, app, key, servers: vec![], is_counting, system_calls, directory };
+        let preload = lab.has_slow_syncs.then(|| build_slow_sync(&directory.0)).transpose()?;
+        let (nodes, servers) = Default::default();
+        let mut fleet = Self { nodes, program, side, app, key, servers, is_counting, preload, system_calls, directory };
         if side.has_server() {
             fleet.add_server()?;
         }
@@ -60,14 +73,16 @@ impl Fleet {
     }
 
     pub fn add_node(&mut self) -> Result<()> {
-        self.nodes.push(Node::launch(&self.program, self.app, self.side, &self.directory.0, &self.key)?);
+        let mut command = Command::new(&self.program);
+        command.envs(self.preload.iter().map(|library| ("LD_PRELOAD", library)));
+        self.nodes.push(Node::launch(command, self.app, self.side, &self.directory.0, &self.key)?);
         Ok(())
     }
 
     /// Returns its port.
     pub fn add_server(&mut self) -> Result<u16> {
-        let server =
-            Server::start(self.side, &self.directory.0, self.servers.is_empty() && self.app.ends_with("-on-disk"))?;
+        let syncs_each_write = self.servers.is_empty() && self.app.ends_with("-on-disk");
+        let server = Server::start(self.side, &self.directory.0, syncs_each_write, self.preload.as_deref())?;
         let port = server.port;
         self.servers.push(server);
         Ok(port)

@@ -13,10 +13,13 @@ pub use node::{Node, TimedOut};
 pub use server::Server;
 
 /// The conditions of one round.
+#[derive(Clone)]
 pub struct Lab {
     /// Whether system calls and allocations are counted. That takes time.
     pub is_counting: bool,
     pub is_smoke: bool,
+    /// Whether each sync of a file takes 2 ms longer.
+    pub has_slow_syncs: bool,
     /// The program of [`Side::Baseline`](crate::sides::Side::Baseline).
     pub baseline: Option<std::path::PathBuf>,
 }

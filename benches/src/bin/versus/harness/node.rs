@@ -34,8 +34,7 @@ pub struct Node {
 
 impl Node {
     /// Returns when the application waits for commands.
-    pub(super) fn launch(program: &Path, app: &str, side: Side, directory: &Path, key: &Key) -> Result<Self> {
-        let mut command = Command::new(program);
+    pub(super) fn launch(mut command: Command, app: &str, side: Side, directory: &Path, key: &Key) -> Result<Self> {
         command
             .arg0("versus")
             .args([apps::FLAG, app, &side.to_string()])

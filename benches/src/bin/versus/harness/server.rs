@@ -43,7 +43,7 @@ impl Server {
     }
 
     /// Returns when the server accepts connections.
-    pub(super) fn start(side: Side, parent: &Path, syncs_each_write: bool) -> Result<Self> {
+    pub(super) fn start(side: Side, parent: &Path, syncs_each_write: bool, preload: Option<&Path>) -> Result<Self> {
         let ([port, peer_port], (program, _)) = (free_ports()?, find(side).context("the server is not in PATH")?);
         let (mut command, directory) = (Command::new(program), parent.join(port.to_string()));
         std::fs::create_dir(&directory)?;
@@ -63,6 +63,7 @@ impl Server {
             command.args(["--client-output-buffer-limit", "pubsub 0 0 0"]);
             command.args(["--repl-diskless-sync-delay", "0", "--repl-diskless-load", "swapdb"]);
         }
+        command.envs(preload.map(|library| ("LD_PRELOAD", library)));
         command.current_dir(directory).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         let (mut process, began) = (KillOnDrop::spawn(&mut command)?, Instant::now());
         while TcpStream::connect((Ipv4Addr::LOCALHOST, port)).is_err() {

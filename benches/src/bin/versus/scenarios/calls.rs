@@ -26,7 +26,7 @@ use crate::sides::Side::{self, Baseline, Floor, Keyed, Nats, NoThread, Ractor, S
 const IN_FLIGHT: u64 = 64;
 
 pub fn all() -> Vec<Scenario> {
-    let named_aim = Aim::at_most(1.2).times_reference("positional encoding");
+    let named_aim = |share_of_rate: f64| Aim::at_most(1.0 / share_of_rate).times_reference("positional encoding");
     let others = [Floor, Valkey, Nats, Ractor];
     vec![
         Scenario::new("call-remote", |lab, side| one_at_a_time(lab, side, 2))
@@ -60,8 +60,11 @@ pub fn all() -> Vec<Scenario> {
             &[Aim::at_most(2.0).times_reference("the latency without that thread")],
         ),
         Scenario::new("call-named", with_names)
-            .row("call with eight fields, self-describing encoding", Unit::Nanoseconds, &[named_aim])
-            .row("time per call with self-describing encoding, 64 in flight", Unit::Nanoseconds, &[named_aim]),
+            .row("call with eight fields, self-describing encoding", Unit::Nanoseconds, &[named_aim(0.9)])
+            .row("time per call with self-describing encoding, 64 in flight", Unit::Nanoseconds, &[named_aim(0.9)])
+            .row("time per topic message with eight fields", Unit::Nanoseconds, &[named_aim(0.85)])
+            .row("time per call with a `Vec<u8>` of 32 KiB, 64 in flight", Unit::Nanoseconds, &[named_aim(0.9)])
+            .row("time per topic message with a `Vec<u8>` of 32 KiB", Unit::Nanoseconds, &[named_aim(0.9)]),
     ]
 }
 
@@ -83,8 +86,15 @@ fn with_names(lab: &Lab, side: Side) -> Result<Vec<Figure>> {
     let mut fleet = Fleet::launch(lab, side, "named", 2)?;
     fleet.join_one_by_one()?;
     let mut figures = Vec::new();
-    for tasks in [1, IN_FLIGHT] {
-        let [named, positional] = fleet.nodes[1].ask_for(&format!("compare {tasks} {}", lab.size(100)))?;
+    let (few, many) = (lab.size(5), lab.size(100));
+    for command in [
+        format!("call-orders 1 {many}"),
+        format!("call-orders {IN_FLIGHT} {many}"),
+        format!("publish-orders {}", 300 * many),
+        format!("call-pictures {IN_FLIGHT} {few}"),
+        format!("publish-pictures {}", 100 * few),
+    ] {
+        let [named, positional] = fleet.nodes[1].ask_for(&command)?;
         figures.push(Figure::from(named).against(positional as f64));
     }
     Ok(figures)

@@ -6,6 +6,7 @@
 
 use anyhow::Result;
 
+use super::MILLISECOND;
 use crate::harness::{Fleet, Lab};
 use crate::row::{Aim, Figure, Scenario, Unit};
 use crate::sides::Side;
@@ -31,6 +32,11 @@ pub fn all() -> Vec<Scenario> {
             .row("memory of a counter with a TTL, on each node", Unit::Bytes, &[Aim::at_most(350.0)])
             .row(stall("a million durable rows are inserted and expire"), time, &[])
             .row(stall("the writer of a million counters is evicted"), time, &[]),
+        Scenario::new("stalls-paced", paced_counters).row(
+            stall("a million counters expire that were written with pauses"),
+            time,
+            &[Aim::at_most(28.0 * MILLISECOND)],
+        ),
     ]
 }
 
@@ -81,6 +87,17 @@ fn counters(lab: &Lab, side: Side, rows: u64, ttl: u64) -> Result<[u64; 2]> {
     fleet.nodes[0].ask(&format!("count {rows} {ttl}"))?;
     let bytes = fleet.nodes[0].private_bytes()? - bytes_before;
     Ok([longest_write_during(&mut fleet, "await-expiry")?, bytes / rows])
+}
+
+/// Includes the collection of their tombstones.
+fn paced_counters(lab: &Lab, side: Side) -> Result<Vec<Figure>> {
+    let mut fleet = Fleet::start(lab, side, "stalls", 2)?;
+    fleet.nodes[0].ask(&format!("count-with-pauses {} {}", lab.size(ROWS), lab.size(20_000)))?;
+    let longest = longest_write(&mut fleet, |fleet| {
+        fleet.nodes[0].ask("await-expiry")?;
+        fleet.nodes[0].ask("await-collection")
+    })?;
+    Ok(vec![longest.into()])
 }
 
 fn durable_rows(lab: &Lab, side: Side, rows: u64, ttl: u64) -> Result<u64> {
