@@ -121,19 +121,23 @@ impl DiskWriter {
                 retry_pause = None;
                 if !is_last {
                     self.compact();
-                    self.begin_log();
+                    self.begin_or_end_log();
                 }
             } else {
                 retry_pause = Some(backoff.next_pause());
             }
         }
-        self.end_log();
+        let _ = self.end_log();
     }
 
     /// While a member runs the last release, a rollback of this node is likely, and needs a directory without a log.
-    fn begin_log(&mut self) {
-        let (Some(volume), Some(file)) = (self.volume.as_deref(), &mut self.file) else { return };
-        if self.store.are_members_upgraded() && self.log.begin(volume, file).is_err() {
+    fn begin_or_end_log(&mut self) {
+        let result = match (self.store.are_members_upgraded(), self.volume.as_deref(), &mut self.file) {
+            (true, Some(volume), Some(file)) => self.log.begin(volume, file),
+            (false, ..) if self.log.is_active() => self.end_log(),
+            _ => Ok(()),
+        };
+        if result.is_err() {
             self.check_file_in_next_round();
         }
     }
@@ -145,13 +149,14 @@ impl DiskWriter {
         self.disk.changed.notify_one();
     }
 
-    /// Leaves all rows in the data file, if that is possible. Otherwise the log keeps them.
-    fn end_log(&mut self) {
+    /// Leaves all rows in the data file. After an error, the log keeps them.
+    fn end_log(&mut self) -> Result<(), DataFileError> {
         let merged = self.log.finish_merge(&mut self.file);
-        let (Some(volume), Some(file)) = (self.volume.as_deref(), &mut self.file) else { return };
-        if let Err(why) = merged.and_then(|()| self.log.end(volume, file)) {
+        let (Some(volume), Some(file)) = (self.volume.as_deref(), &mut self.file) else { return Ok(()) };
+        self.compaction.note_changes(self.log.unmerged());
+        merged.and_then(|()| self.log.end(volume, file)).inspect_err(|why| {
             log!(warn, why = %Escaped(why), "the log was not merged into the data file, and stays beside it");
-        }
+        })
     }
 
     /// Commits what has changed, reports the result, and returns whether the disk has everything.
@@ -211,7 +216,7 @@ impl DiskWriter {
     /// Returns whether there was anything to write.
     fn commit(&mut self, now: Now, emit: &impl Fn(Event)) -> Result<bool, DataFileError> {
         if let Some(age) = self.store.stale_disk_age() {
-            self.end_log();
+            let _ = self.end_log();
             self.close_file();
             self.set_aside("stale", SetAsideReason::Stale { age }, emit)?;
             // The new file does not stand for the former one in the list of disks.

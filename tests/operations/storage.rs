@@ -28,6 +28,17 @@ async fn finding(node: &Cluster, check: Check) -> Option<Finding> {
 }
 
 #[tokio::test]
+async fn the_command_merges_only_the_log_of_a_directory_that_is_free() {
+    let directory = ScratchDir::new("operations-merge-log");
+    let words = format!("merge-log {}", directory.display());
+    super::command::assert_output("", &words, 1, "it lacks unisono.json or rows.redb").await;
+    let larry = ready(Cluster::builder().name("test").data_dir(&*directory)).await;
+    super::command::assert_output("", &words, 1, "in use by another node").await;
+    larry.leave().await.unwrap();
+    super::command::assert_output("", &words, 0, "has format 1").await;
+}
+
+#[tokio::test]
 async fn metrics_and_snapshot_follow_the_disk() {
     let directory = ScratchDir::new("operations-disk");
     let larry = ready(Cluster::builder().name("test").data_dir(&*directory)).await;
