@@ -234,6 +234,8 @@ fn first_starts_on_a_full_disk_leave_no_damaged_file() {
         let (larry, _) = start(disk).await.unwrap();
         larry.wait_durable(TIMEOUT).await.unwrap();
         assert_eq!(larry.storage().unwrap().set_aside, None);
+        // A running node may have a log too.
+        larry.leave().await.unwrap();
         assert_eq!(file_names(&disk.join("data")), ["lock", "reserve", "rows.redb", "unisono.json"]);
     });
 }
