@@ -48,7 +48,7 @@ impl Clock {
     pub fn now(&self) -> Now {
         let running = self.start.elapsed();
         let wall_ms = self.wall.now_ms(running);
-        Now { instant: instant_after(running + self.suspended()), wall_ms }
+        Now { instant: self.instant_after(running), wall_ms }
     }
 
     /// As [`now`](Self::now), which notices a suspension of the host only within 100 ms.
@@ -61,12 +61,18 @@ impl Clock {
 
     /// Tokio's clock leaves this time out. The node counts it, so a suspension is like any other pause of its process.
     #[inline]
-    fn suspended(&self) -> Duration {
-        Duration::from_millis(self.wall.host().map_or(0, HostClock::suspended_ms))
+    fn suspended_ms(&self) -> u64 {
+        self.wall.host().map_or(0, HostClock::suspended_ms)
+    }
+
+    #[inline]
+    fn instant_after(&self, running: Duration) -> Instant {
+        let nanos = running.as_nanos() + u128::from(self.suspended_ms()) * 1_000_000;
+        Instant::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
     }
 
     pub(crate) fn to_engine_instant(&self, instant: tokio::time::Instant) -> Instant {
-        instant_after(instant.saturating_duration_since(self.start) + self.suspended())
+        self.instant_after(instant.saturating_duration_since(self.start))
     }
 
     /// The monotone time by the host's clock, which no test pauses or advances. `None` on a simulated host.
@@ -77,12 +83,8 @@ impl Clock {
 
     /// The time at which the runtime's timer fires for an instant of this clock.
     pub(super) fn to_tokio_instant(&self, instant: Instant) -> tokio::time::Instant {
-        self.start + instant.since(Instant::ZERO).saturating_sub(self.suspended())
+        self.start + instant.since(Instant::ZERO).saturating_sub(Duration::from_millis(self.suspended_ms()))
     }
-}
-
-fn instant_after(elapsed: Duration) -> Instant {
-    Instant::from_nanos(u64::try_from(elapsed.as_nanos()).unwrap_or(u64::MAX))
 }
 
 /// Whether a test has paused tokio's clock: real time passes, but tokio's clock does not advance.

@@ -16,7 +16,7 @@ impl Cluster {
     ) -> Option<Verdict> {
         let term = Term { role: role.to_owned(), token };
         let command = |request| Command::AskWitnesses { request, term, goal, quorum, replies };
-        match self.node.commander.request(command).await.ok()?.next().await? {
+        match self.node.commander.request(command).await.ok()?.last().await? {
             Reply::Verdict(verdict) => Some(verdict),
             _ => None,
         }

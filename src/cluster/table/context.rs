@@ -50,6 +50,7 @@ impl TableContext {
     }
 
     /// The time for a write; an error after the node has ended.
+    #[inline]
     pub(crate) fn now_if_running(&self) -> Result<Now, WriteError> {
         self.end.membership_end_reason().map_or_else(|| Ok(self.now()), |why| Err(WriteError::Gone(why)))
     }

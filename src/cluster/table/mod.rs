@@ -239,6 +239,15 @@ impl<K, T: TableValue> Table<K, T> {
     #[inline]
     fn now_if_writable(&self) -> Result<Now, WriteError> {
         let now = self.context.now_if_running()?;
+        if self.shared.config.is_durable || self.fence.is_some() {
+            self.check_disk_and_fence()?;
+        }
+        self.admit_write(now)?;
+        Ok(now)
+    }
+
+    #[inline(never)]
+    fn check_disk_and_fence(&self) -> Result<(), WriteError> {
         let store = &self.context.store;
         if self.shared.config.is_durable && !store.has_known_disk() && store.is_ready() {
             return Err(WriteError::NoDisk { table: self.shared.name.to_string() });
@@ -246,8 +255,7 @@ impl<K, T: TableValue> Table<K, T> {
         if self.fence.as_ref().is_some_and(|fence| fence.refuses_write()) {
             return Err(WriteError::Paused);
         }
-        self.admit_write(now)?;
-        Ok(now)
+        Ok(())
     }
 
     #[inline]

@@ -335,9 +335,14 @@ impl OpenTable {
     #[inline]
     pub(super) fn check_permanent_row(&self) -> Result<(), WriteError> {
         if self.ttl_check.as_ref().is_some_and(|check| check.is_declared(&self.store, &self.name)) {
-            return Err(WriteError::MissingTtl { table: self.name.to_string() });
+            return self.refuse_permanent_row();
         }
         Ok(())
+    }
+
+    #[cold]
+    fn refuse_permanent_row(&self) -> Result<(), WriteError> {
+        Err(WriteError::MissingTtl { table: self.name.to_string() })
     }
 
     /// Whether the table has no rows, no handle and no watch.

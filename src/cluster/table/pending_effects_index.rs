@@ -74,7 +74,8 @@ pub(crate) enum NextDue {
 
 impl SecondaryIndex for PendingEffectsIndex {
     fn before_change(&mut self, live: &ReplicaShareRows) {
-        self.times_before_change = self.times_of(live);
+        let has_any_work = self.lengths != [0; WorkKind::ALL.len()];
+        self.times_before_change = if has_any_work { self.times_of(live) } else { DueTimes::default() };
     }
 
     fn after_change(&mut self, key: &Arc<[u8]>, live: &ReplicaShareRows) {

@@ -166,6 +166,16 @@ impl ShapeGuard {
         if self.records.digest() == self.writable_at.load(Ordering::Relaxed) {
             return Ok(());
         }
+        self.admit_write_after_change(store, now, creation)
+    }
+
+    #[inline(never)]
+    fn admit_write_after_change(
+        &self,
+        store: &Store,
+        now: Now,
+        creation: &Weak<LoneCreation>,
+    ) -> Result<(), WriteError> {
         if self.records.is_empty() && !self.may_record(store) {
             if store.is_local() {
                 self.writable_at.store(0, Ordering::Relaxed);

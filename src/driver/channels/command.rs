@@ -144,20 +144,32 @@ impl EngineReplyReceiver {
     /// The next reply. `None` after the last one, or if the node ends before it replies. Returns only the newest
     /// [`Reply::Waiting`] since the last call. Cancel safe.
     pub async fn next(&mut self) -> Option<Reply> {
-        let answer = self.answer.as_mut()?;
+        self.answer.as_ref()?;
         tokio::select! {
             biased;
             Some(progress) = self.progress.wait_for(|progress| *progress != self.last_progress) => {
                 self.last_progress.clone_from(&progress);
                 progress
             }
-            last = answer => {
-                self.answer = None;
-                last.ok()
-            }
-            // A request that is sent while the event loop ends can stay in the queue, which keeps `answer` open.
-            () = self.dropped.closed() => self.answer.take()?.try_recv().ok(),
+            last = receive_answer(&mut self.answer, &self.dropped) => last,
         }
+    }
+
+    /// The last reply. `None` if the node ends before it replies.
+    pub(crate) async fn last(mut self) -> Option<Reply> {
+        receive_answer(&mut self.answer, &self.dropped).await
+    }
+}
+
+async fn receive_answer(answer: &mut Option<oneshot::Receiver<Reply>>, dropped: &mpsc::Sender<()>) -> Option<Reply> {
+    tokio::select! {
+        biased;
+        last = answer.as_mut()? => {
+            *answer = None;
+            last.ok()
+        }
+        // A request that is sent while the event loop ends can stay in the queue, which keeps `answer` open.
+        () = dropped.closed() => answer.take()?.try_recv().ok(),
     }
 }
 

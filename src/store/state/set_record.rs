@@ -66,10 +66,11 @@ impl StoreState {
             slot.table.name()
         );
         let name = slot.table.name();
-        if let Some(own) = record.filter(|record| record.author() == self.replica && !name.is_reserved()) {
+        let is_reserved = name.is_reserved();
+        if let Some(own) = record.filter(|record| !is_reserved && record.author() == self.replica) {
             self.last_application_seq = self.last_application_seq.max(own.dot().seq);
         }
-        if name.is_reserved() {
+        if is_reserved {
             let is_added = former.and_then(live).is_none() && record.and_then(live).is_some();
             let is_added_by_peer = is_added && matches!(origin, Origin::Remote(_));
             self.on_system_row_changed(slot, record.and_then(Record::value), is_added_by_peer);

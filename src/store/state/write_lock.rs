@@ -10,8 +10,8 @@ use crate::store::Store;
 use crate::store::rows::batch_lock::{StoreLockHeldMarker, thread_holds_store_lock};
 use crate::util::sync::IgnorePoison as _;
 
-/// How many rows long work handles in one hold of the lock.
-pub(in crate::store) const ROWS_PER_HOLD: usize = 4_096;
+/// How many rows long work handles in one hold of the lock. The share of a counter takes about 5 µs to expire.
+pub(in crate::store) const ROWS_PER_HOLD: usize = 1_024;
 
 /// A waiter with a low priority may not run for long, and must not hold up the node.
 const MAX_YIELDS_TO_WAITERS: usize = 2_000;

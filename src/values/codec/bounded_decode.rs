@@ -5,7 +5,7 @@ use std::cell::{Cell, RefCell};
 use std::{fmt, io};
 
 use serde::de::{
-    DeserializeOwned, DeserializeSeed, Deserializer, EnumAccess, Error, IgnoredAny, MapAccess, SeqAccess,
+    Deserialize, DeserializeOwned, DeserializeSeed, Deserializer, EnumAccess, Error, IgnoredAny, MapAccess, SeqAccess,
     VariantAccess, Visitor,
 };
 
@@ -40,7 +40,9 @@ impl ValueDecodeError {
 /// The state of one decoding. The offsets stay zero unless the format uses [`Self::msgpack_reader`].
 pub(in crate::values) struct DecodeState<'a> {
     bytes: &'a [u8],
-    is_msgpack: Cell<bool>,
+    source: Cell<Source>,
+    /// Whether the type has just asked for a newtype. rmp-serde passes an extension on as one.
+    awaits_newtype: Cell<bool>,
     form: Form,
     parts_left: Cell<usize>,
     pub(super) has_variant: Cell<bool>,
@@ -56,6 +58,17 @@ pub(in crate::values) struct DecodeState<'a> {
     offsets_that_asked: RefCell<Vec<usize>>,
     /// Of the bytes that may begin a string of bytes, if the form is readable. Such a part is compact all the same.
     binary_offsets: Vec<usize>,
+}
+
+/// What the decoder reads from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Source {
+    Postcard,
+    MessagePackReader,
+    /// It tells no offsets, but copies no names.
+    MessagePackSlice,
+    /// The same, after a part that cannot be handled without its offset.
+    MessagePackSliceInVain,
 }
 
 /// The offsets of the name and the value of a field that the type does not have.
@@ -76,7 +89,8 @@ impl<'a> DecodeState<'a> {
         }
         Self {
             bytes,
-            is_msgpack: Cell::new(false),
+            source: Cell::new(Source::Postcard),
+            awaits_newtype: Cell::new(false),
             offset_of_last_key: Cell::new(0),
             last_struct_name: Cell::new(""),
             ignored_fields: RefCell::default(),
@@ -99,8 +113,34 @@ impl<'a> DecodeState<'a> {
         T::deserialize(WithDecodeBudget(decoder, DecodeBudget { levels: MAX_DECODE_NESTING_DEPTH, state: self }))
     }
 
+    /// Decodes the compact form of MessagePack in half the time, unless it has an error, an extension or an unknown
+    /// field. Those need [`Self::msgpack_reader`].
+    #[inline]
+    pub(super) fn decode_plain_msgpack<T: DeserializeOwned>(bytes: &'a [u8]) -> Option<T> {
+        let state = Self::new(bytes, Form::Compact);
+        state.source.set(Source::MessagePackSlice);
+        let mut decoder = rmp_serde::Deserializer::from_read_ref(bytes);
+        let value = state.decode(&mut decoder).ok()?;
+        let is_at_end = matches!(bool::deserialize(&mut decoder), Err(rmp_serde::decode::Error::InvalidMarkerRead(_)));
+        (is_at_end && state.source.get() == Source::MessagePackSlice).then_some(value)
+    }
+
+    /// Ends a decoding that has no offsets. The type may catch the error, so the state remembers it.
+    #[inline]
+    fn require_offsets<E: Error>(&self) -> Result<(), E> {
+        if self.source.get() != Source::MessagePackSlice {
+            return Ok(());
+        }
+        self.source.set(Source::MessagePackSliceInVain);
+        Err(E::custom(""))
+    }
+
+    fn has_offsets(&self) -> bool {
+        self.source.get() == Source::MessagePackReader
+    }
+
     pub(super) fn msgpack_reader(&self) -> CountingReader<'_> {
-        self.is_msgpack.set(true);
+        self.source.set(Source::MessagePackReader);
         CountingReader { rest: self.bytes, offset: &self.offset }
     }
 
@@ -108,7 +148,7 @@ impl<'a> DecodeState<'a> {
     #[inline]
     fn extension(&self) -> Option<(ExtValue<'a>, usize)> {
         let start = self.offset_of_last_part.get();
-        let (extension, len) = ExtValue::parse(self.bytes.get(start..).filter(|_| self.is_msgpack.get())?)?;
+        let (extension, len) = ExtValue::parse(self.bytes.get(start..).filter(|_| self.has_offsets())?)?;
         Some((extension, start + len))
     }
 
@@ -123,8 +163,7 @@ impl<'a> DecodeState<'a> {
     #[cold]
     fn current_field(&self) -> Option<IgnoredField> {
         let field = IgnoredField { name: self.offset_of_last_key.get(), value: self.offset_of_last_part.get() };
-        let is_value =
-            self.is_msgpack.get() && field.name < field.value && self.string_at(field.name)?.1 == field.value;
+        let is_value = self.has_offsets() && field.name < field.value && self.string_at(field.name)?.1 == field.value;
         let name = self.last_struct_name.get();
         // A longer string is no name, and a container would be read whole.
         let is_tag = matches!(self.bytes.get(field.value), Some(0xa0..=0xbf | 0xd9))
@@ -325,11 +364,16 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for WithDecodeBudget<'_, D> {
 
     nested! {
         deserialize_map()
-        deserialize_newtype_struct(name: &'static str) deserialize_tuple_struct(name: &'static str, length: usize)
+        deserialize_tuple_struct(name: &'static str, length: usize)
         deserialize_enum(name: &'static str, variants: FieldNames)
     }
 
     lists! { deserialize_seq() deserialize_tuple(length: usize) deserialize_bytes() deserialize_byte_buf() }
+
+    fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, D::Error> {
+        self.1.state.awaits_newtype.set(name != rmp_serde::MSGPACK_EXT_STRUCT_NAME);
+        self.0.deserialize_newtype_struct(name, bounded(visitor, self.1))
+    }
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
         match self.1.state.extension() {
@@ -358,6 +402,7 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for WithDecodeBudget<'_, D> {
 
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
         let state = self.1.state;
+        state.require_offsets()?;
         let field = state.current_field();
         let earlier_fields = state.ignored_fields.borrow().len();
         let result = self.0.deserialize_ignored_any(bounded(visitor, self.1));
@@ -393,8 +438,24 @@ impl<'de, V: Visitor<'de>, const BITS: i8> Visitor<'de> for WithDecodeBudget<'_,
 
     leaves! {
         visit_i128(i128) visit_u128(u128) visit_f32(f32) visit_f64(f64) visit_bool(bool) visit_char(char)
-        visit_str(&str) visit_borrowed_str(&'de str) visit_string(String)
-        visit_bytes(&[u8]) visit_borrowed_bytes(&'de [u8]) visit_byte_buf(Vec<u8>)
+        visit_str(&str) visit_string(String) visit_bytes(&[u8]) visit_byte_buf(Vec<u8>)
+    }
+
+    // A type that only borrows must not depend on which source of MessagePack a value needs.
+    fn visit_borrowed_str<E: Error>(self, text: &'de str) -> Result<V::Value, E> {
+        if self.1.state.source.get() == Source::Postcard {
+            self.0.visit_borrowed_str(text)
+        } else {
+            self.0.visit_str(text)
+        }
+    }
+
+    fn visit_borrowed_bytes<E: Error>(self, bytes: &'de [u8]) -> Result<V::Value, E> {
+        if self.1.state.source.get() == Source::Postcard {
+            self.0.visit_borrowed_bytes(bytes)
+        } else {
+            self.0.visit_bytes(bytes)
+        }
     }
 
     fn visit_unit<E: Error>(self) -> Result<V::Value, E> {
@@ -410,6 +471,9 @@ impl<'de, V: Visitor<'de>, const BITS: i8> Visitor<'de> for WithDecodeBudget<'_,
     }
 
     fn visit_newtype_struct<D: Deserializer<'de>>(self, inner: D) -> Result<V::Value, D::Error> {
+        if !self.1.state.awaits_newtype.take() {
+            self.1.state.require_offsets()?;
+        }
         self.0.visit_newtype_struct(bounded(inner, self.1.enter_level()?))
     }
 
@@ -528,6 +592,42 @@ mod tests {
         }
         check::<Compact>();
         check::<Named>();
+    }
+
+    #[test]
+    fn a_value_that_needs_offsets_is_left_to_the_reader() {
+        fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
+            DecodeState::decode_plain_msgpack(bytes)
+        }
+        #[derive(Deserialize, PartialEq, Debug)]
+        struct Metres(u8);
+        #[derive(Deserialize, PartialEq, Debug)]
+        struct Car {
+            a: Option<Metres>,
+        }
+        #[derive(Deserialize)]
+        #[serde(untagged)]
+        enum Buffered {
+            Anything(IgnoredAny),
+        }
+        assert_eq!(decode(b"\x81\xa1a\x07"), Some(Car { a: Some(Metres(7)) }));
+        assert_eq!(decode::<Car>(b"\x82\xa1a\x07\xa1b\x01"), None, "an unknown field");
+        assert!(decode::<Buffered>(b"\x91\x07").is_some());
+        assert!(decode::<Buffered>(b"\x91\xd4\x75\x01").is_none(), "an extension");
+        for rest in 0..=u8::MAX {
+            assert_eq!(decode::<u8>(&[7, rest]), None, "the trailing byte {rest}");
+        }
+    }
+
+    #[test]
+    fn names_lend_no_text_whichever_way_they_are_decoded() {
+        struct Borrower;
+        impl<'de> Deserialize<'de> for Borrower {
+            fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                <&str>::deserialize(deserializer).map(|_| Self)
+            }
+        }
+        assert!(Named::value::<Borrower>(b"\xa1x").is_err() && Compact::value::<Borrower>(b"\x01x").is_ok());
     }
 
     #[test]

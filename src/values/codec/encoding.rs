@@ -10,11 +10,9 @@ use std::ops::Deref;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::bounded_decode::DecodeState;
 use super::dropped_fields::DroppedFields;
 use super::encoded_bytes::EncodedBytes;
 use super::extension::AllowedExtTypes;
-use super::form::Form;
 use super::format::{Format, MessagePack, Postcard};
 use super::msgpack::is_byte_permutation;
 use super::round_trip::{EncodeRules, ValueUsage, check_key, encode_checked, encode_for_comparison};
@@ -142,11 +140,7 @@ pub(crate) fn decode_named<V: DeserializeOwned>(
     bytes: &[u8],
     dropped: Option<&mut DroppedFields>,
 ) -> Result<V, RowError> {
-    let state = DecodeState::new(bytes, Form::Compact);
-    let value = MessagePack::read(bytes, &state);
-    if let Some(dropped) = dropped {
-        state.add_dropped_fields(dropped);
-    }
+    let value = MessagePack::decode_noting_drops(bytes, dropped.unwrap_or(&mut DroppedFields::default()));
     value.map_err(|failure| RowError::Decode { what: "value", why: failure.into_text() })
 }
 

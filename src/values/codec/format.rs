@@ -8,6 +8,7 @@ use serde::de::DeserializeOwned;
 
 use super::bounded_decode::{DecodeState, ValueDecodeError};
 use super::bounded_encode::EncodeGuard;
+use super::dropped_fields::DroppedFields;
 use super::encoded_bytes::EncodedBytes;
 use super::extension::AllowedExtTypes;
 use super::form::Form;
@@ -108,6 +109,36 @@ impl Format for MessagePack {
         let decoded = state.decode(&mut rmp_serde::Deserializer::new(state.msgpack_reader()));
         let value = decoded.map_err(|error| state.failure(&error))?;
         reject_trailing_bytes(value, bytes.len() - state.offset())
+    }
+
+    #[inline]
+    fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ValueDecodeError> {
+        Self::decode_noting_drops(bytes, &mut DroppedFields::default())
+    }
+}
+
+impl MessagePack {
+    /// Reads the compact form, and adds the fields that `T` does not have to `dropped`.
+    pub(super) fn decode_noting_drops<T>(bytes: &[u8], dropped: &mut DroppedFields) -> Result<T, ValueDecodeError>
+    where
+        T: DeserializeOwned,
+    {
+        DecodeState::decode_plain_msgpack(bytes)
+            .map_or_else(|| Self::read_noting_drops(bytes, Form::Compact, dropped), Ok)
+    }
+
+    pub(super) fn read_noting_drops<T>(
+        bytes: &[u8],
+        form: Form,
+        dropped: &mut DroppedFields,
+    ) -> Result<T, ValueDecodeError>
+    where
+        T: DeserializeOwned,
+    {
+        let state = DecodeState::new(bytes, form);
+        let result = Self::read(bytes, &state);
+        state.add_dropped_fields(dropped);
+        result
     }
 }
 

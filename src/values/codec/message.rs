@@ -13,7 +13,7 @@ use std::fmt;
 
 use serde::de::DeserializeOwned;
 
-use super::bounded_decode::{DecodeState, ValueDecodeError};
+use super::bounded_decode::ValueDecodeError;
 use super::dropped_fields::DroppedFields;
 use super::dual_encoding::DualEncoding;
 use super::encoded_bytes::EncodedBytes;
@@ -82,14 +82,12 @@ impl MessageEncoding {
     where
         T: DeserializeOwned,
     {
-        let form = if self == Self::ReadableNames { Form::Readable } else { Form::Compact };
-        let state = DecodeState::new(bytes, form);
         let result = match self {
-            Self::Positions => Postcard::read(bytes, &state),
-            Self::Names | Self::ReadableNames => MessagePack::read(bytes, &state),
+            Self::Positions => Postcard::decode(bytes),
+            Self::Names => MessagePack::decode_noting_drops(bytes, dropped),
+            Self::ReadableNames => MessagePack::read_noting_drops(bytes, Form::Readable, dropped),
             Self::DualEncoding => DualEncoding::decode(bytes, dropped),
         };
-        state.add_dropped_fields(dropped);
         result.map_err(|failure| DecodeError::of::<T>(self.decode_cause(failure, bytes.len())))
     }
 

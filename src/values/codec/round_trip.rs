@@ -195,7 +195,11 @@ fn has_shifted_variant<T: Serialize + DeserializeOwned>(value: &T, bytes: &[u8])
     written != read && read_len >= written_len
 }
 
-fn write<T: Serialize, F: Format>(value: &T, form: Form, extensions: AllowedExtTypes) -> Option<EncodedBytes> {
+pub(super) fn write<T: Serialize, F: Format>(
+    value: &T,
+    form: Form,
+    extensions: AllowedExtTypes,
+) -> Option<EncodedBytes> {
     let mut bytes = EncodedBytes::new();
     F::write(value, &F::guard::<T>(form, extensions), &mut bytes).ok()?;
     Some(bytes)

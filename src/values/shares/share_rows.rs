@@ -91,7 +91,11 @@ impl ReplicaShareRows {
     }
 
     /// Removes a row, if it is there.
+    #[inline]
     pub fn remove(&mut self, key: &[u8]) {
+        if self.is_empty() {
+            return;
+        }
         match (self.search(key), &mut self.0) {
             (Ok(at), RowStorage::Other(Some(rows))) if rows.len() > 1 => drop(rows.remove(at)),
             (Ok(_), _) => *self = Self::new(),

@@ -120,7 +120,17 @@ pub(super) struct AbandonedCalls {
 }
 
 impl Drop for AbandonedCalls {
+    #[inline]
     fn drop(&mut self) {
+        if !self.shed.is_empty() || !self.expired.is_empty() {
+            self.reject();
+        }
+    }
+}
+
+impl AbandonedCalls {
+    #[cold]
+    fn reject(&mut self) {
         for call in self.shed.drain(..) {
             run_catching_drop_panic(|| call.reject_as_undelivered(UndeliveredReason::Overloaded));
         }
