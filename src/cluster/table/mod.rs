@@ -236,7 +236,8 @@ impl<K, T: TableValue> Table<K, T> {
     }
 
     /// The time for a write, unless the write must be refused.
-    #[inline]
+    #[expect(clippy::inline_always, reason = "a call would cost a hundredth of a put")]
+    #[inline(always)]
     fn now_if_writable(&self) -> Result<Now, WriteError> {
         let now = self.context.now_if_running()?;
         if self.shared.config.is_durable || self.fence.is_some() {

@@ -11,30 +11,45 @@ use super::*;
 const HEADER_BYTES: usize = 320;
 
 const SET_ASIDE_FILE: &str = "damaged-1.redb";
+const SET_ASIDE_LOG: &str = "damaged-1.log";
 
-/// Opens a directory with this data file as a node does. Returns its rows, or `None` if the file is set aside.
-fn open_data_file(path: &Path, bytes: &[u8]) -> Option<[Vec<Row>; 2]> {
+/// The data file and the log, if there is one.
+type StoredFiles = BTreeMap<String, Vec<u8>>;
+
+/// Opens a directory with these files as a node does. Returns its rows, or `None` if the data file is set aside.
+fn open_files(path: &Path, stored: &StoredFiles) -> Option<[Vec<Row>; 2]> {
     let lock = || Directory::lock(path, "durable-flips").unwrap();
-    fs::write(path.join(DATA_FILE), bytes).unwrap();
+    // There is none after a leave.
+    let _ = fs::remove_file(path.join(LOG_FILE));
+    stored.iter().for_each(|(name, bytes)| fs::write(path.join(name), bytes).unwrap());
     drop(OpenedVolume::open(Box::new(lock()), "durable-flips", &StorageConfig::default()).unwrap());
     let rows: [Vec<Row>; 2] =
         DataFile::open(&lock()).unwrap().read_rows().unwrap().map(|rows| rows.into_rows().collect());
     let Ok(kept) = fs::read(path.join(SET_ASIDE_FILE)) else { return Some(rows) };
-    assert!(kept.get(HEADER_BYTES..) == bytes.get(HEADER_BYTES..) && rows.iter().all(Vec::is_empty));
+    assert!(kept.get(HEADER_BYTES..) == stored[DATA_FILE].get(HEADER_BYTES..) && rows.iter().all(Vec::is_empty));
+    assert!(fs::read(path.join(SET_ASIDE_LOG)).ok().as_ref() == stored.get(LOG_FILE));
     fs::remove_file(path.join(SET_ASIDE_FILE)).unwrap();
+    let _ = fs::remove_file(path.join(SET_ASIDE_LOG));
     None
 }
 
-/// The data file after each of three commits, as a crash leaves it, and then after `leave`.
-async fn data_file_versions(directory: &Path) -> Vec<Vec<u8>> {
+/// The files after each of three commits, as a crash leaves them, and then after `leave`.
+async fn stored_versions(directory: &Path) -> Vec<StoredFiles> {
     let larry = ready(node("durable-flips", directory, "larry")).await;
-    let read = || fs::read(directory.join("larry").join(DATA_FILE)).unwrap();
+    let read = || {
+        let mut stored = files(&directory.join("larry"));
+        stored.retain(|name, _| [DATA_FILE, LOG_FILE].contains(&name.as_str()));
+        stored
+    };
     let (table, mut versions) = (settings(&larry), Vec::new());
-    for value in 0..3 {
+    while versions.len() < 3 {
+        let value = table.get("0").map_or(0, |value| value + 1);
         table.insert_many((0..200).map(|key| (key.to_string(), value))).unwrap();
         larry.wait_durable(TIMEOUT).await.unwrap();
         // The node also writes a checkpoint now and then.
-        versions.push(std::iter::repeat_with(read).find(|bytes| *bytes == read()).unwrap());
+        let stored = std::iter::repeat_with(read).find(|stored| *stored == read()).unwrap();
+        // The first commits go to the data file.
+        versions.extend(Some(stored).filter(|stored| value > 1 && stored.contains_key(LOG_FILE)));
     }
     larry.leave().await.unwrap();
     versions.push(read());
@@ -44,21 +59,27 @@ async fn data_file_versions(directory: &Path) -> Vec<Vec<u8>> {
 #[tokio::test]
 async fn a_file_with_a_flipped_bit_is_set_aside_or_has_a_committed_state() {
     let directory = ScratchDir::new("durable-flips");
-    let (versions, path) = (data_file_versions(&directory).await, directory.join("larry"));
-    let states: Vec<_> = versions.iter().map(|bytes| open_data_file(&path, bytes).unwrap()).collect();
-    // After a crash, damage in the last commit looks like a torn write, so the commit before it counts.
-    for (bytes, allowed) in [(&versions[2], &states[1..]), (&versions[3], &states[3..])] {
+    let (versions, path) = (stored_versions(&directory).await, directory.join("larry"));
+    let states: Vec<_> = versions.iter().map(|stored| open_files(&path, stored).unwrap()).collect();
+    assert!(states[1] != states[2], "the log has the last commit");
+    // After a crash, damage in the last record looks like a torn write, so the commit before it counts.
+    for (stored, file, allowed) in [
+        (&versions[2], LOG_FILE, &states[1..]),
+        (&versions[2], DATA_FILE, &states[2..]),
+        (&versions[3], DATA_FILE, &states[3..]),
+    ] {
+        let bytes = &stored[file];
         let used = (HEADER_BYTES..bytes.len()).filter(|offset| ![0, 0xff].contains(&bytes[*offset]));
         let mut set_aside = 0;
         for offset in (0..HEADER_BYTES).chain(used.step_by(199)) {
-            let mut damaged = bytes.clone();
-            damaged[offset] ^= 1 << (offset % 8);
-            match open_data_file(&path, &damaged) {
-                Some(rows) => assert!(allowed.contains(&rows), "offset {offset}"),
+            let mut damaged = stored.clone();
+            damaged.get_mut(file).unwrap()[offset] ^= 1 << (offset % 8);
+            match open_files(&path, &damaged) {
+                Some(rows) => assert!(allowed.contains(&rows), "{file}, offset {offset}"),
                 None => set_aside += 1,
             }
         }
-        assert!(set_aside > 10, "{set_aside}");
+        assert!(set_aside > 10, "{file}: {set_aside}");
     }
 }
 

@@ -63,7 +63,7 @@ fn run(arguments: &[String]) -> Result<()> {
             print!("{}", report::tables(&results));
             let has_failed = results.lines.iter().any(|line| !line.failed.is_empty());
             if options.action == Action::Write {
-                report::write_page(results)?;
+                report::write_page(results, options.tables)?;
             }
             ensure!(!has_failed, "some rows have failed");
         }

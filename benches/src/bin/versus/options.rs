@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result, bail, ensure};
 
-use crate::page_rows::PAGE_ROWS;
+use crate::page_rows::{PAGE_TABLES, PageTable};
 use crate::row::Scenario;
 use crate::sides::Side;
 
@@ -18,7 +18,8 @@ versus [WORD...] [OPTION...]
   --baseline FILE   `versus` as built from another commit: its nodes take turns with those of this build
   --rounds N        this many rounds for each row
   --smoke           one round at a tenth of the sizes: checks that the rows work, and gives no valid figures
-  --write           measure the rows of docs/performance.md, and put their figures into that page and its chart
+  --write           measure the rows of docs/performance.md, and put their figures into that page and its charts
+  --write-defaults  the same for its first table
   --list            print the words and the rows, and measure nothing
 
 Valkey or Redis, etcd and NATS are taken from PATH. The side `ractor` needs the feature of that name.
@@ -39,6 +40,8 @@ pub struct Options {
     pub rounds: Option<usize>,
     pub is_smoke: bool,
     pub baseline: Option<PathBuf>,
+    /// Those that `Action::Write` replaces.
+    pub tables: &'static [PageTable],
     words: Vec<String>,
 }
 
@@ -50,6 +53,7 @@ impl Options {
             rounds: None,
             is_smoke: false,
             baseline: None,
+            tables: &PAGE_TABLES,
             words: Vec::new(),
         };
         let mut arguments = arguments.iter();
@@ -59,6 +63,7 @@ impl Options {
                 "--help" | "-h" => options.action = Action::Help,
                 "--list" => options.action = Action::List,
                 "--write" => options.action = Action::Write,
+                "--write-defaults" => (options.action, options.tables) = (Action::Write, &PAGE_TABLES[..1]),
                 "--smoke" => options.is_smoke = true,
                 "--only" => options.sides = value()?.split(',').map(str::parse).collect::<Result<_>>()?,
                 "--baseline" => {
@@ -76,7 +81,9 @@ impl Options {
         }
         ensure!(!options.is_smoke || options.action != Action::Write, "--smoke gives no figures for --write");
         if options.action == Action::Write {
-            options.words.extend(PAGE_ROWS.map(|(word, _)| word.to_owned()));
+            options
+                .words
+                .extend(options.tables.iter().flat_map(|table| table.rows).map(|(word, _)| (*word).to_owned()));
         }
         options.sides.retain(|side| *side != Side::Baseline || options.baseline.is_some());
         Ok(options)

@@ -83,12 +83,13 @@ impl CallLog {
 
     /// If it does not fit, it forgets what has expired, and then the oldest.
     pub(super) fn encode_within(&mut self, room: usize, now: Stamp) -> Bytes {
-        let length = wire::encoded_len(self);
-        if length > room {
+        let mut bytes = wire::encode(self);
+        if bytes.len() > room {
             self.forget_expired(now);
             while wire::encoded_len(self) > room && self.shrink() {}
+            bytes = wire::encode(self);
         }
-        wire::encode_append(Vec::with_capacity(length), self).into()
+        bytes.into()
     }
 
     pub(super) fn look_up(&self, call: &CallId, now: Stamp) -> DedupLookup {

@@ -10,35 +10,37 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 
-use crate::page_rows::PAGE_ROWS;
-use crate::rounds::Results;
+use crate::page_rows::PageTable;
+use crate::rounds::{Line, Results};
 use crate::sides::Side;
 
 pub use table::tables;
 
-const BEGIN: &str = "<!-- versus: begin -->\n";
-const END: &str = "<!-- versus: end -->\n";
-const CHART: &str = "performance.svg";
-
-/// Replaces what is between the markers of `docs/performance.md`, and the chart beside it.
+/// Replaces what is between the markers of these tables in `docs/performance.md`, and their charts.
 /// The page has no figures of other commits.
-pub fn write_page(mut results: Results<'_>) -> Result<()> {
-    results
-        .lines
-        .retain(|line| PAGE_ROWS.iter().any(|(word, rows)| *word == line.word && rows.contains(&line.position)));
-    for line in &mut results.lines {
+pub fn write_page(results: Results<'_>, tables: &[PageTable]) -> Result<()> {
+    let Results { mut lines, notes, .. } = results;
+    for line in &mut lines {
         line.figures.remove(&Side::Baseline);
     }
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/performance.md");
-    let page = std::fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;
-    let text = format!("\n![{}]({CHART})\n\n{}\n", chart::TITLE, table::page_tables(&results));
-    std::fs::write(&path, splice(&page, &text).context("docs/performance.md lacks its markers")?)?;
-    Ok(std::fs::write(path.with_file_name(CHART), chart::draw(&results.lines))?)
+    let mut page = std::fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;
+    for PageTable { marker, chart, rows } in tables {
+        let is_shown =
+            |line: &mut Line<'_>| rows.iter().any(|(word, at)| *word == line.word && at.contains(&line.position));
+        let shown =
+            Results { lines: lines.extract_if(.., is_shown).collect(), notes: notes.clone(), failures: Vec::new() };
+        let text = format!("\n![{}]({chart})\n\n{}\n", chart::TITLE, table::page_tables(&shown));
+        page = splice(&page, marker, &text).context("docs/performance.md lacks its markers")?;
+        std::fs::write(path.with_file_name(chart), chart::draw(&shown.lines))?;
+    }
+    Ok(std::fs::write(&path, page)?)
 }
 
-fn splice(page: &str, text: &str) -> Option<String> {
-    let (before, rest) = page.split_once(BEGIN)?;
-    Some([before, BEGIN, text, END, rest.split_once(END)?.1].concat())
+fn splice(page: &str, marker: &str, text: &str) -> Option<String> {
+    let [begin, end] = ["begin", "end"].map(|place| format!("<!-- {marker}: {place} -->\n"));
+    let (before, rest) = page.split_once(&begin)?;
+    Some([before, &begin, text, &end, rest.split_once(&end)?.1].concat())
 }
 
 #[cfg(test)]
@@ -47,8 +49,11 @@ mod tests {
 
     #[test]
     fn only_the_text_between_the_markers_changes() {
-        assert_eq!(splice(&format!("a\n{BEGIN}old\n{END}z\n"), "new\n"), Some(format!("a\n{BEGIN}new\n{END}z\n")));
-        assert_eq!(splice(&format!("a\n{END}{BEGIN}"), "new\n"), None);
-        assert!(splice(include_str!("../../../../../docs/performance.md"), "").is_some());
+        let [begin, end] = ["<!-- x: begin -->\n", "<!-- x: end -->\n"];
+        assert_eq!(splice(&format!("a\n{begin}old\n{end}z\n"), "x", "new\n"), Some(format!("a\n{begin}new\n{end}z\n")));
+        assert_eq!(splice(&format!("a\n{end}{begin}"), "x", "new\n"), None);
+        for table in &crate::page_rows::PAGE_TABLES {
+            assert!(splice(include_str!("../../../../../docs/performance.md"), table.marker, "").is_some());
+        }
     }
 }
