@@ -1,25 +1,6 @@
 //! Embedding a node in your program: threads, runtimes, logging, signals and shutdown.
 //!
-//! Your program can be synchronous, and only needs one tokio runtime that keeps running:
-//!
-//! ```
-//! # fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! use std::time::Duration;
-//! use unisono::{Cluster, Lww};
-//!
-//! let runtime = tokio::runtime::Runtime::new()?;
-//! let builder = Cluster::builder().name("parking");
-//! # let builder = builder.name("doc-embedding").port(0);
-//! let cluster = runtime.block_on(builder.start())?;
-//! runtime.block_on(cluster.wait_ready(Duration::from_secs(10)))?;
-//!
-//! let cars = cluster.table::<String, Lww<u32>>("cars")?;
-//! std::thread::spawn(move || cars.insert("ABC 123", &1)).join().unwrap()?; // on any thread
-//!
-//! runtime.block_on(cluster.leave())?;
-//! # Ok(())
-//! # }
-//! ```
+//! Your program can be synchronous, and only needs one tokio runtime that keeps running, as in the example `threads`.
 //!
 //! # Threads and runtimes
 //!

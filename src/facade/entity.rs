@@ -47,41 +47,6 @@
 //! [`app_state`](SavedContext::app_state). This application state is per node, and is not persisted. Request exactly
 //! the type that you passed in; wrap several values in one struct.
 //!
-//! ```
-//! # use unisono::{Cluster, entity::{EntitySpec, SavedContext, SavedEntity}, role::RoleError};
-//! # struct Pool;
-//! # impl Pool {
-//! #     async fn connect(_: &str) -> std::io::Result<Self> { Ok(Self) }
-//! #     async fn price_of(&self, _: &str) -> std::io::Result<u64> { Ok(3) }
-//! # }
-//! #[derive(Default, serde::Serialize, serde::Deserialize)]
-//! struct Order {
-//!     total: u64,
-//! }
-//!
-//! impl SavedEntity for Order {
-//!     type Key = String;
-//!     type Call = String;
-//!     type Reply = u64;
-//!
-//!     async fn call(&mut self, item: String, context: &mut SavedContext<Self>) -> Result<u64, RoleError> {
-//!         let pool = context.app_state::<Pool>()?; // an `Arc<Pool>`
-//!         self.total += pool.price_of(&item).await?;
-//!         Ok(self.total)
-//!     }
-//! }
-//!
-//! # #[tokio::main(flavor = "current_thread")]
-//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! let pool = Pool::connect("postgres://db/shop").await?; // your database library's pool
-//! let cluster = Cluster::builder().saved_entity_with::<Order>(EntitySpec::new("order"), pool)
-//! #     .name("doc-entity-pool").port(0)
-//!     .start().await?;
-//! assert_eq!(cluster.saved_entity::<Order>("order", "larry")?.call("tea".to_owned()).await?, 3);
-//! # Ok(())
-//! # }
-//! ```
-//!
 //! # Saved entity guarantees
 //!
 //! A caller gets its reply once the new state is *safely replicated*: another member holds a copy, and no member has
@@ -102,9 +67,8 @@
 //! | network partition | both sides accept changes (split brain), which causes [conflicts](#conflicts) | only the majority side accepts changes |
 //! | all nodes lose power | no acknowledged change is lost if the hosts have data directories; with `reply_before_disk` or a commit interval, the [last writes](crate::storage#durability-guarantees) are lost | as by default |
 //!
-//! Surviving one node's failure without loss requires that the live members reach each other; surviving a power loss
-//! requires [data directories](crate::storage). `Majority` cannot prevent split brain if
-//! [each side of a partition believes it has a majority](crate::guide#role-guarantees).
+//! Surviving one node's failure without loss requires that the live members reach each other. `Majority` cannot prevent
+//! split brain if [each side of a partition believes it has a majority](crate::guide#role-guarantees).
 //!
 //! - **Calls survive a host failure.** The library retries the call on the next host, and the state changes exactly
 //!   once, unless a fault loses acknowledged changes. But your `call` method may run twice, so use an idempotency key
@@ -118,8 +82,8 @@
 //!   change that is not safely replicated.
 //! - **An entity whose state fails to deserialize rejects calls**, and is never reset. For schema evolution, give each
 //!   new field `#[serde(default)]`.
-//! - **After a full-cluster restart, calls wait for the other nodes to rejoin with their disks**: for a quorum, and
-//!   then by default for 10 s. Entity states on a disk that misses the rejoin deadline are treated as conflicts.
+//! - **After a full-cluster restart, calls [wait for the other disks](crate::storage#restart-a-whole-cluster).** Entity
+//!   states on a disk that misses the rejoin deadline are treated as conflicts.
 //! - **A deleted entity can reappear** when a member rejoins that was unreachable long enough to be evicted (by
 //!   default, an hour).
 //!
@@ -177,14 +141,8 @@
 //!
 //! Transfers preserve the sum of all balances if no acknowledged change is lost, so configure the accounts and the
 //! queue with `Majority` and [`wait_for_disk`], and set `founding.min_nodes` to a majority of the hosts. Always retry a
-//! failed transfer job; never discard it. Take or restore a backup only while no transfer is in flight. The `transfers`
-//! example runs this code:
-//!
-//! ```
-//! # mod account {
-#![doc = include_str!("../../examples/transfers/account.rs")]
-//! # }
-//! ```
+//! failed transfer job; never discard it. Take or restore a backup only while no transfer is in flight.
+//! `examples/transfers/account.rs` in the repository has the code.
 //!
 //! # Conflicts
 //!

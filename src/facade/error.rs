@@ -2,25 +2,6 @@
 //!
 //! Other errors are in their subject's module, such as [`discovery`] or [`recorder`](crate::recorder).
 //!
-//! ```
-//! # use std::time::Duration;
-//! # #[tokio::main(flavor = "current_thread")]
-//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! # let patient = unisono::config::Preset::Wan;
-//! # let cluster = unisono::Cluster::builder().name("doc-errors").port(0).preset(patient).start().await?;
-//! use unisono::{Lww, error::WriteError};
-//!
-//! let cars = cluster.table::<String, Lww<u32>>("cars")?;
-//! let error = cars.insert("ABC 123", &1).unwrap_err();
-//! assert_eq!(error, WriteError::NotReady);
-//! assert!(error.to_string().contains("wait_ready")); // the remedy
-//!
-//! cluster.wait_ready(Duration::from_secs(10)).await?;
-//! cars.insert("ABC 123", &1)?;
-//! # Ok(())
-//! # }
-//! ```
-//!
 //! # Caveats
 //!
 //! - **A failed call may still have executed.** Check [`MessageError::is_safe_to_retry`] before you retry a call.

@@ -11,24 +11,21 @@
 //!
 //! # Checklist
 //!
-//! 1. **Set a [cluster key](crate::security), and `founding.min_nodes` to a majority of the nodes.** Outside loopback,
-//!    a node [does not start](crate::config#required-settings) without them.
-//! 2. **Set [`Config::net`], and open the firewall** for UDP port 4870, and UDP and TCP port 4871. Where broadcast is
-//!    unavailable, use [`discovery`]. Across continents, use the [`Preset`] `wan`.
-//! 3. **Await [`Cluster::wait_ready`] at startup, and [`Cluster::leave`] on SIGTERM.** Exiting without `leave` counts
-//!    as a crash.
-//! 4. **Decide what must survive a full-cluster shutdown.** Tables, saved entities and jobs survive only with
+//! 1. **How do the nodes find each other?** Set [`Config::net`] for broadcast, or use [`discovery`]. Open UDP port
+//!    4870, and UDP and TCP port 4871. Across continents, use the [`Preset`] `wan`.
+//! 2. **What must survive a full-cluster shutdown?** Tables, saved entities and jobs survive only with
 //!    [data directories](crate::storage). Keep an [export](Cluster::export) as a backup.
-//! 5. **Use a [`FencingToken`] in each role for which a duplicate instance is harmful.**
-//! 6. **Give each growing table a [TTL](TableConfig::ttl) or a [quota](TableConfig::quota)**, because every node holds
-//!    every table in memory. See the [size limits](crate::operations::limits).
-//! 7. **Start the service after NTP has set the clock.** Clocks decide which write wins, and when rows expire.
-//! 8. **Put blocking code into `spawn_blocking`.** A node whose [runtime](crate::embedding) is blocked for 30 s loses
-//!    its roles.
-//! 9. **Install a `tracing` subscriber, and serve the inspector** (feature `inspector`):
+//! 3. **What must not run twice in a partition?** Give it `Majority`, and protect its resources with a
+//!    [`FencingToken`].
+//! 4. **What bounds each growing table?** Every node holds it in memory, so choose a [TTL](TableConfig::ttl) or a
+//!    [quota](TableConfig::quota). See the [size limits](crate::operations::limits).
+//! 5. **Which clock do the hosts follow?** Clocks decide which write wins, and when rows expire, so start the service
+//!    after NTP.
+//! 6. **Who notices a problem?** Install a `tracing` subscriber, and serve the inspector (feature `inspector`):
 //!    [troubleshooting](crate::troubleshooting) needs both.
-//! 10. **Test a partition and a crash** with the feature `testkit`. The [tutorial](crate::tutorial) has an example
-//!     test.
+//!
+//! A node [does not start](crate::config#required-settings) without the settings that have no safe default.
+//! [Embedding](crate::embedding) covers blocking code and the shutdown.
 //!
 //! # What is not guaranteed
 //!
@@ -102,9 +99,7 @@
 //!
 //! # Avoiding divergent histories
 //!
-//! With data directories, saved entities and jobs are acknowledged only after the commit, and a
-//! [restarting cluster](crate::storage#restart-a-whole-cluster) waits for a quorum of its disks. By default, the
-//! cluster still prefers availability in three cases. If its history must never diverge, choose otherwise:
+//! By default, the cluster prefers availability in three cases. If its history must never diverge, choose otherwise:
 //!
 //! 1. **Both sides of a partition keep working, even after a restart.** Set `Majority` and
 //!    [`wait_for_disk`](EntitySpec::wait_for_disk) on entity types and queues, and make each diskless node a

@@ -67,7 +67,6 @@
 //! # async fn deliver(_: Webhook, _: JobContext) -> RoleResult { Ok(()) }
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! let stop = unisono::shutdown_signal()?;
 //! let is_worker = std::env::args().any(|argument| argument == "--worker");
 //! let builder = Cluster::builder().name("shop"); // for several hosts, see the page `config`
 //! let queue = QueueSpec::new("webhooks"); // the same settings on all nodes, except for the concurrency
@@ -85,13 +84,7 @@
 //!     let id = jobs.enqueue(&hook).await?.id;
 //!     println!("{:?}", jobs.state(&id).await?); // waiting, running, dead-lettered or unknown
 //! }
-//!
-//! let ended = tokio::select! {
-//!     () = stop => Ok(()),
-//!     ended = cluster.wait_ended() => ended, // `Ok` after a drain; an error if the node stopped on its own
-//! };
-//! cluster.leave().await?; // a worker first waits for its running jobs
-//! Ok(ended?)
+//! # Ok(())
 //! # }
 //! ```
 //!

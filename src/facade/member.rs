@@ -60,24 +60,8 @@
 //! | rely on all nodes knowing this node, or assert something in a test | [`Cluster::converged`] |
 //! | stop the next node in a rolling restart | [`Cluster::is_ready`] |
 //!
-//! If a wait times out, its error names the unmet condition:
+//! If a wait times out, its error names the unmet condition.
 //!
-//! ```
-//! # use std::time::Duration;
-//! # use unisono::{Cluster, config::Preset, error::{Blocker, WaitError}};
-//! # #[tokio::main(flavor = "current_thread")]
-//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! # let larry = Cluster::builder().name("doc-converge").port(0).node("larry").preset(Preset::Wan).start().await?;
-//! // The node has just started, and is still discovering peers. On a busy host, it may not even answer in 1 ms.
-//! let error = larry.wait_converged(Duration::from_millis(1)).await.unwrap_err();
-//! let WaitError::Timeout { blocker, .. } = error else { panic!("{error}") };
-//! assert!(matches!(blocker, Blocker::NotReady { .. } | Blocker::NoAnswer { .. }), "{blocker}");
-//!
-//! larry.converged().await?;
-//! # Ok(())
-//! # }
-//! ```
-
 #[cfg(doc)]
 use crate::{
     Builder, cluster::*, configuration::*, discovery, engine::*, id::*, patterns::*, roles::*, signals::*, values::*,

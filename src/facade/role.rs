@@ -78,25 +78,6 @@
 //! like a Kubernetes `DaemonSet`. Once the cluster has [converged](crate::member#convergence), each eligible node runs
 //! exactly one instance, unless the role has failed there. [`RoleRef::broadcast`] sends a cast to all instances.
 //!
-//! ```
-//! # use unisono::{Cluster, RoleContext, RoleSpec};
-//! # #[tokio::main(flavor = "current_thread")]
-//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! # let builder = Cluster::builder().name("doc-every-node").port(0).label("disk", "ssd");
-//! let shipper = |context: RoleContext| async move {
-//!     println!("shipping the logs of {}", context.cluster().node());
-//!     context.stopped().await;
-//!     Ok(())
-//! };
-//! let spec = RoleSpec::new("shipper").on_every_node().only_on("disk", "ssd");
-//! let cluster = builder.role_kind("shipper", shipper).role(spec).start().await?;
-//! # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
-//! cluster.converged().await?;
-//! assert_eq!(cluster.roles()[0].wanted, 1); // follows the number of eligible nodes
-//! # Ok(())
-//! # }
-//! ```
-//!
 //! # Placement and rebalancing
 //!
 //! The cluster-wide setting `balance` is `even`, `sticky`, `off` or `rendezvous`:
@@ -111,10 +92,8 @@
 //! To shard data or work by rendezvous hashing, use [`Cluster::rendezvous_ranking`] or [`rendezvous_ranking`].
 //!
 //! `Even` and `Rendezvous` rebalancing is throttled: at most 10 % of all instances, and one per role, move at a time.
-//! While an instance connects or warms a cache, hold the guard from [`RoleContext::starting`]. A moved instance counts
-//! towards the 10 % until you drop the guard, for at most a minute. A starting instance also holds back its role's
-//! other instances: those that are starting too, such as standbys, for a minute, and running ones for five minutes.
-//! Failovers, graceful shutdowns and moves between zones are not throttled.
+//! While an instance connects or warms a cache, hold the guard from [`RoleContext::starting`]. Failovers, graceful
+//! shutdowns and moves between zones are not throttled.
 //!
 //! # Pinned instances and cordoned nodes
 //!
@@ -130,13 +109,7 @@
 //! # Anti-affinity
 //!
 //! Roles that are [apart from](method@RoleSpec::apart_from) each other never share a node. If such roles block all
-//! nodes of a missing instance, up to eight of their instances move to make room, except with `Off`. The search
-//! avoids cordoned nodes, and then pinned instances. It is bounded, so it can miss a placement among many roles. A
-//! `MakeBeforeBreak` instance still has no gap, so it never moves to a node that another such instance must leave.
-//!
-//! A role that its host has given up makes room on another node at once. If it fails there too, as in a database
-//! outage, it retries on that node, and makes room on the next one only after 30 s. The delay doubles, up to five
-//! minutes. The nodes with the fewest blocking instances take turns.
+//! nodes of a missing instance, up to eight of their instances move to make room, except with `Off`.
 //!
 //! A role with a fixed count never loses an instance to another role. So with a leader and three workers on four nodes,
 //! the leader stays down if its host dies; [`Cluster::explain`] and the doctor name the blocking role. Declare the
@@ -156,27 +129,13 @@
 //! Under any policy, two sides can run the role until the partition is detected and one task has stopped. When the
 //! partition heals, surplus instances stop, normally the newest.
 //!
-//! After a full-cluster restart, a `Majority` role also
-//! [waits until a majority of nodes rejoin with their disks](crate::guide#avoiding-divergent-histories). With
-//! `Majority`, set [`founding.min_nodes`](crate::config::FoundingConfig::min_nodes) to a majority of the voters, or a
-//! host that boots without a network runs a duplicate instance.
+//! The guide has [the conditions for `Majority`](crate::guide#role-guarantees).
 //!
 //! # Failures
 //!
 //! A failed task restarts on its node with exponential backoff. After repeated failures, the node gives up: it is
-//! *excluded* from hosting the role for a minute, and another node takes over. The default restart policy
-//! ([`Restarts`]) has these rules:
-//!
-//! | What happens | Result |
-//! |---|---|
-//! | The task fails six times within a minute. | The node stops restarting the task. |
-//! | The task fails six times in a row, each time within 150 s of starting, as with connect timeouts. | The role fails over, if another node can host it. |
-//! | The role returns to a node where it kept failing, and fails within 150 s. | The node does not retry, and is barred from the role for twice as long as last time, up to an hour. |
-//! | An instance cannot run because the remaining eligible nodes have given up on the role, as in a database outage. | Each of those nodes retries once its last failure is 10 s old. If that was a start of over 10 s, the node waits 10 s from now. |
-//!
-//! With a custom restart policy, a node stops restarting a role only after more than `max_failures` failures within
-//! `window`, and then always waits the full `exclusion` period. If a task returns an error after being asked to stop,
-//! its node emits the warning [`Event::RoleCleanupFailed`].
+//! *excluded* from hosting the role for a minute, and another node takes over. [`Restarts`] has the rules. If a task
+//! returns an error after being asked to stop, its node emits the warning [`Event::RoleCleanupFailed`].
 //!
 //! # Deployments
 //!
@@ -224,13 +183,11 @@
 //!   first fetches the rows that its old node wrote. With [`Handover::MakeBeforeBreak`], the old and new instances
 //!   briefly overlap. `MakeBeforeBreak` needs a [`leave_timeout`](crate::Config::leave_timeout) above twice the role's
 //!   startup time, or a graceful shutdown causes downtime and the warning [`Event::HandoverTimedOut`].
-//! - **An overloaded mailbox rejects some calls with `Full`, so that it can answer the rest in time**
-//!   ([load shedding](crate::error#overload)).
 //! - **A cast can be lost even if it returned `Ok`**, for example when a remote mailbox is full.
 //!   [`Event::CastsDropped`] reports dropped casts. For backpressure, use [`RoleRef::cast_within`], which waits for
 //!   mailbox capacity.
 //! - **The first node initially runs all roles.** Ten seconds after the last membership change, roles are rebalanced
-//!   until the nodes have similar instance counts. [`Balance`] selects other rebalancing strategies.
+//!   until the nodes have similar instance counts.
 //! - **Roles share your tokio runtime**, so put blocking code into `spawn_blocking`.
 //!
 //! # Configure and inspect roles

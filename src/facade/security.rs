@@ -32,35 +32,7 @@
 //! 3. Remove the old key from all key files. Any node that lacks the new key is now locked out, even if it was offline
 //!    during rotation.
 //!
-//! A program can rotate keys through its [`Keyring`]:
-//!
-//! ```
-//! # #[tokio::main(flavor = "current_thread")]
-//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! use std::time::Duration;
-//! use unisono::Cluster;
-//! use unisono::error::KeyringError;
-//! use unisono::security::{Key, Protection};
-//!
-//! let (old, new) = (Key::generate()?, Key::generate()?);
-//! let node = |name| Cluster::builder().name("parking").node(name).port(0).key(old.clone());
-//! let larry = node("larry").start().await?;
-//! let gary = node("gary").peer(larry.address()).start().await?;
-//! larry.wait_until(|status| status.members.len() == 2, Duration::from_secs(10)).await?;
-//!
-//! larry.keyring().add(new.clone()).await?;
-//! // Too early: gary holds only the old key.
-//! assert!(matches!(larry.keyring().remove(old.id()).await, Err(KeyringError::CutsOff { .. })));
-//! gary.keyring().add(new.clone()).await?;
-//!
-//! for node in [&larry, &gary] {
-//!     node.converged().await?; // all members have answered, so their keys are known
-//!     node.keyring().remove(old.id()).await?;
-//! }
-//! assert_eq!(larry.keyring().members().await?[0].protection, Protection::Sealed(new.id()));
-//! # Ok(())
-//! # }
-//! ```
+//! A program can do the same through its [`Keyring`].
 //!
 //! # Enable encryption on a running cluster
 //!

@@ -35,40 +35,8 @@
 //! # Restart a whole cluster
 //!
 //! Give each node its own data directory, on a disk that honours `fsync`. On macOS the disk must be local: a commit
-//! needs `F_FULLFSYNC`, which most network volumes reject. This program runs one node of a three-node cluster:
-//!
-//! ```no_run
-//! use std::time::Duration;
-//!
-//! use unisono::{Cluster, Counter, TableConfig, config::FoundingConfig};
-//!
-//! #[tokio::main]
-//! async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//!     let stop = unisono::shutdown_signal()?;
-//!     let node = std::env::args().nth(1).ok_or("pass the name of this node")?;
-//!
-//!     let mut founding = FoundingConfig::default();
-//!     founding.min_nodes = 2; // a majority
-//!     let builder = Cluster::builder()
-//!         .name("shop") // for several hosts, add their subnet and a key
-//!         .node(&node)
-//!         .data_dir(format!("data/{node}")) // created if it is missing
-//!         .founding(founding);
-//!     let cluster = builder.start().await?;
-//!     cluster.wait_ready(Duration::from_secs(10 * 60)).await?; // time for you to start the other nodes
-//!
-//!     let starts = cluster.table::<String, Counter>(TableConfig::new("starts").durable())?;
-//!     starts.add(&node, 1)?;
-//!     println!("starts of {node}: {:?}", starts.get(&node)); // one more after each restart
-//!
-//!     let ended = tokio::select! {
-//!         () = stop => Ok(()),
-//!         ended = cluster.wait_ended() => ended, // `Ok` after a drain; an error if the node stopped on its own
-//!     };
-//!     cluster.leave().await?; // flushes the last changes to disk
-//!     Ok(ended?)
-//! }
-//! ```
+//! needs `F_FULLFSYNC`, which most network volumes reject. Set [`min_nodes`](crate::config::FoundingConfig::min_nodes)
+//! to a majority of the nodes, and give `wait_ready` enough time for the others to start.
 //!
 //! 1. **Stop the nodes** with Ctrl-C or SIGTERM, together or one by one. If a node reports [`Event::StorageFailed`],
 //!    repair its disk first, because its latest writes are only in memory.
@@ -149,8 +117,8 @@
 //! # Operate the disks
 //!
 //! Keep free disk space of at least the size of the data file `rows.redb`, plus 4 MiB for its write-ahead log,
-//! `rows.log`. The data file shrinks automatically after rows are removed. [`Cluster::storage`] returns the disk's status, and [troubleshooting](crate::troubleshooting) has
-//! remedies for these problems:
+//! `rows.log`. The data file shrinks automatically after rows are removed. [`Cluster::storage`] returns the disk's
+//! status, and [troubleshooting](crate::troubleshooting) has remedies for these problems:
 //!
 //! | Problem | What the node does |
 //! |---|---|
@@ -168,14 +136,6 @@
 //! changes and jobs.** A single node's crash loses only the last interval's unreplicated writes, including those to
 //! local tables.
 //!
-//! A node commits without waiting for the commit interval if:
-//!
-//! - `wait_durable` or `leave` is waiting for a write;
-//! - internal metadata changes, such as a fencing token or the list of the cluster's disks;
-//! - the node stores (even as a replica) a saved entity or job whose type uses `wait_for_disk` or is not registered on
-//!   that node;
-//! - uncommitted writes reach 1,024 rows or 512 KiB.
-//!
 //! ## Stale disks
 //!
 //! A disk is stale, and its data file is quarantined, if the cluster ran for ten days without it. Full-cluster downtime
@@ -191,9 +151,9 @@
 //!
 //! ## Move or copy a directory
 //!
-//! Stop the node first, because a copy taken from a running node may be corrupt. Copy the whole directory. The node's host, address and name may
-//! change, but the cluster name must not. To replace a disk while other nodes run, start the node with an empty data
-//! directory.
+//! Stop the node first, because a copy taken from a running node may be corrupt. Copy the whole directory: after a
+//! crash, only `rows.log` has the last commits. The node's host, address and name may change, but the cluster name must
+//! not. To replace a disk while other nodes run, start the node with an empty data directory.
 //!
 //! If a crashed node restarts from its data directory under a new name, its old name remains a Down member until it is
 //! evicted, after an hour or by `unisono forget`. The old name loses its vote once the reachable voters are a majority

@@ -27,14 +27,12 @@
 //! | A role moved to another node. | `unisono moves` shows why. The `balance` setting can disable rebalancing between healthy nodes. |
 //! | Calls to saved entities time out. | Start enough nodes to acknowledge each write of an entity's state. |
 //! | Jobs wait too long. | Check `unisono jobs`. Add workers, raise `concurrency`, set a job `timeout`, or resume a paused queue. New workers take jobs as soon as they are ready. |
-//! | Writes fail with `NotReady`. | Await `wait_ready` first. Its error says what the node is waiting for. |
-//! | A concurrent write overwrote a value. | Use a `Counter`, a `Set`, or a single writer. |
+//! | A concurrent write overwrote a value (`unisono_table_conflicts_total`). | Use a `Counter`, a `Set`, or a single writer. |
 //! | Rows were removed by mistake. | Restore a backup with [`Cluster::restore`](crate::Cluster::restore). Preview it with `unisono restore FILE --dry-run`. |
 //! | A node rejects its data directory. | The [`StorageError`](crate::error::StorageError) names the remedy. Each node needs its own writable directory, from the same cluster and in a format that its release supports. |
 //! | Rows are lost after a full-cluster restart. | Make the table durable, and give each node a data directory. |
 //! | Rows are stale after a full-cluster restart. | Start the remaining nodes. Remove `founding.wait_for_disks`, so that startup waits for a quorum of the disks. |
 //! | Memory usage grows. | Check `unisono tables`. If rows accumulate, set a TTL or a quota. If tombstones accumulate, restart any Down member or run `unisono forget NODE`. |
-//! | `wait_durable` times out. | Use a faster disk, or write less. |
 //! | A subscriber misses messages. | Consume faster, raise the subscription's capacity, or use `publish_within` for backpressure. |
 //! | A distributed trace breaks at a call. | Look for duplicate OpenTelemetry crates with `cargo tree -d`; [`traces`](crate::traces) lists the required versions. |
 //! | The program deadlocks or does not exit. | See [`embedding`](crate::embedding). |
@@ -127,7 +125,7 @@
 //! | The AWS metadata service returns no token. | Raise the instance's metadata hop limit to 2. | `hop_limit` |
 //! | A node with a cluster key accepts unencrypted traffic. | Set the encryption mode to `require` once all nodes have the key. | `plain_traffic` |
 //! | A node has durable tables but no data directory. | Set `storage.data_dir`. | `no_data_dir` |
-//! | Disk commits are lagging. | Use a faster disk, or write less. | `disk_lags` |
+//! | Disk commits are lagging, or `wait_durable` times out. | Use a faster disk, or write less. | `disk_lags` |
 //! | Some checks did not complete. | Rerun the doctor, on another node too. | `incomplete` |
 //!
 //! # Abnormal metrics
@@ -138,8 +136,6 @@
 //! |---|---|
 //! | `unisono_agreed` stays 0: the members disagree on membership or roles. | `unisono top` shows the lagging member. |
 //! | `unisono_health_score` (0 is healthy) or `unisono_suspicions_refuted_total` (false failure suspicions) rises. | Give the node more CPU, and check its network link. |
-//! | `unisono_probe_rtt_seconds` approaches the probe timeout (0.07 s with the `lan` preset). | Use the `wan` preset. |
-//! | `unisono_streams_total` shows failed connections. | Open the TCP port. |
 //! | `unisono_repair_sessions_total` or `unisono_topic_retransmissions_total` rises faster than usual. | Look for UDP packet loss and dropped TCP connections. |
 //! | `unisono_role_takeover_seconds` is high. | Make role tasks start and stop faster. |
 //! | `unisono_role_overlap_seconds_total` rises. | A network partition caused duplicate role instances. Protect resources with fencing tokens. |
@@ -151,7 +147,6 @@
 //! | `unisono_topic_copies_total` shows messages rejected by the send queue to a peer. | Restart that peer if it is Down, or use `publish_within` for backpressure. |
 //! | `unisono_topic_subscribers` or `unisono_presence_tracked` keeps growing. | Drop disconnected clients' subscriptions and presence entries (`Tracked` guards). |
 //! | `unisono_table_tombstones` or `unisono_presence_hidden` keeps growing. | A Down member blocks garbage collection: restart it, or run `unisono forget NODE`. |
-//! | `unisono_table_conflicts_total` rises. | Use a `Counter`, a `Set`, or a single writer. |
 //! | `unisono_storage_file_bytes` exceeds the free disk space. | Enlarge the disk: the data file may double in size. |
 //!
 //! # Warnings about past events

@@ -119,51 +119,10 @@
 //!
 //! # Test a rolling upgrade
 //!
-//! Keep the old types in a test module, and start nodes of both versions:
+//! Keep the old types in a test module. Start a `TestCluster` with the old setup, and replace its nodes one at a time:
+//! call `leave`, and start the same name with the new setup. Check that each node's [`doctor`](Cluster::doctor) finds
+//! nothing.
 //!
-//! ```
-//! # #[cfg(feature = "testkit")] {
-//! use unisono::testkit::TestCluster;
-//!
-//! mod v1 {
-//!     #[derive(serde::Serialize, serde::Deserialize)]
-//!     pub struct User {
-//!         pub name: String,
-//!     }
-//! }
-//!
-//! mod v2 {
-//!     #[derive(serde::Serialize, serde::Deserialize)]
-//!     pub struct User {
-//!         pub name: String,
-//!         #[serde(default)]
-//!         pub away: Option<u32>,
-//!     }
-//! }
-//!
-//! TestCluster::run(1, |cluster| async move {
-//!     let [old, replaced] = cluster.start_all(["larry", "gary"], |builder| builder).await.unwrap();
-//!     cluster.settle().await.unwrap();
-//!     let old_users = old.presence::<(), v1::User>("online").unwrap();
-//!     let _ann = old_users.track(&(), &v1::User { name: "Ann".into() }).unwrap();
-//!
-//!     // Upgrade the first node. Pass the new version's builder setup, with its roles and handlers.
-//!     replaced.leave().await.unwrap();
-//!     let new = cluster.start("gary", |builder| builder).await.unwrap();
-//!     cluster.settle().await.unwrap();
-//!     let new_users = new.presence::<(), v2::User>("online").unwrap();
-//!     let _bob = new_users.track(&(), &v2::User { name: "Bob".into(), away: Some(5) }).unwrap();
-//!     cluster.settle().await.unwrap();
-//!
-//!     assert_eq!(old_users.list(&()).len(), 2);
-//!     assert_eq!(new_users.list(&()).len(), 2);
-//!     for node in [old, new] {
-//!         assert_eq!(node.doctor().await.unwrap(), []);
-//!     }
-//! });
-//! # }
-//! ```
-
 #[cfg(doc)]
 use crate::{
     Cluster, Event, Table, TableConfig,

@@ -35,6 +35,14 @@ pub struct StorageConfig {
     ///
     /// A longer interval writes far fewer bytes. But if all processes are killed, the last interval's writes are lost,
     /// including acknowledged entity saves and jobs; see [Commit interval](crate::storage#commit-interval).
+    ///
+    /// A node commits without waiting for the commit interval if:
+    ///
+    /// - `wait_durable` or `leave` is waiting for a write;
+    /// - internal metadata changes, such as a fencing token or the list of the cluster's disks;
+    /// - the node stores (even as a replica) a saved entity or job whose type uses `wait_for_disk` or is not registered
+    ///   on that node;
+    /// - uncommitted writes reach 1,024 rows or 512 KiB.
     #[serde(with = "crate::time::span")]
     pub commit_interval: Duration,
 }

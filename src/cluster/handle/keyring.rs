@@ -12,8 +12,9 @@ use crate::id::NodeId;
 /// A handle for reading and changing a running node's cluster keys, returned by [`Cluster::keyring`].
 ///
 /// A change applies to this node only, and lasts until the process exits or its key file changes. Keys are never sent
-/// to other nodes or stored, so also update the configuration for the next start. [`security`](crate::security) shows a
-/// complete key rotation.
+/// to other nodes or stored, so also update the configuration for the next start. To
+/// [rotate](crate::security#key-rotation) a key, add the new one on all nodes, await [`Cluster::converged`], and remove
+/// the old one.
 ///
 /// A change is effective when its call returns. A change that fails with a [`KeyringError`] has no effect.
 ///

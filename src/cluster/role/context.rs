@@ -265,8 +265,11 @@ impl RoleContext {
     /// [`MakeBeforeBreak`](crate::role::Handover::MakeBeforeBreak), the old instance runs until the guard is dropped.
     ///
     /// A start that takes 30 s emits [`Event::RoleStartSlow`](crate::Event::RoleStartSlow), and you can set a
-    /// [deadline](crate::Builder::role_start_deadline) for it. [Rebalancing](crate::role#placement-and-rebalancing)
-    /// waits up to five minutes for a starting instance.
+    /// [deadline](crate::Builder::role_start_deadline) for it.
+    ///
+    /// A moved instance counts towards the limit of [rebalancing](crate::role#placement-and-rebalancing) until you drop
+    /// the guard, for at most a minute. A starting instance also holds back the moves of its role's other instances:
+    /// those that are starting too, such as standbys, for a minute, and running ones for five minutes.
     ///
     /// # Examples
     ///

@@ -65,6 +65,14 @@ pub trait DistrServer: Sized + Send + 'static {
     /// If that wait times out, the method starts anyway, and it is unlikely but possible that another server runs it
     /// too.
     ///
+    /// When an isolated node joins, its duplicate initial rows are dropped only if `created` inserted them through
+    /// `context.table()`. If `created` ran twice, a run that has replicated to several members counts as the first, and
+    /// an isolated node's run as the second. If both runs of `created` were isolated, or both replicated, wall-clock
+    /// time orders them; a host with an unset clock comes second. An isolated node's initial `Lww` rows never overwrite
+    /// updates. But an isolated node's run of `created` can resurrect removed rows and replace unmodified initial rows.
+    /// This happens if that run is concurrent with the cluster's run or precedes it, or if clock skew reverses the two
+    /// runs' timestamps.
+    ///
     /// # Errors
     ///
     /// An error or a panic restarts the server. The table then does not count as created, and this server or another

@@ -317,6 +317,14 @@ impl RoleSpec {
     /// Keeps this role off nodes that host the named role (anti-affinity). Only one of the two roles needs to list the
     /// other.
     ///
+    /// Instances [move to make room](crate::role#anti-affinity) for a missing one. The search avoids cordoned nodes,
+    /// and then pinned instances. It is bounded, so it can miss a placement among many roles. A `MakeBeforeBreak`
+    /// instance still has no gap, so it never moves to a node that another such instance must leave.
+    ///
+    /// A role that its host has given up makes room on another node at once. If it fails there too, as in a database
+    /// outage, it retries on that node, and makes room on the next one only after 30 s. The delay doubles, up to five
+    /// minutes. The nodes with the fewest blocking instances take turns.
+    ///
     /// # Examples
     ///
     /// ```

@@ -77,8 +77,17 @@ pub enum Handover {
 /// The backoff doubles from `backoff_first` up to `backoff_max`. Random jitter shortens each delay by up to a quarter,
 /// so that tasks that failed together do not restart together.
 ///
-/// The default policy has [additional rules](crate::role#failures) for slow failures and for outages that affect all
-/// nodes.
+/// The default policy has these rules:
+///
+/// | What happens | Result |
+/// |---|---|
+/// | The task fails six times within a minute. | The node stops restarting the task. |
+/// | The task fails six times in a row, each time within 150 s of starting, as with connect timeouts. | The role fails over, if another node can host it. |
+/// | The role returns to a node where it kept failing, and fails within 150 s. | The node does not retry, and is barred from the role for twice as long as last time, up to an hour. |
+/// | An instance cannot run because the remaining eligible nodes have given up on the role, as in a database outage. | Each of those nodes retries once its last failure is 10 s old. If that was a start of over 10 s, the node waits 10 s from now. |
+///
+/// With a custom restart policy, a node stops restarting a role only after more than `max_failures` failures within
+/// `window`, and then always waits the full `exclusion` period.
 ///
 /// Nodes exchange these durations in whole milliseconds, rounded down.
 ///
