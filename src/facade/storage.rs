@@ -116,7 +116,7 @@
 //!
 //! # Operate the disks
 //!
-//! Keep free disk space of at least the size of the data file `rows.redb`, plus 4 MiB for its write-ahead log,
+//! Keep free disk space of at least the size of the data file `rows.redb`, plus 16 MiB for its write-ahead log,
 //! `rows.log`. The data file shrinks automatically after rows are removed. [`Cluster::storage`] returns the disk's
 //! status, and [troubleshooting](crate::troubleshooting) has remedies for these problems:
 //!

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::data_file::{FORMAT, FORMAT_WITH_LOG};
 use super::error::StorageError;
-use super::reserve::Reserve;
+use super::reserve::{Reserve, append_noise};
 use super::volume::Volume;
 use crate::util::directory_sync::sync_directory;
 use crate::util::sync::IgnorePoison as _;
@@ -24,12 +24,15 @@ const LABEL_FILE: &str = "unisono.json";
 /// Release 0.1.6 would take a torn label for one of format 1, so a new one is renamed into its place.
 const NEW_LABEL_FILE: &str = "unisono.new";
 const LOG_FILE: &str = "rows.log";
+const LOG_RESERVE_FILE: &str = "log-reserve";
 const RESERVE_FILE: &str = "reserve";
 const DATA_FILE: &str = "rows.redb";
 /// A data file has this name until it is a valid database with all rows. So one that is empty or incomplete is damaged.
 const NEW_DATA_FILE: &str = "rows.new";
 
 const LOG_BYTES: usize = 4 << 20;
+/// Rows take more room in the data file than in the log.
+const LOG_RESERVE_BYTES: u64 = 3 * LOG_BYTES as u64;
 
 /// A process that has just been killed may still hold the lock. The lock is tried this often, with this pause.
 const LOCK_ATTEMPTS: u32 = 100;
@@ -204,6 +207,7 @@ impl Volume for Directory {
     }
 
     fn create_log(&self) -> io::Result<Box<dyn StorageBackend>> {
+        append_noise(&mut open_private(&self.path.join(LOG_RESERVE_FILE))?, 0, LOG_RESERVE_BYTES)?;
         self.set_format(FORMAT_WITH_LOG)?;
         let path = self.path.join(LOG_FILE);
         let file = open_private(&path)?;
@@ -213,7 +217,12 @@ impl Volume for Directory {
         Ok(Box::new(FileBackend::new(file)))
     }
 
+    fn release_log_reserve(&self) -> bool {
+        fs::remove_file(self.path.join(LOG_RESERVE_FILE)).is_ok()
+    }
+
     fn remove_log(&self) -> io::Result<()> {
+        self.release_log_reserve();
         match fs::remove_file(self.path.join(LOG_FILE)) {
             Err(why) if why.kind() != io::ErrorKind::NotFound => Err(why),
             _ => self.set_format(FORMAT),

@@ -6,6 +6,7 @@ use std::path::Path;
 use super::data_file::{DataFile, DataFileError};
 use super::directory::Directory;
 use super::error::StorageError;
+use super::volume::Volume as _;
 use super::write_ahead_log::WriteAheadLog;
 
 /// Leaves a data directory as a graceful stop does. Blocks.
@@ -14,6 +15,7 @@ use super::write_ahead_log::WriteAheadLog;
 /// [`StorageError`], also if the directory is damaged: only a node quarantines files.
 pub fn merge_log(path: &Path) -> Result<(), StorageError> {
     let directory = Directory::lock_existing(path)?;
+    directory.release_log_reserve();
     let merge = || {
         let mut file = DataFile::open(&directory)?;
         // The sums of the rows are checked before they are changed.

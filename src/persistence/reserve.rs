@@ -48,7 +48,7 @@ impl Reserve {
 }
 
 /// Zeros would take no room on a file system that compresses.
-fn append_noise(file: &mut File, mut length: u64, wanted: u64) -> io::Result<()> {
+pub(super) fn append_noise(file: &mut File, mut length: u64, wanted: u64) -> io::Result<()> {
     let mut noise = Vec::new();
     while length < wanted {
         noise.clear();

@@ -44,6 +44,11 @@ pub trait Volume: fmt::Debug + Send + Sync {
     /// Those of the file system.
     fn create_log(&self) -> io::Result<Box<dyn StorageBackend>>;
 
+    /// Frees the room that is held back for the rows in the log. Returns whether there was any.
+    fn release_log_reserve(&self) -> bool {
+        false
+    }
+
     /// Deletes the log, if there is one. It is closed.
     ///
     /// # Errors

@@ -151,6 +151,9 @@ impl DiskWriter {
 
     /// Leaves all rows in the data file. After an error, the log keeps them.
     fn end_log(&mut self) -> Result<(), DataFileError> {
+        if let Some(volume) = &self.volume {
+            volume.release_log_reserve();
+        }
         let merged = self.log.finish_merge(&mut self.file);
         let (Some(volume), Some(file)) = (self.volume.as_deref(), &mut self.file) else { return Ok(()) };
         self.compaction.note_changes(self.log.unmerged());
@@ -169,12 +172,13 @@ impl DiskWriter {
             false
         });
         let mut result = self.commit(now, emit);
-        if let (Err(why), Some(volume)) = (&result, self.volume.as_deref())
-            && self.compaction.has_copy()
-        {
-            self.compaction.on_failure(volume, why);
-            // The copy may have taken the room.
-            if why.is_disk_full() {
+        if let (Err(why), Some(volume)) = (&result, self.volume.as_deref()) {
+            let had_copy = self.compaction.has_copy();
+            if had_copy {
+                self.compaction.on_failure(volume, why);
+            }
+            // The copy or the log may have taken the room.
+            if why.is_disk_full() && (volume.release_log_reserve() || had_copy) {
                 self.close_file();
                 self.rewrite_all();
                 result = self.commit(now, emit);

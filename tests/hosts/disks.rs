@@ -23,8 +23,12 @@ type Texts = Table<[u8; 4], Lww<String>>;
 
 /// Runs a test with the mount point of a tmpfs of 4 MiB, which no other process sees.
 fn with_small_disk(test: impl AsyncFnOnce(&Path)) {
+    with_disk("size=4m", test);
+}
+
+fn with_disk(options: &str, test: impl AsyncFnOnce(&Path)) {
     if let Some(disk) = std::env::var_os(CHILD_ENV) {
-        mount(&["-t", "tmpfs", "-o", "size=4m", "tmpfs"], disk.as_ref());
+        mount(&["-t", "tmpfs", "-o", options, "tmpfs"], disk.as_ref());
         return tokio::runtime::Runtime::new().unwrap().block_on(test(disk.as_ref()));
     }
     if !Command::new("unshare").args(["--mount", "true"]).status().is_ok_and(|status| status.success()) {
@@ -42,7 +46,7 @@ fn mount(options: &[&str], disk: &Path) {
 
 /// Takes all free space with a file.
 fn fill(disk: &Path) {
-    assert_eq!(fs::write(disk.join("ballast"), vec![1; 5 << 20]).unwrap_err().kind(), ErrorKind::StorageFull);
+    assert_eq!(fs::write(disk.join("ballast"), vec![1; 33 << 20]).unwrap_err().kind(), ErrorKind::StorageFull);
 }
 
 async fn start(disk: &Path) -> Result<(Cluster, Texts), StartError> {
@@ -252,5 +256,25 @@ fn a_directory_that_cannot_be_written_is_refused() {
         assert!(error.to_string().contains("a directory that this process can write to"), "{error}");
         mount(&["-o", "remount,rw"], disk);
         assert!(has_rows(&start(disk).await.unwrap().1, 100));
+    });
+}
+
+/// The disk has room for a log, which takes commits after the disk has become full.
+#[test]
+fn rows_in_the_log_have_room_in_the_data_file_of_a_full_disk() {
+    with_disk("size=32m", async |disk| {
+        let (larry, table) = start(disk).await.unwrap();
+        let mut rows = 0;
+        while !disk.join("data/rows.log").exists() {
+            write(&table, rows..rows + 20);
+            larry.wait_durable(TIMEOUT).await.unwrap();
+            rows += 20;
+        }
+        fill(disk);
+        write_until_full(&larry, &table, rows).await;
+        assert!(!disk.join("data/rows.log").exists(), "a rollback is possible");
+        table.remove_many(&Vec::from_iter((0..200).map(u32::to_be_bytes))).unwrap();
+        wait_resumed(&larry).await;
+        larry.leave().await.unwrap();
     });
 }

@@ -65,6 +65,9 @@ async fn commit_last_writes(node: &Node) {
             "the last handle to the node was dropped, and its disk lacks the last changes: {}; call `leave` before \
              the program ends", Escaped(&why));
     }
+    // The writer merges its log when it ends, and a rollback needs that.
+    disk.close();
+    disk.closed().await;
 }
 
 async fn send_last_writes(node: &Node, can_send: bool) {

@@ -10,7 +10,7 @@ use serde::de::{
 };
 
 use super::dropped_fields::DroppedFields;
-use super::extension::{ExtValue, NestedNull, visit_byte_list};
+use super::extension::{ExtValue, NestedNull, may_have_extension, visit_byte_list};
 use super::form::Form;
 use super::msgpack::is_binary;
 use super::value_error::{MAX_DECODE_NESTING_DEPTH, ValueCause, too_deep_message};
@@ -41,8 +41,6 @@ impl ValueDecodeError {
 pub(in crate::values) struct DecodeState<'a> {
     bytes: &'a [u8],
     source: Cell<Source>,
-    /// Whether the type has just asked for a newtype. rmp-serde passes an extension on as one.
-    awaits_newtype: Cell<bool>,
     form: Form,
     parts_left: Cell<usize>,
     pub(super) has_variant: Cell<bool>,
@@ -67,7 +65,7 @@ enum Source {
     MessagePackReader,
     /// It tells no offsets, but copies no names.
     MessagePackSlice,
-    /// The same, after a part that cannot be handled without its offset.
+    /// The same, after an unknown field, whose name is found by its offset.
     MessagePackSliceInVain,
 }
 
@@ -90,7 +88,6 @@ impl<'a> DecodeState<'a> {
         Self {
             bytes,
             source: Cell::new(Source::Postcard),
-            awaits_newtype: Cell::new(false),
             offset_of_last_key: Cell::new(0),
             last_struct_name: Cell::new(""),
             ignored_fields: RefCell::default(),
@@ -113,26 +110,19 @@ impl<'a> DecodeState<'a> {
         T::deserialize(WithDecodeBudget(decoder, DecodeBudget { levels: MAX_DECODE_NESTING_DEPTH, state: self }))
     }
 
-    /// Decodes the compact form of MessagePack in half the time, unless it has an error, an extension or an unknown
-    /// field. Those need [`Self::msgpack_reader`].
+    /// Decodes the compact form of MessagePack in two thirds of the time, unless it has an error or an unknown field,
+    /// or may have an extension. Those need [`Self::msgpack_reader`].
     #[inline]
     pub(super) fn decode_plain_msgpack<T: DeserializeOwned>(bytes: &'a [u8]) -> Option<T> {
+        if may_have_extension(bytes) {
+            return None;
+        }
         let state = Self::new(bytes, Form::Compact);
         state.source.set(Source::MessagePackSlice);
         let mut decoder = rmp_serde::Deserializer::from_read_ref(bytes);
         let value = state.decode(&mut decoder).ok()?;
         let is_at_end = matches!(bool::deserialize(&mut decoder), Err(rmp_serde::decode::Error::InvalidMarkerRead(_)));
         (is_at_end && state.source.get() == Source::MessagePackSlice).then_some(value)
-    }
-
-    /// Ends a decoding that has no offsets. The type may catch the error, so the state remembers it.
-    #[inline]
-    fn require_offsets<E: Error>(&self) -> Result<(), E> {
-        if self.source.get() != Source::MessagePackSlice {
-            return Ok(());
-        }
-        self.source.set(Source::MessagePackSliceInVain);
-        Err(E::custom(""))
     }
 
     fn has_offsets(&self) -> bool {
@@ -364,16 +354,11 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for WithDecodeBudget<'_, D> {
 
     nested! {
         deserialize_map()
-        deserialize_tuple_struct(name: &'static str, length: usize)
+        deserialize_newtype_struct(name: &'static str) deserialize_tuple_struct(name: &'static str, length: usize)
         deserialize_enum(name: &'static str, variants: FieldNames)
     }
 
     lists! { deserialize_seq() deserialize_tuple(length: usize) deserialize_bytes() deserialize_byte_buf() }
-
-    fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, D::Error> {
-        self.1.state.awaits_newtype.set(name != rmp_serde::MSGPACK_EXT_STRUCT_NAME);
-        self.0.deserialize_newtype_struct(name, bounded(visitor, self.1))
-    }
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
         match self.1.state.extension() {
@@ -402,7 +387,9 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for WithDecodeBudget<'_, D> {
 
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
         let state = self.1.state;
-        state.require_offsets()?;
+        if state.source.get() == Source::MessagePackSlice {
+            state.source.set(Source::MessagePackSliceInVain);
+        }
         let field = state.current_field();
         let earlier_fields = state.ignored_fields.borrow().len();
         let result = self.0.deserialize_ignored_any(bounded(visitor, self.1));
@@ -471,9 +458,6 @@ impl<'de, V: Visitor<'de>, const BITS: i8> Visitor<'de> for WithDecodeBudget<'_,
     }
 
     fn visit_newtype_struct<D: Deserializer<'de>>(self, inner: D) -> Result<V::Value, D::Error> {
-        if !self.1.state.awaits_newtype.take() {
-            self.1.state.require_offsets()?;
-        }
         self.0.visit_newtype_struct(bounded(inner, self.1.enter_level()?))
     }
 
@@ -617,6 +601,23 @@ mod tests {
         for rest in 0..=u8::MAX {
             assert_eq!(decode::<u8>(&[7, rest]), None, "the trailing byte {rest}");
         }
+    }
+
+    #[test]
+    fn a_type_sees_no_error_in_a_valid_value() {
+        struct Panicking<T>(T);
+        impl<'de, T: Deserialize<'de>> Deserialize<'de> for Panicking<T> {
+            fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                Ok(Self(T::deserialize(deserializer).unwrap()))
+            }
+        }
+        #[derive(Deserialize)]
+        struct Car {
+            a: u8,
+        }
+        assert_eq!(Named::value::<Panicking<Car>>(b"\x82\xa1a\x07\xa1b\x01").unwrap().0.a, 7);
+        let byte_list = [&b"\xd8\x76"[..], &[9; 16]].concat();
+        assert_eq!(Named::value::<Panicking<Vec<u8>>>(&byte_list).unwrap().0, [9; 16]);
     }
 
     #[test]

@@ -56,6 +56,16 @@ fn write_extension<S: Serializer>(serializer: S, kind: i8, data: Vec<u8>) -> Res
     serializer.serialize_newtype_struct(rmp_serde::MSGPACK_EXT_STRUCT_NAME, &(kind, Bytes::from(data)))
 }
 
+#[inline]
+fn is_extension_marker(byte: u8) -> bool {
+    matches!(byte, 0xc7..=0xc9 | 0xd4..=0xd8)
+}
+
+/// Any byte counts, even within a number or a text. Without an early exit from a chunk, many are tested at once.
+pub(super) fn may_have_extension(bytes: &[u8]) -> bool {
+    bytes.chunks(256).any(|chunk| chunk.iter().fold(false, |found, byte| found | is_extension_marker(*byte)))
+}
+
 /// A value of one of the two types.
 #[derive(Clone, Copy)]
 pub(super) enum ExtValue<'a> {
@@ -67,7 +77,7 @@ impl<'a> ExtValue<'a> {
     /// The extension with which these bytes begin, and its length.
     #[inline]
     pub(super) fn parse(bytes: &'a [u8]) -> Option<(Self, usize)> {
-        if !matches!(bytes.first()?, 0xc7..=0xc9 | 0xd4..=0xd8) {
+        if !is_extension_marker(*bytes.first()?) {
             return None;
         }
         let mut rest = bytes;

@@ -104,3 +104,16 @@ async fn a_deleted_log_fails_the_next_commit_and_loses_no_row() {
     larry.leave().await.unwrap();
     assert_eq!(limit_in(&directory, "crashed").await, Some(8));
 }
+
+#[tokio::test]
+async fn dropping_the_last_handle_merges_the_log() {
+    let directory = ScratchDir::new("durable-log-dropped");
+    let path = directory.join("larry");
+    let larry = ready(node("durable-log", &directory, "larry")).await;
+    commit_limits(&larry, &path, 7).await;
+    let began = std::time::Instant::now();
+    drop(larry);
+    // A drop waits no longer than a second for a slow disk.
+    assert!(format_of(&path) == 1 || began.elapsed() >= Duration::from_secs(1));
+    assert_eq!(limit_in(&directory, "larry").await, Some(7));
+}
