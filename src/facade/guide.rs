@@ -86,9 +86,9 @@
 //! # Paused processes
 //!
 //! While a process is paused for several seconds, for example by a VM migration, other members take over its roles. So
-//! after a pause, a node holds the mailboxes of its roles, servers and plain entities until it has the writes of each
-//! member that is not Down. A role that was taken over stays held until one of its two instances has stopped. No hold
-//! exceeds 30 s (120 s with `wan`), and a node without other members continues immediately.
+//! after a pause, a node holds its timers and the mailboxes of its roles, servers and plain entities until it has the
+//! writes of each member that is not Down. A role that was taken over stays held until one of its two instances has
+//! stopped. No hold exceeds 30 s (120 s with `wan`), and a node without other members continues immediately.
 //!
 //! If a server runs as a role that can move, its running handler is held too, at its next `await`. Its writes to the
 //! server's table fail with [`WriteError::Paused`] before that, and after a takeover, also in `terminate`. That fails

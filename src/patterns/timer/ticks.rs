@@ -134,7 +134,8 @@ impl Ticks {
     /// Waits until a slot (scheduled time) is due, and returns a tick for the latest due slot.
     ///
     /// This method never returns a slot at or before one that this role instance knows to be done. While waiting, it
-    /// wakes once per second.
+    /// wakes once per second. After a [process pause](crate::guide#paused-processes), it holds the ticks of a singleton
+    /// role like that role's mailbox, because another instance may have done the slots meanwhile.
     ///
     /// Returns `None` once the role is asked to stop. After the schedule's last slot, the method waits for that
     /// request.
@@ -151,6 +152,15 @@ impl Ticks {
         tokio::task::coop::consume_budget().await;
         while !self.context.is_stopped() {
             match self.next_step() {
+                // Checked after the row was read, because the process may be paused at any point.
+                Ok(TimerStep::Tick { .. }) if self.may_lack_progress() => {
+                    let gate = self.node().router.pause_gate();
+                    tokio::select! {
+                        biased;
+                        () = self.context.stopped() => {}
+                        () = gate.hold(Some(&self.key.role), std::future::ready(())) => {}
+                    }
+                }
                 Ok(TimerStep::Tick { slot, missed }) => return Some(Tick { ticks: self, slot, missed }),
                 Ok(TimerStep::Sleep(span)) => {
                     let _ = tokio::time::timeout(span.min(MAX_TIMER_SLEEP), self.context.stopped()).await;
@@ -177,6 +187,11 @@ impl Ticks {
 
     fn node(&self) -> &Node {
         &self.context.cluster().node
+    }
+
+    /// Whether a successor may have done slots while this process was paused. A row with a node has no other writer.
+    fn may_lack_progress(&self) -> bool {
+        self.key.node.is_none() && !self.node().router.pause_gate().is_open(Some(&self.key.role))
     }
 
     fn next_step(&mut self) -> Result<TimerStep, TimerError> {

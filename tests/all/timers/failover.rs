@@ -79,6 +79,41 @@ fn a_slot_that_meets_an_outage_runs_late_even_if_only_a_node_without_the_role_re
     });
 }
 
+#[test]
+fn a_host_that_resumes_after_a_freeze_neither_repeats_nor_misses_the_slots_of_its_successor() {
+    TestCluster::run_seeds(sample(0..10), |cluster| async move {
+        let reporter = Reporter::every(2 * SECOND);
+        cluster.start_all(NAMES, reporter.setup()).await.unwrap();
+        let frozen = reporter.next_run(&cluster).await.node;
+        cluster.advance(SECOND / 2).await;
+        cluster.freeze(&frozen);
+        for _ in 0..3 {
+            assert_ne!(reporter.next_run(&cluster).await.node, frozen);
+        }
+        cluster.advance(SECOND / 2).await;
+        cluster.resume(&frozen);
+        for _ in 0..3 {
+            reporter.next_run(&cluster).await;
+        }
+        reporter.assert_accounted(&reporter.runs());
+    });
+}
+
+#[test]
+fn a_frozen_host_without_a_successor_counts_the_slots_that_it_missed() {
+    TestCluster::run(1, |cluster| async move {
+        let reporter = Reporter::every(2 * SECOND);
+        cluster.start("other", |builder| builder).await.unwrap();
+        cluster.start("n1", reporter.setup()).await.unwrap();
+        reporter.next_run(&cluster).await;
+        cluster.advance(SECOND / 2).await;
+        cluster.freeze("n1");
+        cluster.advance(12 * SECOND).await;
+        cluster.resume("n1");
+        assert_eq!(reporter.next_run(&cluster).await.missed, 5);
+    });
+}
+
 /// The side with the older slot writes last, and has the instance that stays.
 #[test]
 fn after_a_heal_the_newest_slot_counts_and_not_the_latest_write() {
