@@ -5,16 +5,18 @@ use std::time::Duration;
 
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::sync::mpsc;
+use tokio::task::JoinSet;
 use unisono::error::{LeaveError, WaitError};
-use unisono::{Cluster, Config, Event, config::Settings, role::Balance, table::Change};
+use unisono::{Cluster, Config, Event, config::Settings, role::Balance, server::LocalServer, table::Change};
 
+use crate::cash_desk::CashDesk;
 use crate::demo::clock::now_us;
 use crate::demo::command::Command;
 use crate::demo::execution::execute_command;
 use crate::demo::line::Line;
 use crate::demo::options::Options;
 use crate::demo::output::Output;
-use crate::lot::{Car, Rules};
+use crate::lot::{Car, Lot, Rules};
 use crate::{CarPark, open_car_park};
 
 /// How long a drained process waits for SIGTERM. The caller still needs its answer, and a preStop hook must end before
@@ -69,19 +71,8 @@ pub(crate) async fn run(name: &str, options: &Options) -> Result<(), Box<dyn Err
     let mut typed = BufReader::new(tokio::io::stdin()).split(b'\n');
     let mut overfull = None;
     let mut agreed = Vec::new();
-    let (commands, mut ordered) = mpsc::unbounded_channel();
-    let worker = tokio::spawn({
-        let lot = lot.clone();
-        let output = output.clone();
-        async move {
-            while let Some(command) = ordered.recv().await {
-                output.say(match command {
-                    Ok(command) => execute_command(command, &lot, &cash_desk).await,
-                    Err(why) => Line::Refused { why },
-                });
-            }
-        }
-    });
+    let (commands, ordered) = mpsc::unbounded_channel();
+    let worker = tokio::spawn(execute_commands(ordered, lot.clone(), cash_desk, output.clone(), options.async_rush));
 
     let ready = wait_until_ready(cluster, options.reads_stdin);
     tokio::pin!(ready, interrupted);
@@ -148,6 +139,28 @@ pub(crate) async fn run(name: &str, options: &Options) -> Result<(), Box<dyn Err
     }
     say(Line::Gone { how });
     ended.map_err(|why| format!("this node has stopped, because {why}").into())
+}
+
+/// Executes the commands in their order, and prints each answer. Returns after the last answer.
+async fn execute_commands(
+    mut commands: mpsc::UnboundedReceiver<Result<Command, String>>,
+    lot: Lot,
+    cash_desk: LocalServer<CashDesk>,
+    output: Output,
+    async_rush: bool,
+) {
+    let mut rushes = JoinSet::new();
+    while let Some(command) = commands.recv().await {
+        match command {
+            Ok(rush @ Command::Rush { .. }) if async_rush => {
+                let (lot, cash_desk, output) = (lot.clone(), cash_desk.clone(), output.clone());
+                rushes.spawn(async move { output.say(execute_command(rush, &lot, &cash_desk).await) });
+            }
+            Ok(command) => output.say(execute_command(command, &lot, &cash_desk).await),
+            Err(why) => output.say(Line::Refused { why }),
+        }
+    }
+    rushes.join_all().await;
 }
 
 /// A person gets an error after 30 s. A service keeps waiting, since a restart would not bring its peers sooner.

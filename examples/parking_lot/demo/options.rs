@@ -36,6 +36,7 @@ Options
   --quiet          node: does not print the cars that come and go
   --spread         node: rebalances gates to other nodes if it runs most of them; the same on all nodes
   --traffic        node: simulates cars that come and go
+  --async-rush     node: executes later commands while a `rush` is waiting for the gates
   --inspector ADDRESS
                    node: serves the inspector, the probes and the metrics, as in 127.0.0.1:4869, and prints
                    a link that signs in; an address that other hosts can reach needs a token in UNISONO_TOKEN;
@@ -96,6 +97,7 @@ pub(crate) struct Options {
     pub(crate) spread: bool,
     pub(crate) rendezvous: bool,
     pub(crate) traffic: bool,
+    pub(crate) async_rush: bool,
     pub(crate) inspector: Option<SocketAddr>,
     pub(crate) link: Option<String>,
     pub(crate) rate: u32,
@@ -122,6 +124,7 @@ impl Options {
             spread: false,
             rendezvous: false,
             traffic: false,
+            async_rush: false,
             inspector: None,
             link: None,
             rate: 500,
@@ -149,6 +152,7 @@ impl Options {
                 "--spread" => options.spread = true,
                 "--rendezvous" => options.rendezvous = true,
                 "--traffic" => options.traffic = true,
+                "--async-rush" => options.async_rush = true,
                 "--web" | "--inspector" if cfg!(not(feature = "inspector")) => {
                     return Err(format!("{argument} is not in this build; build with `--features inspector`"));
                 }

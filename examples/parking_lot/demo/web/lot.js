@@ -6,8 +6,10 @@ const $ = (selector, within = document) => within.querySelector(selector);
 const make = (template) => $(template).content.firstElementChild.cloneNode(true);
 /** The drawn cars, by plate. */
 const parked = new Map();
+/** The plates that any node listed in the previous answer. Only other cars have just been admitted. */
+let knownPlates = new Set();
 let lastNote = 0;
-/** The node whose copy of the table is drawn. It changes only when that node ends. */
+/** The node whose copy of the table is drawn. It changes only when that node ends or stops responding. */
 let witness;
 let refusal = "";
 
@@ -26,13 +28,15 @@ async function order(node, verb) {
 }
 
 function build(lot) {
+  const admits = lot.needs_majority ? "only the majority side admits" : "both sides admit";
+  if (lot.can_split) write($("#policy"), `Isolate one, and ${admits} cars.`);
   for (const { name } of lot.nodes) {
     const card = $("#nodes").appendChild(make("#node"));
     card.dataset.node = name;
     write($("h2", card), name);
     $("a", card).ariaLabel = `Inspector of ${name}`;
     $("button", card).onclick = () => order(name, card.dataset.state === "down" ? "start" : "kill");
-    $(".split", card).onclick = () => order(name, card.dataset.state === "cut off" ? "heal" : "split");
+    $(".split", card).onclick = () => order(name, card.dataset.state === "isolated" ? "heal" : "split");
     $(".split", card).hidden = !lot.can_split;
     $(".rush", card).onclick = () => order(name, "rush");
     $(".rush", card).ariaLabel = `Fill lot from ${name}`;
@@ -52,12 +56,13 @@ function build(lot) {
 function drawNode(node, index) {
   const card = $("#nodes").children[index];
   const verb = node.state === "down" ? "Start" : "Kill";
-  card.dataset.state = node.is_cut_off ? "cut off" : node.state;
-  write($(".state", card), node.is_cut_off ? "isolated" : node.state);
-  write($(".split", card), node.is_cut_off ? "Heal" : "Isolate");
+  const cars = `${node.cars.length} car${node.cars.length === 1 ? "" : "s"}`;
+  card.dataset.state = node.is_silent ? "not responding" : node.link === "connected" ? node.state : node.link;
+  write($(".state", card), card.dataset.state);
+  write($(".split", card), node.link === "isolated" ? "Heal" : "Isolate");
   $(".split", card).ariaLabel = `${$(".split", card).textContent} ${node.name}`;
-  $(".split", card).disabled = $(".rush", card).disabled = node.state !== "running";
-  write($(".holds", card), node.pid ? `has ${node.cars.length} car${node.cars.length === 1 ? "" : "s"}` : "no process");
+  $(".split", card).disabled = $(".rush", card).disabled = node.state !== "running" || node.is_silent;
+  write($(".holds", card), node.pid ? `${node.is_silent ? "had" : "has"} ${cars}` : "no process");
   write($("button", card), verb);
   $("button", card).ariaLabel = `${verb} ${node.name}`;
   if (node.inspector) $("a", card).href = `${node.inspector}/${location.hash}`;
@@ -72,9 +77,10 @@ function middle(element) {
 
 function drawGates(nodes) {
   [...$("#gates").children].forEach((gate, index, all) => {
-    const hosts = nodes.filter((node) => node.roles.includes(gate.dataset.role));
+    const lastHosts = nodes.filter((node) => node.roles.includes(gate.dataset.role));
+    const hosts = lastHosts.filter((node) => !node.is_silent);
     gate.dataset.node = hosts[0]?.name ?? "";
-    write($("b", gate), hosts.map((node) => node.name).join(", ") || "closed");
+    write($("b", gate), hosts.map((node) => node.name).join(", ") || (lastHosts.length ? "?" : "closed"));
     for (const place of nodes.keys()) {
       const wire = $("#wires").children[index * nodes.length + place];
       wire.dataset.node = hosts[place]?.name ?? "";
@@ -134,7 +140,7 @@ function drawCars(cars, moves) {
     const { car } = parked.get(plate);
     const hasSpace = !car.isConnected && $("#spaces > :empty");
     if (hasSpace) freeSpace(plate).append(car);
-    if (hasSpace && moves) driveIn(car, $("#gates").children[gate - 1]);
+    if (hasSpace && moves && !knownPlates.has(plate)) driveIn(car, $("#gates").children[gate - 1]);
   }
 }
 
@@ -152,29 +158,46 @@ function drawNotes(notes) {
 }
 
 function describeSituation(lot, cars) {
-  if (witness && lot.nodes.some((node) => node.is_cut_off)) {
-    return `Network partition: each side has its own cars until it heals. Showing the lot as ${witness.name} sees it.`;
+  const facts = [];
+  if (lot.nodes.some((node) => node.link === "isolated")) {
+    const rule = lot.needs_majority ? "only a side with a majority admits cars" : "each side has its own cars";
+    facts.push(`Network partition: ${rule} until it heals.`);
   }
-  if (cars.length <= lot.spaces) return "";
-  return `Over capacity: ${cars.length} cars for ${lot.spaces} spaces. Both sides of a partition admitted cars.`;
+  for (const { name, link, is_silent } of lot.nodes) {
+    if (is_silent) facts.push(`${name} is not responding, so its cars and gates are unknown.`);
+    else if (link === "reconnecting") facts.push(`${name} has not reconnected yet.`);
+  }
+  if (witness && facts.length) {
+    facts.push(`Showing the lot as ${witness.name} ${witness.is_silent ? "last saw" : "sees"} it.`);
+  }
+  if (cars.length > lot.spaces) {
+    facts.push(`Over capacity: ${cars.length} cars for ${lot.spaces} spaces. Several attendants admitted cars.`);
+  }
+  return facts.join(" ");
 }
 
 function draw(lot) {
   const isFirst = !$("#nodes").firstChild;
   if (isFirst) build(lot);
   const running = lot.nodes.filter((node) => node.state === "running");
-  witness = running.find((node) => node.name === witness?.name) ?? running[0];
+  const responding = running.filter((node) => !node.is_silent);
+  const candidates = responding.length ? responding : running;
+  witness = candidates.find((node) => node.name === witness?.name) ?? candidates[0];
+  const isKnown = responding.length > 0;
   const cars = witness?.cars ?? [];
   lot.nodes.forEach(drawNode);
   drawGates(lot.nodes);
   drawCars(cars, !isFirst && !calm.matches && !document.hidden);
+  knownPlates = new Set(lot.nodes.flatMap((node) => node.cars.map((car) => car.plate)));
   drawNotes(lot.notes);
-  $("#spaces").ariaLabel = `${cars.length} of ${lot.spaces} spaces are taken`;
+  $("#spaces").ariaLabel = isKnown ? `${cars.length} of ${lot.spaces} spaces are taken` : "Spaces";
   write($("#situation"), describeSituation(lot, cars));
-  write($("#taken"), cars.length);
-  write($("#free"), Math.max(0, lot.spaces - cars.length));
+  write($("#taken"), isKnown ? cars.length : "–");
+  write($("#free"), isKnown ? Math.max(0, lot.spaces - cars.length) : "–");
+  write($("#lost"), lot.lost_cars);
   write($("#takeover"), lot.takeover_ms === null ? "–" : `${lot.takeover_ms} ms`);
-  write($("#problem"), witness ? refusal : "All nodes are down, so the in-memory cars are lost. Start a node.");
+  const isAllDown = lot.nodes.every((node) => node.state === "down");
+  write($("#problem"), isAllDown ? "All nodes are down, so the in-memory cars are lost. Start a node." : refusal);
 }
 
 function fetchLot() {

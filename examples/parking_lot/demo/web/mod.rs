@@ -44,7 +44,7 @@ pub(crate) async fn serve_demo_page(options: &Options) -> Result<(), Failure> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.map_err(failed)?;
     let url = format!("http://{}/", listener.local_addr().map_err(failed)?);
     let (program, mut arguments) = (current_executable()?, shared_options(options, 1)?);
-    arguments.extend(["--spread", "--traffic", "--link", &url].map(str::to_owned));
+    arguments.extend(["--spread", "--traffic", "--async-rush", "--link", &url].map(str::to_owned));
     let key = netsplit::demo_key(options);
     // Only the printed link has it, so that other users of this host cannot get it from the page.
     let token = crate::demo::inspect::new_token()?;

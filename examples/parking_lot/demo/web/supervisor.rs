@@ -1,18 +1,28 @@
 //! The task that starts and kills the process of one node, and applies its output to the state of the page.
 
+use std::collections::VecDeque;
 use std::io;
 use std::path::PathBuf;
 use std::process::Stdio;
+use std::time::Duration;
 
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, Command};
 use tokio::sync::{mpsc, watch};
+use tokio::time::MissedTickBehavior;
 use unisono::security::Key;
 
 use super::page_state::PageState;
 use crate::demo::line::Line;
 use crate::demo::netsplit;
 use crate::demo::script::ALL_NODES;
+
+/// How often a node is asked for its state, even if it prints no news.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// After this many intervals without output, a node counts as not responding. A deadline would also expire while this
+/// process is frozen.
+const MAX_SILENT_INTERVALS: u32 = 6;
 
 /// `Start` does nothing for a running process, and the others nothing for a dead one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -83,35 +93,52 @@ impl ProcessSupervisor {
     async fn read_output(&mut self, process: &mut Child) -> Option<SupervisorCommand> {
         let (stdin, stdout) = (process.stdin.as_mut()?, process.stdout.as_mut()?);
         let mut lines = BufReader::new(stdout).lines();
-        // At most one `lot` command is unanswered, so they do not fill the pipe.
-        let (mut is_stale, mut is_asked) = (false, false);
+        let mut polls = tokio::time::interval(POLL_INTERVAL);
+        polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        // The node answers these commands in their order. A `rush` is not listed, since its answer may come later.
+        let mut unanswered = VecDeque::new();
+        let (mut is_stale, mut silent_intervals) = (false, 0);
         loop {
-            let text = tokio::select! {
-                text = lines.next_line() => text.ok()??,
-                order = self.commands.recv() => {
-                    let typed = match order.unwrap_or(SupervisorCommand::End) {
-                        SupervisorCommand::Start => continue,
-                        SupervisorCommand::Rush(cars) => format!("rush {cars}\n"),
-                        SupervisorCommand::CutOff(is_cut_off) => {
-                            self.board.send_modify(|board| board.on_cut_off(self.index, is_cut_off));
-                            if is_cut_off { "split\n" } else { "heal\n" }.to_owned()
+            tokio::select! {
+                text = lines.next_line() => {
+                    let Ok(line) = serde_json::from_str(&text.ok()??) else { continue };
+                    silent_intervals = 0;
+                    let mut answered = None;
+                    match &line {
+                        Line::Inspector { at } => self.address = at.strip_prefix("http://").map(str::to_owned),
+                        Line::Lot { .. } | Line::Members { .. } | Line::Done { .. } | Line::Refused { .. } => {
+                            answered = unanswered.pop_front();
                         }
-                        order => return Some(order),
-                    };
-                    stdin.write_all(typed.as_bytes()).await.ok()?;
-                    continue;
+                        _ => is_stale = true,
+                    }
+                    self.board.send_modify(|board| board.on_line(self.index, line, answered));
                 }
-            };
-            let Ok(line) = serde_json::from_str(&text) else { continue };
-            match &line {
-                Line::Inspector { at } => self.address = at.strip_prefix("http://").map(str::to_owned),
-                Line::Lot { .. } => is_asked = false,
-                _ => is_stale = true,
+                _ = polls.tick() => {
+                    is_stale = true;
+                    silent_intervals += 1;
+                    if silent_intervals == MAX_SILENT_INTERVALS {
+                        self.board.send_modify(|board| board.on_silence(self.index));
+                    }
+                }
+                order = self.commands.recv() => match order.unwrap_or(SupervisorCommand::End) {
+                    SupervisorCommand::Start => {}
+                    SupervisorCommand::Rush(cars) => {
+                        stdin.write_all(format!("rush {cars}\n").as_bytes()).await.ok()?;
+                        self.board.send_modify(|board| board.log(self.index, format!("was told to send {cars} cars")));
+                    }
+                    SupervisorCommand::CutOff(is_cut_off) => {
+                        let command = if is_cut_off { "split" } else { "heal" };
+                        unanswered.push_back(command);
+                        stdin.write_all(format!("{command}\n").as_bytes()).await.ok()?;
+                    }
+                    order => return Some(order),
+                },
             }
-            self.board.send_modify(|board| board.on_line(self.index, line));
-            if is_stale && !is_asked {
-                (is_stale, is_asked) = (false, true);
-                stdin.write_all(b"lot\n").await.ok()?;
+            // One poll at a time, so that polls do not fill the pipe.
+            if is_stale && unanswered.is_empty() {
+                is_stale = false;
+                unanswered.extend(["lot", "members"]);
+                stdin.write_all(b"lot\nmembers\n").await.ok()?;
             }
         }
     }
