@@ -38,7 +38,8 @@ impl Fleet {
         self.running.iter().map(|(node, _)| *node).collect()
     }
 
-    /// Starts a node, and blocks until it serves. With `port` 0, its page gets a free port.
+    /// Starts a node, and blocks until it listens. Requests wait until it is ready. With `port` 0, its page gets a
+    /// free port.
     pub(crate) fn start(&mut self, name: &'static str, port: u16) -> Result<Node> {
         let (cluster, port) = (format!("shop-{}", std::process::id()), port.to_string());
         let data_dir = self.data_dirs.of(name);

@@ -50,10 +50,12 @@ mod shoppers;
 mod traces;
 mod upgrade;
 
+use std::collections::VecDeque;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use fleet::Fleet;
+use tokio::time::Instant;
 use unisono::shutdown_signal;
 
 type Result<T = (), E = Box<dyn std::error::Error + Send + Sync>> = std::result::Result<T, E>;
@@ -154,12 +156,17 @@ async fn keep_running() -> Result {
     for name in fleet::NAMES {
         println!("    {name:5}  http://{}/#token={}", fleet.start(name, 0)?.web, *client::TOKEN);
     }
-    println!("\nThe page shows their process ids. Kill one; it restarts after {RESTART_DELAY:?}. Ctrl-C stops all.");
+    println!("\nThe page shows their process ids. Kill one; it restarts after {RESTART_DELAY:?}.");
+    println!("Ctrl-C stops all, and deletes their data.");
+    let mut restarts = VecDeque::new();
     loop {
         tokio::time::sleep(Duration::from_millis(100)).await;
-        if let Some(node) = fleet.take_ended() {
+        while let Some(node) = fleet.take_ended() {
             println!("{} exited", node.name);
-            tokio::time::sleep(RESTART_DELAY).await;
+            restarts.push_back((Instant::now() + RESTART_DELAY, node));
+        }
+        if let Some((_, node)) = restarts.front().copied().filter(|(due, _)| *due <= Instant::now()) {
+            restarts.pop_front();
             fleet.start(node.name, node.web.port())?;
             println!("{} restarted", node.name);
         }

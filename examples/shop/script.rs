@@ -122,6 +122,8 @@ impl Script {
     async fn pause_one(&mut self) -> Result {
         let victim = self.report_host().await?;
         let others: Vec<_> = self.fleet.nodes().into_iter().filter(|node| node.name != victim.name).collect();
+        // The freeze begins between two reports.
+        let before = self.check_reports(others[0]).await?;
         self.step(&format!("{}, which runs the report, is frozen until it is declared Down", victim.name));
         self.fleet.signal(victim.name, "-STOP")?;
         until(async || expect_view(&others).await).await?;
@@ -132,7 +134,12 @@ impl Script {
         self.fleet.signal(victim.name, "-CONT")?;
         self.check_online(None).await?;
         self.check_directory().await?;
-        self.check_reports(victim).await.map(drop)
+        let (reports, period) = (self.check_reports(victim).await?, period_millis()?);
+        for (earlier, (slot, missed)) in reports.keys().zip(reports.iter().skip(1)).skip(before.len() - 1) {
+            ensure!(*missed < (slot - earlier) / period, "{slot} counts reported slots as missed: {reports:?}");
+        }
+        self.passed("report: no slot that has a report is counted as missed");
+        Ok(())
     }
 
     /// Returns the number of apples in each cart.

@@ -43,10 +43,12 @@ pub(crate) async fn run(
     let builder = builder.role_kind("registrar", registrar).role(RoleSpec::new("registrar").on_every_node());
     let builder = builder.role_kind("report", run_report).role(RoleSpec::new("report"));
     let cluster = builder.start().await?;
-    cluster.wait_ready(TIMEOUT).await?;
     let inspector = Inspector::new(&cluster).token(std::env::var("UNISONO_TOKEN")?).show_rows().allow_changes();
     let inspector = inspector.serve((Ipv4Addr::LOCALHOST, 0).into())?;
     let (inspector_url, address) = (inspector.at(), cluster.address());
+    // Printed before the wait: after a crash of all nodes, this node waits for others, and they need its address.
+    println!("{web} {inspector_url} {address}");
+    cluster.wait_ready(TIMEOUT).await?;
 
     let routes = Router::new()
         .route("/api/chat", get(open_chat))
@@ -57,7 +59,6 @@ pub(crate) async fn run(
         .route("/inspector", get(Redirect::temporary(inspector_url)))
         .merge(crate::page::routes())
         .layer(middleware::from_fn(reject_cross_site));
-    println!("{web} {inspector_url} {address}");
     let node = cluster.clone();
     let shutdown = async move {
         tokio::select! {
@@ -222,8 +223,12 @@ async fn run_report(context: RoleContext) -> Result {
     let (shop, mut ticks) = (Shop::open(context.cluster())?, context.ticks("report", Every::new(REPORT_PERIOD))?);
     while let Some(tick) = ticks.next().await {
         let carts = shop.cluster.saved_keys::<Cart>(CARTS)?.len();
+        // The timer also counts a slot as missed if its node crashed between the report and `done`.
+        let slot = tick.slot().as_millis();
+        let skipped = slot - tick.missed() * u64::try_from(REPORT_PERIOD.as_millis())?..slot;
+        let reported = shop.reports.iter().filter(|(slot, _)| skipped.contains(slot)).count();
         // The slot is the key, so a slot that runs again after a crash makes no second report.
-        shop.reports.insert(&tick.slot().as_millis(), &Report { missed: tick.missed(), carts })?;
+        shop.reports.insert(&slot, &Report { missed: tick.missed().saturating_sub(reported as u64), carts })?;
         // The report must not die with this node once the slot is done. A node that leaves meanwhile gives an error.
         let _ = shop.cluster.wait_replicated(ReplicateTo::All, TIMEOUT).await;
         tick.done()?;

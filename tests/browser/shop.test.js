@@ -89,14 +89,14 @@ test('the shop', async (t) => {
   /**
    * Runs `body` with ann on larry and eve on gary, when both see each other.
    * @param {(ann: Page, eve: Page) => Promise<void>} body
-   * @param {RegExp} [expected] errors in the console of eve
+   * @param {RegExp} [expected] errors in the console
    */
   const withUsers = (body, expected) =>
     withPage(browser, `${links.larry}?user=ann#token=${token}`, (/** @type {Page} */ first) =>
       withPage(browser, `${links.gary}?user=${encodeURIComponent(eve)}`, async (/** @type {Page} */ second) => {
         for (const page of [first, second]) await seeOnline(page, [eve, 'ann']);
         await body(first, second);
-      }, expected));
+      }, expected), expected);
 
   await t.test('users on two nodes chat, and their text stays text', () => withUsers(async (ann, other) => {
     await say(ann, 'Is there any cheese left?');
@@ -136,15 +136,62 @@ test('the shop', async (t) => {
 
   await t.test('a page connects again after its node was killed', () => withUsers(async (ann, other) => {
     await see(other, '#connection', 'Served by gary');
-    process.kill(await pidOf(ann, 'gary'), 'SIGKILL');
-    await Promise.all([seeOnline(ann, ['ann']), see(other, '#connection', 'No connection')]);
+    // While the demo is frozen, it restarts no node.
+    child.kill('SIGSTOP');
+    try {
+      process.kill(await pidOf(ann, 'gary'), 'SIGKILL');
+      await Promise.all([seeOnline(ann, ['ann']), see(other, '#connection', 'The node is not responding')]);
+      await press(other, 'Add apples');
+      await see(other, '#cart-answer', 'The node is not responding');
+    } finally {
+      child.kill('SIGCONT');
+    }
     await see(other, '#lines p', 'The connection was lost here.');
     for (const page of [ann, other]) await seeOnline(page, [eve, 'ann']);
     await see(other, '#connection', 'Served by gary');
+    await see(other, '#cart-answer:not(.failed)', 'Your last change got no response.');
     await say(other, 'I am back.');
     await see(ann, '#lines p', 'I am back.');
     await checkLook(other, 'shop-reconnected');
   }, /ERR_|WebSocket connection/));
+
+  await t.test('a page marks its values while its node is frozen', () => withUsers(async (ann) => {
+    await see(ann, '#cart-host', 'Your cart runs on');
+    const pid = await pidOf(ann, 'larry');
+    process.kill(pid, 'SIGSTOP');
+    try {
+      await press(ann, 'Add apples');
+      await see(ann, '#connection', /not responding. Showing the state at \d\d:/);
+      await see(ann, '#cart-host', /not responding. Showing the state at \d\d:/);
+      await see(ann, '#cart-answer', 'Waiting');
+      await checkLook(ann, 'shop-frozen');
+    } finally {
+      process.kill(pid, 'SIGCONT');
+    }
+    await see(ann, '#connection', 'Served by larry');
+    await see(ann, '[data-count=Apples]', '1');
+    await ann.locator('#cart-answer:empty').waitFor({ state: 'attached' });
+  }));
+
+  await t.test('a cart is unknown until it answers, and survives the kill of all nodes with the settings', () =>
+    withUsers(async (ann) => {
+      const pids = [];
+      for (const node of Object.keys(links)) pids.push(await pidOf(ann, node));
+      for (const pid of pids) process.kill(pid, 'SIGSTOP');
+      for (const pid of pids) process.kill(pid, 'SIGKILL');
+      await see(ann, '#connection', 'The node is not responding');
+      await see(ann, '#connection', 'Served by larry');
+
+      await ann.route('**/api/cart?*', () => {}, { times: 1 });
+      await ann.reload();
+      await see(ann, '#banner', markup);
+      await see(ann, '#cart-host', 'Your cart is not responding.');
+      assert.deepEqual(await ann.locator('#cart b').allTextContents(), ['–', '–', '–']);
+      await checkLook(ann, 'shop-loading');
+      await ann.reload();
+      await see(ann, '[data-count=Cheese]', '1');
+      await ann.locator('#nodes tr').nth(2).waitFor();
+    }, /ERR_|WebSocket connection|status of 503/));
 
   await t.test('the page links to the inspector of each node', () => withUsers(async (ann) => {
     const opened = ann.waitForEvent('popup');
@@ -184,6 +231,7 @@ test('the shop', async (t) => {
     const pids = [];
     await withPage(browser, links.larry, async (/** @type {Page} */ page) => {
       for (const node of Object.keys(links)) pids.push(await pidOf(page, node));
+      await see(page, '.note', /Stopping the demo deletes its\s+data directories/);
     });
     assert.equal(readdirSync(scratch).length, 1);
     process.kill(pids[2], 'SIGSTOP');

@@ -12,6 +12,12 @@
  */
 
 const [POLL_MS, RECONNECT_MS, MAX_LINES, MAX_REPORTS] = [500, 1000, 200, 6];
+/** A frozen node keeps its connections open, so only the time shows that it is not responding. */
+const LATE_MS = 3000;
+const NO_RESPONSE = 'The node is not responding. Your change may not have been made.';
+
+/** @param {number} ms */
+const timeOfDay = (ms) => new Date(ms).toLocaleTimeString('en-GB');
 
 /** @param {string} id */
 const element = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
@@ -73,9 +79,21 @@ async function request(path, body) {
   const post = { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) };
   const url = `api/${path}?${new URLSearchParams({ user })}`;
   const answer = await fetch(url, body === undefined ? {} : post).catch(() => undefined);
-  if (!answer) throw new Error('The node is not responding.');
-  if (!answer.ok) throw new Error(await answer.text());
-  return answer.json();
+  const text = await answer?.text().catch(() => undefined);
+  if (!answer || text === undefined) throw new Error(NO_RESPONSE);
+  if (answer.status >= 500) throw new Error(`Not confirmed at ${timeOfDay(Date.now())}: ${text}`);
+  if (!answer.ok) throw new Error(text);
+  return JSON.parse(text);
+}
+
+/**
+ * Calls `onLate` if `pending` takes long, and keeps waiting for it.
+ * @param {Promise<unknown>} pending
+ * @param {() => void} onLate
+ */
+function watch(pending, onLate) {
+  const timer = setTimeout(onLate, LATE_MS);
+  return pending.finally(() => clearTimeout(timer));
 }
 
 /**
@@ -84,7 +102,8 @@ async function request(path, body) {
  * @param {Promise<unknown>} action
  */
 function report(id, action, success = '') {
-  action.then(() => show(id, success), (/** @type {Error} */ error) => show(id, error.message, true));
+  watch(action, () => show(id, 'Waiting for your change to be confirmed…'))
+    .then(() => show(id, success), (/** @type {Error} */ error) => show(id, error.message, true));
 }
 
 /** @param {HTMLElement} line */
@@ -133,6 +152,10 @@ async function callCart(call) {
 /** @param {State} state */
 function showState({ node, settings, nodes, reports }) {
   show('connection', `Served by ${node}`);
+  for (const id of ['cart-answer', 'settings-answer']) {
+    if (element(id).textContent !== NO_RESPONSE) continue;
+    show(id, 'Your last change got no response. Check whether it was made.');
+  }
   show('banner', settings.banner);
   // An input whose user has typed no longer follows its default value.
   input('new-banner').defaultValue = settings.banner;
@@ -144,16 +167,22 @@ function showState({ node, settings, nodes, reports }) {
     return [make('a', { href: site + location.search + location.hash }, name), `${pid}`, make('a', inspector, 'Inspector')];
   }));
   showRows('reports', Object.entries(reports).slice(-MAX_REPORTS).reverse().map(([slot, { carts, missed }]) =>
-    [new Date(Number(slot)).toLocaleTimeString('en-GB'), `${carts}`, `${missed}`]));
+    [timeOfDay(Number(slot)), `${carts}`, `${missed}`]));
 }
 
 /**
  * Repeats `read`, with a pause after each end.
  * @param {() => Promise<void>} read
- * @param {() => void} onFailure
+ * @param {string} id where `failure` is shown while `read` is late or failing, with the age of the shown values
+ * @param {string} failure
  */
-function poll(read, onFailure) {
-  read().catch(onFailure).finally(() => setTimeout(poll, POLL_MS, read, onFailure));
+async function poll(read, id, failure) {
+  let age = '';
+  const onFailure = () => show(id, failure + age, true);
+  for (;;) {
+    await watch(read(), onFailure).then(() => (age = ` Showing the state at ${timeOfDay(Date.now())}.`), onFailure);
+    await new Promise((resume) => setTimeout(resume, POLL_MS));
+  }
 }
 
 element('say').onsubmit = (event) => {
@@ -173,8 +202,5 @@ for (const button of element('cart').querySelectorAll('button')) {
 }
 
 connect();
-poll(() => callCart('Look'), () => show('cart-host', 'Your cart is not responding.', true));
-poll(
-  async () => showState(/** @type {State} */ (await request('state'))),
-  () => show('connection', 'No connection. Reconnecting…', true),
-);
+poll(() => callCart('Look'), 'cart-host', 'Your cart is not responding.');
+poll(async () => showState(/** @type {State} */ (await request('state'))), 'connection', 'The node is not responding.');
