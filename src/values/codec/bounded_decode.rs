@@ -40,7 +40,7 @@ impl ValueDecodeError {
 /// The state of one decoding. The offsets stay zero unless the format uses [`Self::msgpack_reader`].
 pub(in crate::values) struct DecodeState<'a> {
     bytes: &'a [u8],
-    source: Cell<Source>,
+    source: Cell<DecodeSource>,
     form: Form,
     parts_left: Cell<usize>,
     pub(super) has_variant: Cell<bool>,
@@ -60,7 +60,7 @@ pub(in crate::values) struct DecodeState<'a> {
 
 /// What the decoder reads from.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Source {
+enum DecodeSource {
     Postcard,
     MessagePackReader,
     /// It tells no offsets, but copies no names.
@@ -87,7 +87,7 @@ impl<'a> DecodeState<'a> {
         }
         Self {
             bytes,
-            source: Cell::new(Source::Postcard),
+            source: Cell::new(DecodeSource::Postcard),
             offset_of_last_key: Cell::new(0),
             last_struct_name: Cell::new(""),
             ignored_fields: RefCell::default(),
@@ -118,19 +118,19 @@ impl<'a> DecodeState<'a> {
             return None;
         }
         let state = Self::new(bytes, Form::Compact);
-        state.source.set(Source::MessagePackSlice);
+        state.source.set(DecodeSource::MessagePackSlice);
         let mut decoder = rmp_serde::Deserializer::from_read_ref(bytes);
         let value = state.decode(&mut decoder).ok()?;
         let is_at_end = matches!(bool::deserialize(&mut decoder), Err(rmp_serde::decode::Error::InvalidMarkerRead(_)));
-        (is_at_end && state.source.get() == Source::MessagePackSlice).then_some(value)
+        (is_at_end && state.source.get() == DecodeSource::MessagePackSlice).then_some(value)
     }
 
     fn has_offsets(&self) -> bool {
-        self.source.get() == Source::MessagePackReader
+        self.source.get() == DecodeSource::MessagePackReader
     }
 
     pub(super) fn msgpack_reader(&self) -> CountingReader<'_> {
-        self.source.set(Source::MessagePackReader);
+        self.source.set(DecodeSource::MessagePackReader);
         CountingReader { rest: self.bytes, offset: &self.offset }
     }
 
@@ -387,8 +387,8 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for WithDecodeBudget<'_, D> {
 
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
         let state = self.1.state;
-        if state.source.get() == Source::MessagePackSlice {
-            state.source.set(Source::MessagePackSliceInVain);
+        if state.source.get() == DecodeSource::MessagePackSlice {
+            state.source.set(DecodeSource::MessagePackSliceInVain);
         }
         let field = state.current_field();
         let earlier_fields = state.ignored_fields.borrow().len();
@@ -430,7 +430,7 @@ impl<'de, V: Visitor<'de>, const BITS: i8> Visitor<'de> for WithDecodeBudget<'_,
 
     // A type that only borrows must not depend on which source of MessagePack a value needs.
     fn visit_borrowed_str<E: Error>(self, text: &'de str) -> Result<V::Value, E> {
-        if self.1.state.source.get() == Source::Postcard {
+        if self.1.state.source.get() == DecodeSource::Postcard {
             self.0.visit_borrowed_str(text)
         } else {
             self.0.visit_str(text)
@@ -438,7 +438,7 @@ impl<'de, V: Visitor<'de>, const BITS: i8> Visitor<'de> for WithDecodeBudget<'_,
     }
 
     fn visit_borrowed_bytes<E: Error>(self, bytes: &'de [u8]) -> Result<V::Value, E> {
-        if self.1.state.source.get() == Source::Postcard {
+        if self.1.state.source.get() == DecodeSource::Postcard {
             self.0.visit_borrowed_bytes(bytes)
         } else {
             self.0.visit_bytes(bytes)
