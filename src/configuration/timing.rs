@@ -59,7 +59,7 @@ pub struct TimingConfig {
     #[serde(with = "crate::time::span::option")]
     pub gossip_interval: Option<Duration>,
     /// How often this node tries to contact a Down member, to reconnect after a network partition, 1 ms to 30 days.
-    /// Default: 1 s.
+    /// Default: 1 s. A member that has left is tried with exponential backoff.
     #[serde(with = "crate::time::span::option")]
     pub announce_down: Option<Duration>,
     /// How often the member list is exchanged with a member whose list differs, 1 ms to 30 days. Default: 10 s.

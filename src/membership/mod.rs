@@ -43,7 +43,7 @@ pub use identity::Identity;
 pub use member_list::{MemberChange, MemberRecord, SwimState};
 #[cfg(feature = "internals")]
 pub(crate) use raw_datagrams::swim_datagram_label;
-pub use swim::{Probes, Swim, SwimDropReason, SwimOutput, SwimStats};
+pub use swim::{DownProcess, Probes, Swim, SwimDropReason, SwimOutput, SwimStats};
 pub use timing::{SwimTiming, TimingError};
 pub(crate) use timing::{check_timer_ratios, check_timer_resolution};
 pub use watch_streams::{LivenessWatchOutput, TcpLivenessWatcher};

@@ -24,6 +24,7 @@ mod address_conflict;
 mod capacity;
 mod death_proofs;
 mod dissemination;
+mod down_announcements;
 mod down_confirmation;
 mod failure_detection;
 mod foca_output;
@@ -31,6 +32,7 @@ mod output;
 mod probes;
 mod unverified_addresses;
 
+pub use down_announcements::DownProcess;
 pub use output::{Probes, SwimDropReason, SwimOutput, SwimStats};
 
 /// Finds out by SWIM which members are alive. See the head of the module.
@@ -45,6 +47,7 @@ pub struct Swim {
     rng: Xoshiro256PlusPlus,
     /// When this node next announces itself to a Down member, if there is one.
     announce_down_at: Option<Instant>,
+    exited_backoffs: down_announcements::ExitedProcessBackoffs,
     /// Members that this node accused and that did not answer since, and when they are notified again.
     suspects_to_notify: BTreeMap<ReplicaId, (Identity, Instant)>,
     /// Members that answered their last probe in time, since the member list last changed.
@@ -77,6 +80,7 @@ impl Swim {
             outputs: VecDeque::new(),
             rng,
             announce_down_at: None,
+            exited_backoffs: BTreeMap::new(),
             suspects_to_notify: BTreeMap::new(),
             responsive: BTreeSet::new(),
             has_left: false,
@@ -165,10 +169,8 @@ impl Swim {
         SwimDropReason { why: error.to_string() }
     }
 
-    /// Fires the due timers. This node announces itself to a Down member only if `acquainted` accepts that
-    /// process. Otherwise one datagram with a forged source would make this node send to that source for as long
-    /// as Down members are remembered.
-    pub fn on_deadline(&mut self, now: Instant, acquainted: impl Fn(ReplicaId) -> bool) {
+    /// Fires the due timers. `classify` decides how often this node announces itself to a Down member.
+    pub fn on_deadline(&mut self, now: Instant, classify: impl Fn(ReplicaId) -> DownProcess) {
         self.runtime.now = now;
         let late = self.runtime.next_deadline().map_or(Duration::ZERO, |due| now.since(due));
         self.runtime.round_trips.record_timer_lateness(now, late);
@@ -186,7 +188,7 @@ impl Swim {
         }
         if self.announce_down_at.is_some_and(|at| at <= now) {
             self.announce_down_at = None;
-            self.announce_to_down_member(acquainted);
+            self.announce_to_down_members(classify);
             self.drain_foca_output();
         }
         self.renotify_suspects();

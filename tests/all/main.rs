@@ -31,6 +31,7 @@ mod driver;
 mod durable;
 mod engines;
 mod entities;
+mod former_addresses;
 mod golden;
 #[path = "../support/harness.rs"]
 mod harness;

@@ -22,9 +22,7 @@ impl Engine {
         let now = self.cx.now.instant;
         self.cx.timers.take_due(EngineTimer::CoalescedChanges, now);
         self.flush_changes_before_role_deadline();
-        // A replica that was ever admitted has answered on a stream, so its address is not forged.
-        let roster = &self.members.roster;
-        self.members.swim.on_deadline(now, |replica| roster.get(replica).is_some());
+        self.members.on_swim_deadline(now);
         self.members.watchers.on_deadline(now);
         // The housekeeping below counts the Down members, so report those that were found just now before it.
         self.drain_membership_outputs();

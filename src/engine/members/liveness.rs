@@ -10,7 +10,7 @@ use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::{Event, HOUSEKEEPING_INTERVAL};
 use crate::id::ReplicaId;
-use crate::membership::{DownCause, Identity, SwimState};
+use crate::membership::{DownCause, DownProcess, Identity, SwimState};
 use crate::time::Instant;
 
 /// About how many members of a large cluster answer a beacon, or an address that discovery reports again.
@@ -22,6 +22,21 @@ impl Members {
         let old = self.swim.identity().address;
         self.swim.change_address(cx.now.instant, address);
         cx.emit_event(Event::AddressChanged { old, new: address });
+    }
+
+    /// Fires the timers of SWIM. A member that was merely evicted may still run, beyond a long partition.
+    pub(in crate::engine) fn on_swim_deadline(&mut self, now: Instant) {
+        let Self { swim, roster, leavers, .. } = self;
+        swim.on_deadline(now, |replica| {
+            // A replica that was ever admitted has answered on a stream, so its address is not forged.
+            if roster.get(replica).is_none() {
+                DownProcess::Unverified
+            } else if roster.is_superseded(replica) || (roster.is_evicted(replica) && leavers.contains_key(&replica)) {
+                DownProcess::Exited
+            } else {
+                DownProcess::Unreachable
+            }
+        });
     }
 
     /// Decides at random whether this node is among the members that react to an address or a member. In a large

@@ -1,8 +1,6 @@
-//! Suspects members, declares them Down, and announces this node to Down members.
+//! Suspects members, and declares them Down.
 
 use std::time::Duration;
-
-use rand::RngExt;
 
 use super::Swim;
 use crate::id::ReplicaId;
@@ -86,25 +84,6 @@ impl Swim {
         if !self.has_left && to.address != self.identity().address {
             let _ = self.foca.announce(to, &mut self.runtime);
             self.drain_foca_output();
-        }
-    }
-
-    /// Announces this node to one random Down member.
-    ///
-    /// `foca` does this only while it is connected. A node that lost all its peers, or two nodes that hold each other
-    /// as Down, would never meet again. An announcement is accepted by address. A receiver that holds the sender as
-    /// Down answers so, and both come back under a renewed identity.
-    pub(super) fn announce_to_down_member(&mut self, acquainted: impl Fn(ReplicaId) -> bool) {
-        let is_down = |record: &&MemberRecord| record.state == SwimState::Down && acquainted(record.identity.replica);
-        let picked = match self.members.iter().filter(is_down).count() {
-            0 => return,
-            down => self.rng.random_range(0..down),
-        };
-        let mut down = self.members.iter().filter(is_down);
-        let picked = down.nth(picked).map(|record| record.identity.clone());
-        drop(down);
-        if let Some(identity) = picked {
-            self.announce_to(identity);
         }
     }
 }

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use super::network::identity;
 use crate::id::ReplicaId;
-use crate::membership::{Identity, MemberChange, MemberRecord, Swim, SwimOutput, SwimState, SwimTiming, raw_datagrams};
+use crate::membership::{
+    DownProcess, Identity, MemberChange, MemberRecord, Swim, SwimOutput, SwimState, SwimTiming, raw_datagrams,
+};
 use crate::time::Instant;
 
 const ACCUSER: usize = 1;
@@ -81,7 +83,7 @@ fn an_accused_member_is_asked_once_and_stays_if_it_answers() {
         assert_eq!((subject_state(swim), count_sent_to_subject(swim)), (SwimState::Alive, 1), "asked once");
         swim.record_heard_from(at_ms(10_003), replica(SUBJECT));
         accuse(swim, at_ms(10_004));
-        swim.on_deadline(at_ms(10_200), |_| true);
+        swim.on_deadline(at_ms(10_200), |_| DownProcess::Unreachable);
         assert_eq!(subject_state(swim), SwimState::Alive);
     });
 }
@@ -94,7 +96,7 @@ fn an_accused_member_that_does_not_answer_is_suspected() {
         for due in [at_ms(10_001) + timeout / 2, at_ms(10_001) + timeout] {
             assert_eq!(subject_state(swim), SwimState::Alive);
             assert!(swim.poll_timeout().is_some_and(|next| next <= due));
-            swim.on_deadline(due, |_| true);
+            swim.on_deadline(due, |_| DownProcess::Unreachable);
         }
         assert_eq!(subject_state(swim), SwimState::Suspect);
         let suspected = |output| output == SwimOutput::Change(MemberChange::Suspected(identity(SUBJECT)));
@@ -109,7 +111,7 @@ fn a_verdict_about_a_silent_suspect_is_applied_at_once() {
         let SwimTiming { suspicion, probe_timeout, .. } = SwimTiming::lan();
         swim.apply_records(at_ms(10_000), vec![record(SUBJECT, SwimState::Suspect)]);
         while swim.poll_output().is_some() {}
-        swim.on_deadline(at_ms(10_000) + suspicion - probe_timeout * 2, |_| true);
+        swim.on_deadline(at_ms(10_000) + suspicion - probe_timeout * 2, |_| DownProcess::Unreachable);
         assert!(count_sent_to_subject(swim) > 0, "it is asked before its time is over");
         accuse(swim, at_ms(10_000) + suspicion - probe_timeout);
         assert_eq!((subject_state(swim), count_sent_to_subject(swim)), (SwimState::Down, 0), "as fast as before");
@@ -131,7 +133,7 @@ fn an_unanswered_ping_takes_precedence_over_a_down_report() {
         swim.on_push_pull(at_ms(10_000), replica(ACCUSER), None);
         let SwimTiming { suspicion, probe_timeout, .. } = SwimTiming::lan();
         swim.apply_records(at_ms(10_000), vec![record(SUBJECT, SwimState::Suspect)]);
-        swim.on_deadline(at_ms(10_000) + suspicion - probe_timeout * 2, |_| true);
+        swim.on_deadline(at_ms(10_000) + suspicion - probe_timeout * 2, |_| DownProcess::Unreachable);
         accuse(swim, at_ms(10_000) + suspicion - probe_timeout);
         assert_eq!(down_reporter(swim), None);
     });
@@ -170,10 +172,10 @@ fn only_pushed_records_are_applied_without_a_check() {
             return;
         }
         assert_eq!((subject_state(swim), count_sent_to_subject(swim)), (SwimState::Alive, 1));
-        swim.on_deadline(at_ms(10_001) + timeout / 2, |_| true);
+        swim.on_deadline(at_ms(10_001) + timeout / 2, |_| DownProcess::Unreachable);
         assert_eq!(subject_state(swim), SwimState::Alive);
         assert!(count_sent_to_subject(swim) > 0, "asked again, or probed");
-        swim.on_deadline(at_ms(10_001) + timeout, |_| true);
+        swim.on_deadline(at_ms(10_001) + timeout, |_| DownProcess::Unreachable);
         assert_eq!(subject_state(swim), SwimState::Down, "the verdict stands");
     });
 }
@@ -192,7 +194,7 @@ fn a_renewed_member_is_not_judged_by_its_former_identity() {
         MemberRecord { identity: Identity { renewal: 1, ..identity(SUBJECT) }, ..record(SUBJECT, SwimState::Alive) };
     swim.apply_records(at_ms(1_001), vec![renewed]);
     for ms in [1_025, 1_050, 1_100] {
-        swim.on_deadline(at_ms(ms), |_| true);
+        swim.on_deadline(at_ms(ms), |_| DownProcess::Unreachable);
         assert_ne!(subject_state(&swim), SwimState::Down);
     }
 }
@@ -246,7 +248,7 @@ fn a_member_that_was_missing_or_renewed_counts_as_away() {
         prepare(&mut swim);
         swim.record_heard_from(at_ms(1_100), replica(SUBJECT));
         swim.apply_records(at_ms(1_200), vec![record(SUBJECT, SwimState::Suspect)]);
-        swim.on_deadline(at_ms(1_200) + SwimTiming::lan().suspicion, |_| true);
+        swim.on_deadline(at_ms(1_200) + SwimTiming::lan().suspicion, |_| DownProcess::Unreachable);
         let gossip = raw_datagrams::encode_gossip(&accuser, &identity(0), down()).unwrap();
         swim.on_datagram(at_ms(3_000), &gossip).unwrap();
         subject_state(&swim)

@@ -5,7 +5,9 @@ use proptest::prelude::*;
 use super::network::{Network, identity};
 use crate::id::ReplicaId;
 use crate::membership::SwimDatagram;
-use crate::membership::{Identity, MemberChange, MemberRecord, Swim, SwimOutput, SwimState, SwimTiming, raw_datagrams};
+use crate::membership::{
+    DownProcess, Identity, MemberChange, MemberRecord, Swim, SwimOutput, SwimState, SwimTiming, raw_datagrams,
+};
 use crate::time::{Instant, MAX_ACCEPTED_PEER_TIME_MS};
 
 fn swim_with_three_members() -> Swim {
@@ -35,7 +37,7 @@ fn feed_and_check_invariants(swim: &mut Swim, bytes: &[u8]) {
     }
     for _ in 0..5 {
         if let Some(at) = swim.poll_timeout() {
-            swim.on_deadline(at, |_| true);
+            swim.on_deadline(at, |_| DownProcess::Unreachable);
         }
     }
     assert!(swim.is_in_sync_with_foca());

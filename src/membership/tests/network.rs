@@ -9,7 +9,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
 use crate::id::{NodeId, ReplicaId};
-use crate::membership::{Identity, MemberChange, Swim, SwimOutput, SwimState, SwimTiming};
+use crate::membership::{DownProcess, Identity, MemberChange, Swim, SwimOutput, SwimState, SwimTiming};
 use crate::time::Instant;
 
 /// The identity of node `number`, as it starts.
@@ -139,7 +139,7 @@ impl Network {
             }
         } else if let Some((_, node)) = deadline {
             self.deadlines_handled += 1;
-            self.with_node(node, |swim, now| swim.on_deadline(now, |_| true));
+            self.with_node(node, |swim, now| swim.on_deadline(now, |_| DownProcess::Unreachable));
         }
         true
     }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use foca::{Header, Message};
 
 use super::network::{Network, identity};
-use crate::membership::{CompactProbe, Identity, Swim, SwimOutput, SwimTiming, raw_datagrams};
+use crate::membership::{CompactProbe, DownProcess, Identity, Swim, SwimOutput, SwimTiming, raw_datagrams};
 use crate::time::Instant;
 use crate::wire;
 
@@ -31,7 +31,7 @@ impl Pair {
         while self.now < probe {
             drop(sent(&mut self.larry));
             self.now = self.larry.poll_timeout().unwrap();
-            self.larry.on_deadline(self.now, |_| true);
+            self.larry.on_deadline(self.now, |_| DownProcess::Unreachable);
         }
         sent(&mut self.larry).pop().unwrap()
     }
@@ -88,7 +88,7 @@ fn a_ping_is_compact_only_after_an_ack_in_time() {
     let ping = pair.next_ping();
     assert!(pair.compact(&ping).is_some());
     pair.now = pair.larry.poll_timeout().unwrap();
-    pair.larry.on_deadline(pair.now, |_| true);
+    pair.larry.on_deadline(pair.now, |_| DownProcess::Unreachable);
     assert_eq!(pair.compact(&ping), None, "the probe timed out");
     let late_ack = pair.answer(&ping);
     pair.larry.on_datagram(pair.now, &late_ack).unwrap();

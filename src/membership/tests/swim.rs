@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use super::network::{Network, identity};
 use crate::id::ReplicaId;
-use crate::membership::{Identity, MemberChange, MemberRecord, Swim, SwimOutput, SwimState, SwimTiming, raw_datagrams};
+use crate::membership::{
+    DownProcess, Identity, MemberChange, MemberRecord, Swim, SwimOutput, SwimState, SwimTiming, raw_datagrams,
+};
 use crate::time::Instant;
 use crate::wire;
 
@@ -181,7 +183,7 @@ fn a_ping_to_a_suspect_carries_the_suspicion() {
     );
     assert_eq!(swim.stats().suspects_told, 0, "others accused it");
     while let Some(at) = swim.poll_timeout().filter(|at| at.since(Instant::ZERO) <= timing.probe_period) {
-        swim.on_deadline(at, |_| true);
+        swim.on_deadline(at, |_| DownProcess::Unreachable);
     }
     assert_eq!(swim.stats().suspects_told, 1);
 }
@@ -238,15 +240,15 @@ fn a_node_that_was_stopped_for_a_while_accuses_no_member() {
     // Runs on time until a probe is under way and its result is due next, then stops for a minute.
     while now.since(Instant::ZERO) < timing.probe_period + timing.probe_timeout {
         now = swim.poll_timeout().unwrap();
-        swim.on_deadline(now, |_| true);
+        swim.on_deadline(now, |_| DownProcess::Unreachable);
     }
-    swim.on_deadline(now + secs(60), |_| true);
+    swim.on_deadline(now + secs(60), |_| DownProcess::Unreachable);
     assert_eq!(swim.member(ReplicaId(2)).unwrap().1, SwimState::Alive);
     assert_eq!(swim.stats().stalls, 1);
     // The probe still fails if no answer comes in the remaining time.
     let end = now + secs(70);
     while let Some(at) = swim.poll_timeout().filter(|at| *at < end) {
-        swim.on_deadline(at.max(now + secs(60)), |_| true);
+        swim.on_deadline(at.max(now + secs(60)), |_| DownProcess::Unreachable);
     }
     assert_eq!(swim.member(ReplicaId(2)).unwrap().1, SwimState::Down);
 }
@@ -260,7 +262,7 @@ fn a_renewed_node_continues_to_probe_silent_members() {
     assert_eq!(swim.on_datagram(Instant::ZERO, &notice), Ok(()));
     assert_eq!(swim.identity().renewal, 1);
     while let Some(at) = swim.poll_timeout().filter(|at| at.since(Instant::ZERO) < secs(10)) {
-        swim.on_deadline(at, |_| true);
+        swim.on_deadline(at, |_| DownProcess::Unreachable);
     }
     assert_eq!(swim.member(ReplicaId(2)).unwrap().1, SwimState::Down);
 }
@@ -341,7 +343,7 @@ fn a_conflict_about_an_address_ends_and_both_report_it() {
             let record =
                 MemberRecord { identity: swims[that].identity().clone(), incarnation: 0, state: SwimState::Alive };
             swims[this].apply_records(now, vec![record]);
-            swims[this].on_deadline(now, |_| true);
+            swims[this].on_deadline(now, |_| DownProcess::Unreachable);
             let said = std::iter::from_fn(|| swims[this].poll_output()).filter_map(|output| match output {
                 SwimOutput::AddressConflict { rival, keeps_address: keeps } => Some((rival.replica, keeps)),
                 _ => None,
@@ -362,7 +364,7 @@ fn moving_past_a_predecessor_is_no_conflict() {
         let now = Instant::ZERO + secs(second);
         swim.apply_records(now, vec![MemberRecord { identity: predecessor, incarnation: 0, state: SwimState::Alive }]);
     }
-    swim.on_deadline(Instant::ZERO + secs(60), |_| true);
+    swim.on_deadline(Instant::ZERO + secs(60), |_| DownProcess::Unreachable);
     assert_eq!((swim.identity().boot, swim.stats().renewals), (7_001, 2));
     assert!(
         !std::iter::from_fn(|| swim.poll_output()).any(|output| matches!(output, SwimOutput::AddressConflict { .. }))
