@@ -91,10 +91,10 @@ pub enum DiscoveryKind {
         /// The record types to query. Default: `a+aaaa`.
         #[serde(default)]
         records: AddressRecords,
-        /// The DNS server, such as `10.0.0.2:53`. Default: the system's DNS servers.
+        /// The DNS server, such as `10.0.0.2:53`. Default: the system resolver.
         #[serde(default)]
         server: Option<SocketAddr>,
-        /// The DNS query timeout, 1 ms to 1 day. Default: 2 s.
+        /// The timeout of a query to `server`, 1 ms to 1 day. Default: 2 s.
         #[serde(default, with = "crate::time::span::option")]
         timeout: Option<Duration>,
     },

@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use self::resolver::{QueryError, StubResolver};
 use super::static_list::collect_resolved_addresses;
-use super::target::MissingPortError;
+use super::target::{MissingPortError, is_name_without_address, is_unknown_name};
 use super::{AddressRecords, Lookup, LookupAnswerState, LookupError, LookupResult, StrategyContext};
+use crate::util::blocking::resolve_host;
 
 /// How errors name the records that hold addresses.
 const ADDRESS_RECORD_TYPES: &str = "A or AAAA";
@@ -23,11 +24,10 @@ const NAME_SERVER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Use the name of a Kubernetes headless Service, or any other name that resolves to the nodes' hosts.
 ///
 /// All nodes must listen on the same port: the one set with [`port`](Self::port), or else this node's own port, which
-/// must then be [fixed](crate::Config::own_port). Results are not cached, and `resolv.conf` is reread for each lookup.
+/// must then be [fixed](crate::Config::own_port).
 ///
-/// DNS servers are queried in the listed order. The next server is queried only if a server does not respond or reports
-/// a failure, not if it reports that the name does not exist. A name counts as nonexistent only if it is missing from
-/// every search domain.
+/// Unless you set a [`server`](Self::server), the system resolver (`getaddrinfo`) resolves the name, with the system's
+/// hosts file, search domains and timeouts.
 ///
 /// # Examples
 ///
@@ -48,7 +48,9 @@ pub struct Dns {
 /// A discovery strategy that resolves a DNS name's SRV records every five seconds. Each record provides a node's host
 /// and port.
 ///
-/// DNS servers are queried as described for [`Dns`].
+/// The servers in `resolv.conf` are queried in the listed order. The next server is queried only if a server does not
+/// respond or reports a failure. A name counts as nonexistent only if it is missing from every search domain. The hosts
+/// in the records are resolved as described for [`Dns`].
 ///
 /// # Examples
 ///
@@ -116,6 +118,28 @@ impl NameServer {
     }
 }
 
+/// The addresses of a host, from the configured server or else from the system's resolver.
+async fn resolve_addresses(
+    server: Option<Arc<StubResolver>>,
+    (host, port): (&str, u16),
+    records: AddressRecords,
+) -> Result<Vec<SocketAddr>, QueryError> {
+    if let Some(server) = server {
+        return Ok(server.resolve_ips(host, records).await?.into_iter().map(|ip| SocketAddr::new(ip, port)).collect());
+    }
+    let mut found = resolve_host(host, port).await.map_err(|why| match why {
+        why if is_unknown_name(&why) => QueryError::NoName,
+        why if is_name_without_address(&why) => QueryError::NoRecords,
+        why => QueryError::Failed(why.to_string()),
+    })?;
+    found.retain(|address| match records {
+        AddressRecords::Both => true,
+        AddressRecords::A => address.is_ipv4(),
+        AddressRecords::Aaaa => address.is_ipv6(),
+    });
+    if found.is_empty() { Err(QueryError::NoRecords) } else { Ok(found) }
+}
+
 fn to_dns_error(name: &str, records: &'static str, why: QueryError) -> DnsError {
     let name = name.to_owned();
     match why {
@@ -150,7 +174,8 @@ macro_rules! server_settings {
             self
         }
 
-        /// Sets the timeout of each DNS query. Each server is tried twice. Default: 2 s.
+        /// Sets the timeout of each DNS query. Each server is tried twice. Default: 2 s. It does not apply to the
+        /// system resolver.
         #[must_use]
         pub fn timeout(mut self, timeout: Duration) -> Self {
             self.server.timeout = timeout;
@@ -202,9 +227,11 @@ impl Lookup for Dns {
         Box::pin(async move {
             let port = self.port.or(context.port()).ok_or_else(|| MissingPortError { host: self.name.clone() })?;
             let fail = |why| record_dns_error(to_dns_error(&self.name, ADDRESS_RECORD_TYPES, why), context);
-            let resolver = self.server.load_resolver().await.map_err(fail)?;
-            let found = resolver.resolve_ips(&self.name, self.records).await.map_err(fail)?;
-            Ok(found.into_iter().map(|ip| SocketAddr::new(ip, port)).collect())
+            let server = match self.server.address {
+                Some(_) => Some(self.server.load_resolver().await.map_err(fail)?),
+                None => None,
+            };
+            resolve_addresses(server, (&self.name, port), self.records).await.map_err(fail)
         })
     }
 }
@@ -220,11 +247,10 @@ impl Lookup for Srv {
             let resolver = self.server.load_resolver().await.map_err(fail)?;
             let hosts = resolver.resolve_srv(&self.name).await.map_err(fail)?;
             let lookups = hosts.into_iter().map(|(host, port)| {
-                let resolver = Arc::clone(&resolver);
+                let server = self.server.address.map(|_| Arc::clone(&resolver));
                 async move {
-                    let ips = resolver.resolve_ips(&host, AddressRecords::Both).await;
-                    let ips = ips.map_err(|why| to_dns_error(&host, ADDRESS_RECORD_TYPES, why))?;
-                    Ok(ips.into_iter().map(|ip| SocketAddr::new(ip, port)).collect())
+                    let found = resolve_addresses(server, (&host, port), AddressRecords::Both).await;
+                    Ok(found.map_err(|why| to_dns_error(&host, ADDRESS_RECORD_TYPES, why))?)
                 }
             });
             collect_resolved_addresses(lookups.collect(), classify_dns_error, context).await

@@ -1,6 +1,7 @@
 //! The text form of the address of another node: an IP address or a host name, with or without a port.
 
 use std::fmt;
+use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
 
@@ -58,29 +59,28 @@ pub(super) struct MissingPortError {
 #[error("failed to resolve the host name {name:?}: {why}; correct the name, or check its DNS record")]
 struct ResolveError {
     name: String,
-    why: std::io::Error,
+    why: io::Error,
 }
 
-/// How `getaddrinfo` says that a name has no address: in glibc, in musl and on macOS. The standard library passes on
-/// only this text. Any other failure counts as no answer.
-const DNS_NAME_NOT_FOUND_MESSAGES: [&str; 5] = [
-    "Name or service not known",
-    "No address associated with",
-    "Name does not resolve",
-    "Name has no usable address",
-    "nodename nor servname provided",
-];
+/// Whether the system's resolver says that a name does not exist: in glibc, in musl, on macOS, or on Windows
+/// (`WSAHOST_NOT_FOUND`). Except on Windows, the standard library passes on only the text.
+pub(super) fn is_unknown_name(why: &io::Error) -> bool {
+    let texts = ["Name or service not known", "Name does not resolve", "nodename nor servname provided"];
+    why.raw_os_error() == Some(11_001) || texts.iter().any(|text| why.to_string().contains(text))
+}
 
-/// The error codes for a name without an address on Windows: `WSAHOST_NOT_FOUND` and `WSANO_DATA`.
-const DNS_NAME_NOT_FOUND_CODES: [i32; 2] = [11_001, 11_004];
+/// Whether the system's resolver says that a name exists without an address (`WSANO_DATA` on Windows).
+pub(super) fn is_name_without_address(why: &io::Error) -> bool {
+    let texts = ["No address associated with", "Name has no usable address"];
+    why.raw_os_error() == Some(11_004) || texts.iter().any(|text| why.to_string().contains(text))
+}
 
 /// [`LookupAnswerState::Empty`] if the error proves that the name has no address, otherwise
 /// [`LookupAnswerState::Failing`].
 pub(super) fn classify_resolve_error(error: &LookupError) -> LookupAnswerState {
-    let has_no_address = error.downcast_ref().is_some_and(|ResolveError { why, .. }| {
-        why.raw_os_error().is_some_and(|code| DNS_NAME_NOT_FOUND_CODES.contains(&code))
-            || DNS_NAME_NOT_FOUND_MESSAGES.iter().any(|text| why.to_string().contains(text))
-    });
+    let has_no_address = error
+        .downcast_ref()
+        .is_some_and(|ResolveError { why, .. }| is_unknown_name(why) || is_name_without_address(why));
     if has_no_address { LookupAnswerState::Empty } else { LookupAnswerState::Failing(error.to_string()) }
 }
 
@@ -222,7 +222,7 @@ mod tests {
     #[test]
     fn a_name_that_does_not_exist_is_an_answer_and_a_silent_server_is_none() {
         let answer = |text: &str| {
-            let why = std::io::Error::other(format!("failed to lookup address information: {text}"));
+            let why = io::Error::other(format!("failed to lookup address information: {text}"));
             classify_resolve_error(&ResolveError { name: "app".to_owned(), why }.into())
         };
         assert_eq!(answer("Name or service not known"), LookupAnswerState::Empty);

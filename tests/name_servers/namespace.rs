@@ -40,6 +40,11 @@ impl Namespace {
         std::fs::write(self.directory.join("resolv.conf"), text).unwrap();
     }
 
+    pub(super) fn set_hosts(&self, bytes: &[u8]) {
+        std::fs::write(self.directory.join("hosts"), bytes).unwrap();
+        self.mount("hosts", Path::new("/etc/hosts"));
+    }
+
     /// Replaces a file by a pipe without a writer, so that opening it blocks, as on a file system that hangs.
     pub(super) fn block_file(&self, path: &str) {
         run(Command::new("mkfifo").arg(self.directory.join("pipe")));

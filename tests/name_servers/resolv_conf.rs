@@ -4,7 +4,7 @@ use std::net::{SocketAddr, UdpSocket};
 use std::time::Duration;
 
 use unisono::Cluster;
-use unisono::discovery::{Dns, Srv};
+use unisono::discovery::{AddressRecords, Dns, Srv};
 
 use crate::namespace::Namespace;
 use crate::servers::Server;
@@ -17,7 +17,7 @@ fn port_53(host: u8) -> SocketAddr {
 }
 
 fn dns(name: &str) -> Dns {
-    Dns::new(name).port(7).timeout(TIMEOUT)
+    Dns::new(name).port(7)
 }
 
 async fn start_named(host: u8, records: &str) -> Option<Server> {
@@ -56,19 +56,22 @@ async fn the_next_server_is_asked_if_one_fails_refuses_or_is_gone() {
     let found = Ok(addresses(&["10.0.0.2:7"]));
     assert_eq!(look_up(dns("app.broken")).await, found, "SERVFAIL");
     assert_eq!(look_up(dns("app.other")).await, found, "REFUSED");
+    let why = look_up(Srv::new("_app._udp.broken")).await.unwrap_err();
+    assert!(why.contains("SERVFAIL from 127.0.0.1, REFUSED from 127.0.0.2"), "{why}");
     drop(first);
-    assert_eq!(look_up(Dns::new("app.example").port(7)).await, found, "a closed port");
+    assert_eq!(look_up(dns("app.example")).await, found, "a closed port");
 }
 
 #[tokio::test]
-async fn a_silent_server_does_not_cost_its_timeout_for_each_search_domain() {
+async fn a_silent_server_does_not_cost_an_srv_lookup_its_timeout_for_each_search_domain() {
     let Some(namespace) = Namespace::enter() else { return };
     let _silent = UdpSocket::bind(port_53(1)).unwrap();
-    let Some(_second) = start_named(2, "app.d19 A 10.0.0.19\napp.d20 A 10.0.0.20").await else { return };
+    let records = "app A 10.0.0.1\n_app._udp.d19 SRV 0 0 19 app\n_app._udp.d20 SRV 0 0 20 app";
+    let Some(_second) = start_named(2, records).await else { return };
     let domains: Vec<String> = (1..=20).map(|number| format!("d{number}.example")).collect();
-    namespace.set_resolv_conf(&format!("{BOTH_SERVERS}search {}\n", domains.join(" ")));
-    let found = tokio::time::timeout(TIMEOUT, look_up(Dns::new("app").port(7))).await;
-    assert_eq!(found, Ok(Ok(addresses(&["10.0.0.19:7"]))));
+    namespace.set_resolv_conf(&format!("{BOTH_SERVERS}options timeout:1\nsearch {}\n", domains.join(" ")));
+    let found = tokio::time::timeout(TIMEOUT, look_up(Srv::new("_app._udp"))).await;
+    assert_eq!(found, Ok(Ok(addresses(&["10.0.0.1:19"]))));
 }
 
 #[tokio::test]
@@ -97,8 +100,10 @@ async fn the_search_list_is_used_as_ndots_says() {
 async fn servfail_for_one_search_domain_is_no_proof_that_the_name_does_not_exist() {
     let Some(namespace) = Namespace::enter() else { return };
     let Some(_server) = start_named(1, "").await else { return };
-    for (search, said, is_ready) in [("broken example", "SERVFAIL", false), ("example", "NXDOMAIN", true)] {
-        namespace.set_resolv_conf(&format!("nameserver 127.0.0.1\nsearch {search}\n"));
+    for (search, said, is_ready) in [("broken example", "the DNS server failed", false), ("example", "NXDOMAIN", true)]
+    {
+        // As in a pod, the search domains come first. Otherwise glibc reports only the result for the name itself.
+        namespace.set_resolv_conf(&format!("nameserver 127.0.0.1\nsearch {search}\noptions ndots:5\n"));
         for why in [look_up(dns("app.example")).await, look_up(Srv::new("_app._udp.example")).await] {
             assert!(why.as_ref().is_err_and(|why| why.contains(said)), "{search}: {why:?}");
         }
@@ -107,4 +112,32 @@ async fn servfail_for_one_search_domain_is_no_proof_that_the_name_does_not_exist
         cluster.wait_ready(TIMEOUT).await.unwrap();
         assert_eq!(cluster.is_ready(), is_ready, "{search}");
     }
+}
+
+#[tokio::test]
+async fn a_name_has_the_address_that_the_c_library_finds() {
+    let Some(namespace) = Namespace::enter() else { return };
+    let Some(_server) = start_named(1, "app A 10.0.0.1\nlisted A 10.0.0.2").await else { return };
+    namespace.set_hosts(b"# caf\xe9\n10.0.0.9 listed\n");
+    // Only this relay answers at 127.0.0.2, and only over TCP.
+    let relay = tokio::net::TcpListener::bind(port_53(2)).await.unwrap();
+    tokio::spawn(async move {
+        while let Ok((mut client, _)) = relay.accept().await {
+            let mut server = tokio::net::TcpStream::connect(port_53(1)).await.unwrap();
+            tokio::spawn(async move { tokio::io::copy_bidirectional(&mut client, &mut server).await });
+        }
+    });
+    for (resolv_conf, name, ip) in [
+        ("nameserver 127.0.0.1\nsearch example\n", "listed", "10.0.0.9"),
+        ("search example\n", "app", "10.0.0.1"),
+        ("nameserver 127.0.0.2\noptions use-vc\n", "app.example", "10.0.0.1"),
+        ("nameserver fe80::53%lo\nnameserver 127.0.0.1\noptions timeout:1\n", "app.example", "10.0.0.1"),
+    ] {
+        namespace.set_resolv_conf(resolv_conf);
+        let getent = tokio::process::Command::new("getent").args(["ahosts", name]).output().await.unwrap();
+        assert!(getent.stdout.starts_with(ip.as_bytes()), "{resolv_conf}: {getent:?}");
+        assert_eq!(look_up(dns(name)).await, Ok(addresses(&[&format!("{ip}:7")])), "{resolv_conf}");
+    }
+    let why = look_up(dns("listed").records(AddressRecords::Aaaa)).await.unwrap_err();
+    assert!(why.contains("has no A or AAAA records"), "{why}");
 }
