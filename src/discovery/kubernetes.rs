@@ -14,20 +14,25 @@ mod cache;
 mod client;
 mod error;
 mod query;
+mod retry_after;
 mod session;
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::net::IpAddr;
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
+
+use futures_util::future::select_all;
 
 use super::lookup::Changed;
 use super::options::{KubernetesConfig, KubernetesSource};
 use super::pods::PodLocation;
 use super::static_list::resolve_all_targets;
-use super::{Lookup, LookupAnswerState, LookupError, LookupResult, StrategyContext};
+use super::{Lookup, LookupAnswerState, LookupError, LookupResult, StrategyContext, Target};
 use cache::{KUBERNETES_POLL_INTERVAL, PodCache};
 pub use error::KubernetesError;
 use query::{KubeQuery, has_selector};
+use retry_after::RetryAfter;
 use session::{KubeCredentials, KubeSession};
 
 use crate::util::sync::IgnorePoison as _;
@@ -38,8 +43,8 @@ const KUBERNETES_RESYNC_INTERVAL: Duration = Duration::from_secs(120);
 /// A discovery strategy that finds a Service's pods, or pods that match a selector, through the Kubernetes API.
 ///
 /// The strategy lists the resources once and then watches them. It lists them again when the watch fails or the token
-/// changes, or every five seconds if watching is disabled. A Service that does not exist, or a selector that matches
-/// nothing, is reported as an error.
+/// changes, or every five seconds if watching is disabled, and honours `Retry-After`. A Service that does not exist, or
+/// a selector that matches nothing, is reported as an error.
 ///
 /// The pod's service account needs permission to `list` and `watch` the resources; `examples/kubernetes` has a Helm
 /// chart. The service account token is reread for each lookup. The API server's certificate is always verified, using
@@ -56,21 +61,22 @@ const KUBERNETES_RESYNC_INTERVAL: Duration = Duration::from_secs(120);
 /// ```
 #[derive(Debug)]
 pub struct Kubernetes {
-    config: Arc<KubernetesConfig>,
+    config: KubernetesConfig,
     state: Mutex<KubernetesState>,
+    retry_after: RetryAfter,
 }
 
 #[derive(Debug, Default)]
 struct KubernetesState {
     session: Option<KubeSession>,
-    /// The result of the last list of this session, if that succeeded.
-    cache: Option<PodCache>,
+    /// The results of the last lists of this session, if they succeeded. A pod counts if it is in all of them.
+    caches: Vec<PodCache>,
 }
 
 impl Kubernetes {
     /// Creates a strategy that finds the pods that `config` selects.
     pub fn new(config: KubernetesConfig) -> Self {
-        Self { config: Arc::new(config), state: Mutex::default() }
+        Self { config, state: Mutex::default(), retry_after: RetryAfter::default() }
     }
 
     fn lock_state(&self) -> MutexGuard<'_, KubernetesState> {
@@ -84,8 +90,8 @@ impl Kubernetes {
         if let Some(session) = self.lock_state().session.as_ref().filter(|it| it.credentials == credentials) {
             return Ok(session.clone());
         }
-        let session = KubeSession::new(&self.config, credentials).await?;
-        *self.lock_state() = KubernetesState { session: Some(session.clone()), cache: None };
+        let session = KubeSession::new(&self.config, credentials, self.retry_after.clone()).await?;
+        *self.lock_state() = KubernetesState { session: Some(session.clone()), caches: Vec::new() };
         Ok(session)
     }
 
@@ -95,38 +101,63 @@ impl Kubernetes {
             return Err(KubernetesError::AnyPod.into());
         }
         let session = self.get_or_create_session().await?;
-        let cache = self.lock_state().cache.take().filter(PodCache::is_current);
-        let mut cache = match cache {
-            Some(cache) => cache,
-            None => self.list_configured_source(&session).await?,
-        };
-        let locations = cache.locations();
-        self.lock_state().cache = Some(cache);
-        Ok(locations)
-    }
-
-    /// Endpoint slices have the labels of their service, not those of its pods. So a selector without a service chooses
-    /// pods, unless it matches slices that the service account may read.
-    async fn list_configured_source(&self, session: &KubeSession) -> Result<PodCache, KubernetesError> {
-        let KubernetesConfig { source, service, selector, .. } = &*self.config;
-        let may_mean_pods = *source == KubernetesSource::EndpointSlices && service.is_none() && selector.is_some();
-        match self.list(*source, session).await {
-            Err(KubernetesError::NoMatch { .. }) if may_mean_pods => self.list(KubernetesSource::Pods, session).await,
-            Err(refusal @ KubernetesError::Forbidden { .. }) if may_mean_pods => {
-                match self.list(KubernetesSource::Pods, session).await {
-                    // Slices may match, so this is no empty answer.
-                    Err(KubernetesError::NoMatch { .. }) => Err(refusal),
-                    pods => pods,
-                }
-            }
-            listed => listed,
+        let mut caches = std::mem::take(&mut self.lock_state().caches);
+        if caches.is_empty() || !caches.iter().all(PodCache::is_current) {
+            caches.clear();
+            caches = self.list_configured_source(&session).await?;
         }
+        let locations = caches.iter_mut().map(PodCache::locations).reduce(|mut pods, others| {
+            let ips: BTreeSet<IpAddr> = others.iter().map(|pod| pod.ip).collect();
+            pods.retain(|pod| ips.contains(&pod.ip));
+            pods
+        });
+        self.lock_state().caches = caches;
+        Ok(locations.unwrap_or_default())
     }
 
-    async fn list(&self, source: KubernetesSource, session: &KubeSession) -> Result<PodCache, KubernetesError> {
-        let query = KubeQuery::new(&self.config, source, session);
-        let list = query.list().await?;
-        Ok(PodCache::new(query, list, self.config.watch))
+    /// Endpoint slices have the labels of their service, and neither the labels nor the fields of its pods. So
+    /// selectors without a service choose pods, unless they match slices that the service account may read. With a
+    /// service, a field selector that is invalid for slices (400) chooses among the pods of that service.
+    async fn list_configured_source(&self, session: &KubeSession) -> Result<Vec<PodCache>, KubernetesError> {
+        let config = &self.config;
+        let list = async |config: KubernetesConfig| {
+            let query = KubeQuery::new(config, session);
+            let list = query.list().await?;
+            Ok(PodCache::new(query, list, self.config.watch))
+        };
+        let pods = || KubernetesConfig { source: KubernetesSource::Pods, ..config.clone() };
+        let has_slices = config.source == KubernetesSource::EndpointSlices;
+        let may_mean_pods = has_slices && config.service.is_none();
+        let listed = match list(config.clone()).await {
+            Err(KubernetesError::NoMatch { .. } | KubernetesError::Status { code: 400, .. }) if may_mean_pods => {
+                list(pods()).await
+            }
+            Err(KubernetesError::Status { code: 400, .. }) if has_slices && config.field_selector.is_some() => {
+                let of_service = list(KubernetesConfig { field_selector: None, ..config.clone() }).await?;
+                return Ok(vec![of_service, list(KubernetesConfig { selector: None, ..pods() }).await?]);
+            }
+            Err(refusal @ KubernetesError::Forbidden { .. }) if may_mean_pods => match list(pods()).await {
+                // Slices may match, so this is no empty answer.
+                Err(KubernetesError::NoMatch { .. }) => Err(refusal),
+                pods => pods,
+            },
+            listed => listed,
+        };
+        Ok(vec![listed?])
+    }
+
+    /// The targets of the pods. Fails if a setting fits none of them.
+    fn to_targets(&self, pods: &BTreeSet<PodLocation>, own_port: Option<u16>) -> Result<Vec<Target>, KubernetesError> {
+        let targets: Vec<Target> = pods.iter().filter_map(PodLocation::to_target).collect();
+        let has_port = own_port.is_some() || targets.iter().any(Target::has_port);
+        match (pods.first(), &self.config.port_name) {
+            (Some(&PodLocation { ip, .. }), _) if targets.is_empty() => Err(KubernetesError::NoHostname { ip }),
+            (Some(_), Some(name)) if !has_port => {
+                let found: BTreeSet<&String> = pods.iter().flat_map(|pod| &pod.other_port_names).collect();
+                Err(KubernetesError::NoNamedPort { name: name.clone(), found: found.into_iter().cloned().collect() })
+            }
+            _ => Ok(targets),
+        }
     }
 }
 
@@ -144,11 +175,14 @@ impl Lookup for Kubernetes {
     }
 
     fn timeout(&self) -> Duration {
-        self.config.timeout.saturating_add(Duration::from_secs(1))
+        self.config.timeout.saturating_add(Duration::from_secs(1) + self.retry_after.remaining().unwrap_or_default())
     }
 
     fn look_up<'a>(&'a self, context: &'a StrategyContext) -> LookupResult<'a> {
         Box::pin(async move {
+            if let Some(pause) = self.retry_after.remaining() {
+                tokio::time::sleep(pause).await;
+            }
             let timeout = self.config.timeout;
             let pods = tokio::time::timeout(timeout, self.find_pods()).await;
             let pods = pods.map_err(|_| KubernetesError::Slow(timeout))?.inspect_err(|why| {
@@ -156,14 +190,15 @@ impl Lookup for Kubernetes {
                     context.record_host_name_result(LookupAnswerState::Empty);
                 }
             })?;
-            resolve_all_targets(&pods.into_iter().map(PodLocation::into_target).collect::<Vec<_>>(), context).await
+            resolve_all_targets(&self.to_targets(&pods, context.port())?, context).await
         })
     }
 
     fn changed(&self) -> Changed<'_> {
-        match &self.lock_state().cache {
-            Some(cache) if self.config.watch => Box::pin(cache.changed()),
-            _ => Box::pin(std::future::pending()),
+        let changes: Vec<_> = self.lock_state().caches.iter().map(|cache| Box::pin(cache.changed())).collect();
+        if changes.is_empty() || !self.config.watch {
+            return Box::pin(std::future::pending());
         }
+        Box::pin(async { _ = select_all(changes).await })
     }
 }

@@ -32,7 +32,8 @@ pub struct KubernetesConfig {
     /// Service's labels. If `service` is unset and no endpoint slice matches, the selector is applied to pods. Default:
     /// all.
     pub selector: Option<String>,
-    /// A field selector, as in `metadata.name=parking`. Default: all.
+    /// A field selector, such as `status.phase=Running`. If endpoint slices lack the field, it is applied to pods.
+    /// Default: all.
     pub field_selector: Option<String>,
     /// The namespace to search. Default: the service account's namespace.
     pub namespace: Option<String>,

@@ -67,15 +67,20 @@ struct PodAddress {
 
 /// Part of a pod.
 #[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
 struct PodSpec {
     containers: Option<Vec<PodContainer>>,
+    init_containers: Option<Vec<PodContainer>>,
     hostname: Option<String>,
     subdomain: Option<String>,
 }
 
 #[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
 struct PodContainer {
     ports: Option<Vec<KubeNamedPort>>,
+    /// `Always` makes an init container a native sidecar, which runs as long as the pod.
+    restart_policy: Option<String>,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -129,18 +134,31 @@ impl Resource for KubeObject {
     }
 }
 
-/// The location of a pod: its address, or a name that is not resolved yet.
+/// Where the node of a pod listens.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) enum PodLocation {
-    Ip(IpAddr, Option<u16>),
-    Name(String, Option<u16>),
+pub(super) struct PodLocation {
+    pub(super) ip: IpAddr,
+    host: PodHost,
+    port: Option<u16>,
+    /// The names of the pod's ports, if `port_name` is none of them.
+    pub(super) other_port_names: Vec<String>,
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum PodHost {
+    Ip,
+    /// A name that is not resolved yet.
+    Name(String),
+    /// The configuration asks for a host name, and the pod has none.
+    Unnamed,
 }
 
 impl PodLocation {
-    pub(super) fn into_target(self) -> Target {
-        match self {
-            Self::Ip(ip, port) => Target::from_ip(ip, port),
-            Self::Name(name, port) => Target::from_host_name(name, port),
+    pub(super) fn to_target(&self) -> Option<Target> {
+        match &self.host {
+            PodHost::Ip => Some(Target::from_ip(self.ip, self.port)),
+            PodHost::Name(name) => Some(Target::from_host_name(name.clone(), self.port)),
+            PodHost::Unnamed => None,
         }
     }
 }
@@ -151,26 +169,26 @@ struct PodInfo<'a> {
     hostname: Option<&'a str>,
     service: Option<&'a str>,
     namespace: &'a str,
-    port: Option<u16>,
+    ports: &'a [KubeNamedPort],
 }
 
 impl PodInfo<'_> {
     fn location(&self, config: &KubernetesConfig) -> Option<PodLocation> {
         let ip: IpAddr = self.ip.parse().ok()?;
-        let port = config.port.or(self.port);
-        let namespace = self.namespace;
-        let domain = &config.cluster_domain;
-        match config.address {
-            KubernetesAddress::Ip => Some(PodLocation::Ip(ip, port)),
-            KubernetesAddress::Dns => {
-                let name = self.ip.replace(['.', ':'], "-");
-                Some(PodLocation::Name(format!("{name}.{namespace}.pod.{domain}"), port))
+        let (namespace, domain) = (self.namespace, &config.cluster_domain);
+        let host = match (config.address, self.hostname.zip(self.service)) {
+            (KubernetesAddress::Ip, _) => PodHost::Ip,
+            (KubernetesAddress::Dns, _) => {
+                PodHost::Name(format!("{}.{namespace}.pod.{domain}", self.ip.replace(['.', ':'], "-")))
             }
-            KubernetesAddress::Hostname => {
-                let (hostname, service) = (self.hostname?, self.service?);
-                Some(PodLocation::Name(format!("{hostname}.{service}.{namespace}.svc.{domain}"), port))
+            (KubernetesAddress::Hostname, Some((hostname, service))) => {
+                PodHost::Name(format!("{hostname}.{service}.{namespace}.svc.{domain}"))
             }
-        }
+            (KubernetesAddress::Hostname, None) => PodHost::Unnamed,
+        };
+        let port = config.port.or_else(|| find_named_port(config, self.ports));
+        let others = if port.is_none() && config.port_name.is_some() { self.ports } else { &[] };
+        Some(PodLocation { ip, host, port, other_port_names: others.iter().filter_map(|it| it.name.clone()).collect() })
     }
 }
 
@@ -182,13 +200,8 @@ fn find_named_port(config: &KubernetesConfig, ports: &[KubeNamedPort]) -> Option
 }
 
 /// The pods that one object of a source names, sorted.
-pub(super) fn pod_locations(
-    config: &KubernetesConfig,
-    source: KubernetesSource,
-    namespace: &str,
-    object: &KubeObject,
-) -> Vec<PodLocation> {
-    let mut locations = match source {
+pub(super) fn pod_locations(config: &KubernetesConfig, namespace: &str, object: &KubeObject) -> Vec<PodLocation> {
+    let mut locations = match config.source {
         KubernetesSource::EndpointSlices => pods_in_endpoint_slice(config, object),
         KubernetesSource::Endpoints => pods_in_kube_endpoints(config, namespace, object),
         KubernetesSource::Pods => locations_of_pod(config, namespace, object),
@@ -201,14 +214,14 @@ pub(super) fn pod_locations(
 fn pods_in_endpoint_slice(config: &KubernetesConfig, slice: &KubeObject) -> Vec<PodLocation> {
     let stays =
         |endpoint: &&KubeEndpointSliceEntry| endpoint.conditions.as_ref().and_then(|at| at.terminating) != Some(true);
-    let port = find_named_port(config, slice.ports.as_deref().unwrap_or_default());
+    let ports = slice.ports.as_deref().unwrap_or_default();
     let labels = slice.metadata.labels.as_ref();
     let service = labels.and_then(|labels| labels.get(KUBERNETES_SERVICE_NAME_LABEL)).map(String::as_str);
     let namespace = slice.metadata.namespace.as_deref().unwrap_or("default");
     let endpoints = slice.endpoints.iter().flatten().filter(stays);
     let known = endpoints.flat_map(|endpoint| {
         let hostname = endpoint.hostname.as_deref();
-        endpoint.addresses.iter().flatten().map(move |ip| PodInfo { ip, hostname, service, namespace, port })
+        endpoint.addresses.iter().flatten().map(move |ip| PodInfo { ip, hostname, service, namespace, ports })
     });
     known.filter_map(|known| known.location(config)).collect()
 }
@@ -217,11 +230,11 @@ fn pods_in_endpoint_slice(config: &KubernetesConfig, slice: &KubeObject) -> Vec<
 fn pods_in_kube_endpoints(config: &KubernetesConfig, namespace: &str, endpoints: &KubeObject) -> Vec<PodLocation> {
     let service = endpoints.metadata.name.as_deref();
     let known = endpoints.subsets.iter().flatten().flat_map(|subset| {
-        let port = find_named_port(config, subset.ports.as_deref().unwrap_or_default());
+        let ports = subset.ports.as_deref().unwrap_or_default();
         let addresses = subset.addresses.iter().chain(&subset.not_ready_addresses).flatten();
         addresses.map(move |PodAddress { ip, hostname }| {
             let hostname = hostname.as_deref();
-            PodInfo { ip, hostname, service, namespace, port }
+            PodInfo { ip, hostname, service, namespace, ports }
         })
     });
     known.filter_map(|known| known.location(config)).collect()
@@ -237,15 +250,16 @@ fn locations_of_pod(config: &KubernetesConfig, namespace: &str, pod: &KubeObject
         return Vec::new();
     }
     let containers = spec.and_then(|spec| spec.containers.as_deref()).unwrap_or_default();
-    let mut ports = containers.iter().flat_map(|container| &container.ports);
-    let port = ports.find_map(|ports| find_named_port(config, ports));
+    let init_containers = spec.and_then(|spec| spec.init_containers.as_deref()).unwrap_or_default();
+    let sidecars = init_containers.iter().filter(|container| container.restart_policy.as_deref() == Some("Always"));
+    let ports: Vec<_> = containers.iter().chain(sidecars).flat_map(|it| it.ports.iter().flatten()).cloned().collect();
     let ips: BTreeSet<&String> = status.pod_ips.iter().flatten().map(|it| &it.ip).chain(&status.pod_ip).collect();
     let known = ips.into_iter().map(|ip| PodInfo {
         ip,
         hostname: spec.and_then(|spec| spec.hostname.as_deref()).or(metadata.name.as_deref()),
         service: spec.and_then(|spec| spec.subdomain.as_deref()).or(config.service.as_deref()),
         namespace: metadata.namespace.as_deref().unwrap_or(namespace),
-        port,
+        ports: &ports,
     });
     known.filter_map(|known| known.location(config)).collect()
 }
@@ -261,8 +275,8 @@ mod tests {
     }
 
     fn targets(config: &KubernetesConfig, namespace: &str, list: &[KubeObject]) -> Vec<String> {
-        let all = list.iter().flat_map(|object| pod_locations(config, config.source, namespace, object));
-        all.collect::<BTreeSet<_>>().into_iter().map(|location| location.into_target().to_string()).collect()
+        let all = list.iter().flat_map(|object| pod_locations(config, namespace, object));
+        all.collect::<BTreeSet<_>>().iter().filter_map(|location| Some(location.to_target()?.to_string())).collect()
     }
 
     fn config(source: KubernetesSource, address: KubernetesAddress, port_name: Option<&str>) -> KubernetesConfig {

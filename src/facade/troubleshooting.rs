@@ -21,7 +21,7 @@
 //! | Symptom | Remedy |
 //! |---|---|
 //! | Each node forms its own cluster. | Give all nodes the same cluster name, key and `net`, and set `founding.min_nodes` to a majority. If UDP broadcast is unavailable, set up [discovery](crate::discovery). |
-//! | Pods do not discover each other. | Read `kubectl logs`. For a 403, grant the RBAC rule that the message names. For a 401, mount a service account token that Kubernetes renews. Otherwise check the selector, namespace and network policy. |
+//! | Pods do not discover each other. | Read `kubectl logs`: each discovery error names its remedy. Otherwise check the selector, namespace and network policy. |
 //! | Nodes list different members, or a role runs twice (split brain). | Fix the network partition and wait. Restart neither side: each holds the only copy of its writes. |
 //! | A host is permanently lost. | Run `unisono forget NODE`. Never forget a node that is still running behind a partition. |
 //! | A role moved to another node. | `unisono moves` shows why. The `balance` setting can disable rebalancing between healthy nodes. |

@@ -42,6 +42,8 @@ fn each_source_finds_the_pods_with_the_shipped_role() {
         "selector=app=parking",
         "selector=app=parking source=pods",
         "selector=kubernetes.io/service-name=parking",
+        "selector=app=parking field_selector=status.phase!=Failed",
+        "service=parking field_selector=status.phase!=Failed",
     ] {
         namespace.expect_discovery("parking", options, Ok(&pods));
     }

@@ -11,6 +11,7 @@ use kube::{Client, Config};
 use tokio::net::TcpStream;
 use tower::{BoxError, ServiceBuilder, ServiceExt as _, service_fn};
 
+use super::retry_after::RetryAfter;
 use crate::util::blocking::resolve_host;
 use crate::util::no_sigpipe::NoSigpipe;
 
@@ -21,7 +22,7 @@ impl Connection for NoSigpipe<TcpStream> {
 }
 
 /// The client uses no proxy, because the API server is inside the cluster.
-pub(super) fn build_kube_client(config: Config) -> Result<Client, kube::Error> {
+pub(super) fn build_kube_client(config: Config, retry_after: RetryAfter) -> Result<Client, kube::Error> {
     // The connector replaces the port.
     let resolver = service_fn(|name: Name| async move { resolve_host(name.as_str(), 0).await.map(Vec::into_iter) });
     let mut tcp = HttpConnector::new_with_resolver(resolver);
@@ -31,10 +32,16 @@ pub(super) fn build_kube_client(config: Config) -> Result<Client, kube::Error> {
     connector.set_connect_timeout(config.connect_timeout);
     connector.set_read_timeout(config.read_timeout);
     connector.set_write_timeout(config.write_timeout);
+    let http = Builder::new(TokioExecutor::new()).build::<_, Body>(connector).map_response(move |response| {
+        if let Some(Ok(header)) = response.headers().get("retry-after").map(|value| value.to_str()) {
+            retry_after.record(header);
+        }
+        response
+    });
     let service = ServiceBuilder::new()
         .layer(config.base_uri_layer())
         .option_layer(config.auth_layer()?)
         .map_err(BoxError::from)
-        .service(Builder::new(TokioExecutor::new()).build::<_, Body>(connector));
+        .service(http);
     Ok(Client::new(service, config.default_namespace))
 }

@@ -1,5 +1,6 @@
 //! The errors of the strategy `Kubernetes`.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 /// The error reported when [`Kubernetes`](crate::discovery::Kubernetes) discovery cannot list any pods.
@@ -52,10 +53,10 @@ pub enum KubernetesError {
     /// The API server did not respond within this timeout.
     #[error("the API server did not respond within {0:?}; check the network, or raise `timeout`")]
     Slow(Duration),
-    /// The API server is unreachable, or returned an error that no other variant covers.
+    /// The API server is unreachable or untrusted, or its response is invalid.
     #[error(
-        "the request to the API server failed: {0}; check that `api_server` and the service account belong to the \
-         same Kubernetes cluster"
+        "the request to the API server failed: {0}; check that `api_server` is reachable, and belongs to the same \
+         Kubernetes cluster as the service account"
     )]
     Failed(String),
     /// The API server rejected the service account token (HTTP 401).
@@ -96,6 +97,48 @@ pub enum KubernetesError {
         /// The namespace that was searched.
         namespace: String,
     },
+    /// The API server returned an HTTP error other than 401 and 403.
+    #[error("the request to the API server failed ({code}): {message}; {}", status_remedy(*.code, .what))]
+    #[non_exhaustive]
+    Status {
+        /// The HTTP status code.
+        code: u16,
+        /// The API server's error message.
+        message: String,
+        /// The resource type that was requested.
+        what: &'static str,
+    },
+    /// No discovered pod has a port named `port_name`, and neither `port` nor `own_port` is set.
+    #[error("no discovered pod has a port named {name:?}, only {found:?}; correct `port_name`, or set `port`")]
+    #[non_exhaustive]
+    NoNamedPort {
+        /// The configured `port_name`.
+        name: String,
+        /// The port names that the pods have.
+        found: Vec<String>,
+    },
+    /// The `address` setting is `hostname`, but no discovered pod has a host name within a Service.
+    #[error(
+        "`address` is \"hostname\", but the discovered pods have only IP addresses, such as {ip}; set `address` to \
+         \"ip\", or give the pods a `hostname` and a `subdomain`, as a StatefulSet does"
+    )]
+    #[non_exhaustive]
+    NoHostname {
+        /// The IP address of one of the pods.
+        ip: IpAddr,
+    },
+}
+
+fn status_remedy(code: u16, resource: &str) -> String {
+    match code {
+        400 | 422 => format!("correct `selector` or `field_selector`, which are matched against {resource}"),
+        404 => format!("check that `api_server` is a Kubernetes API server that has {resource}, or change `source`"),
+        429 => "it is limiting requests, and the node waits as told; if this lasts, check its load and its API \
+                Priority and Fairness settings"
+            .to_owned(),
+        500.. => "the node retries; if this lasts, check the health of the API server and etcd".to_owned(),
+        _ => "check `api_server`, and any proxy in front of the API server".to_owned(),
+    }
 }
 
 /// The rule of a role that may list and watch a resource, which is named as in `endpointslices.discovery.k8s.io`.

@@ -1,7 +1,5 @@
 //! The requests to the API server: which objects are asked for, their list, and the parameters of their watch.
 
-use std::sync::Arc;
-
 use kube::api::{Api, ListParams, WatchParams};
 
 use super::error::KubernetesError;
@@ -17,8 +15,7 @@ const KUBERNETES_LIST_PAGE_SIZE: u32 = 500;
 /// The objects of one source that match the configuration.
 pub(super) struct KubeQuery {
     pub(super) api: Api<KubeObject>,
-    config: Arc<KubernetesConfig>,
-    source: KubernetesSource,
+    config: KubernetesConfig,
     namespace: String,
 }
 
@@ -31,16 +28,16 @@ pub(super) struct KubeList {
 
 /// Whether the configuration selects some objects, and not all of the namespace.
 pub(super) fn has_selector(config: &KubernetesConfig) -> bool {
-    label_selector(config, config.source).is_some() || field_selector(config, config.source).is_some()
+    label_selector(config).is_some() || field_selector(config).is_some()
 }
 
-fn label_selector(config: &KubernetesConfig, source: KubernetesSource) -> Option<String> {
-    let service = config.service.as_ref().filter(|_| source == KubernetesSource::EndpointSlices);
+fn label_selector(config: &KubernetesConfig) -> Option<String> {
+    let service = config.service.as_ref().filter(|_| config.source == KubernetesSource::EndpointSlices);
     join_selectors(service.map(|service| format!("{KUBERNETES_SERVICE_NAME_LABEL}={service}")), config.selector.clone())
 }
 
-fn field_selector(config: &KubernetesConfig, source: KubernetesSource) -> Option<String> {
-    let service = config.service.as_ref().filter(|_| source == KubernetesSource::Endpoints);
+fn field_selector(config: &KubernetesConfig) -> Option<String> {
+    let service = config.service.as_ref().filter(|_| config.source == KubernetesSource::Endpoints);
     join_selectors(service.map(|service| format!("metadata.name={service}")), config.field_selector.clone())
 }
 
@@ -50,20 +47,20 @@ fn join_selectors(first: Option<String>, second: Option<String>) -> Option<Strin
 }
 
 impl KubeQuery {
-    pub(super) fn new(config: &Arc<KubernetesConfig>, source: KubernetesSource, session: &KubeSession) -> Self {
-        let api = Api::namespaced_with(session.client.clone(), &session.namespace, &kube_api_resource(source));
-        Self { api, config: Arc::clone(config), source, namespace: session.namespace.clone() }
+    pub(super) fn new(config: KubernetesConfig, session: &KubeSession) -> Self {
+        let api = Api::namespaced_with(session.client.clone(), &session.namespace, &kube_api_resource(config.source));
+        Self { api, config, namespace: session.namespace.clone() }
     }
 
     /// The pods that one object of this query names.
     pub(super) fn locations_in(&self, object: &KubeObject) -> Vec<PodLocation> {
-        pod_locations(&self.config, self.source, &self.namespace, object)
+        pod_locations(&self.config, &self.namespace, object)
     }
 
     pub(super) fn watch_params(&self) -> WatchParams {
         WatchParams {
-            label_selector: label_selector(&self.config, self.source),
-            field_selector: field_selector(&self.config, self.source),
+            label_selector: label_selector(&self.config),
+            field_selector: field_selector(&self.config),
             ..WatchParams::default()
         }
     }
@@ -71,8 +68,8 @@ impl KubeQuery {
     /// All objects, page by page.
     pub(super) async fn list(&self) -> Result<KubeList, KubernetesError> {
         let mut params = ListParams {
-            label_selector: label_selector(&self.config, self.source),
-            field_selector: field_selector(&self.config, self.source),
+            label_selector: label_selector(&self.config),
+            field_selector: field_selector(&self.config),
             ..ListParams::default()
         };
         params = if self.config.cached { params.match_any() } else { params.limit(KUBERNETES_LIST_PAGE_SIZE) };
@@ -98,7 +95,7 @@ impl KubeQuery {
     }
 
     fn resource_name(&self) -> &'static str {
-        match self.source {
+        match self.config.source {
             KubernetesSource::EndpointSlices => "endpointslices.discovery.k8s.io",
             KubernetesSource::Pods => "pods",
             KubernetesSource::Endpoints => "endpoints",
@@ -109,7 +106,7 @@ impl KubeQuery {
     /// a missing service, and the service account needs no permission to read services.
     fn no_objects_error(&self, params: ListParams) -> KubernetesError {
         let namespace = self.namespace.clone();
-        match &*self.config {
+        match &self.config {
             KubernetesConfig { service: Some(service), selector: None, field_selector: None, .. } => {
                 KubernetesError::NoService { service: service.clone(), namespace }
             }
@@ -128,7 +125,11 @@ impl KubeQuery {
             kube::Error::Api(status) if status.code == 403 => {
                 KubernetesError::Forbidden { code: status.code, message: status.message, what: self.resource_name() }
             }
-            kube::Error::Api(status) => KubernetesError::Failed(format!("{} ({})", status.message, status.code)),
+            kube::Error::Api(status) => KubernetesError::Status {
+                code: status.code,
+                message: status.message.trim().to_owned(),
+                what: self.resource_name(),
+            },
             why => KubernetesError::Failed(format_error_chain(&why)),
         }
     }

@@ -11,6 +11,7 @@ use rustls::crypto::{CryptoProvider, ring};
 
 use super::client::build_kube_client;
 use super::error::KubernetesError;
+use super::retry_after::RetryAfter;
 use crate::discovery::LookupError;
 use crate::discovery::options::KubernetesConfig;
 use crate::util::blocking::run_detached;
@@ -44,7 +45,11 @@ pub(super) struct KubeSession {
 }
 
 impl KubeSession {
-    pub(super) async fn new(config: &KubernetesConfig, credentials: KubeCredentials) -> Result<Self, LookupError> {
+    pub(super) async fn new(
+        config: &KubernetesConfig,
+        credentials: KubeCredentials,
+        retry_after: RetryAfter,
+    ) -> Result<Self, LookupError> {
         let namespace = match &config.namespace {
             Some(namespace) => namespace.clone(),
             None => read_service_account_file(&config.service_account, "namespace").await?,
@@ -57,7 +62,7 @@ impl KubeSession {
             #[allow(deprecated, reason = "what kube is built with")]
             let _ = ring::default_provider().install_default();
         }
-        Ok(Self { client: build_kube_client(kube)?, namespace, credentials })
+        Ok(Self { client: build_kube_client(kube, retry_after)?, namespace, credentials })
     }
 }
 

@@ -9,10 +9,11 @@ use crate::engine::MemberKeys;
 
 /// Substrings that identify lookup errors which a retry does not fix. A `StrategyStatus` keeps only the text of an
 /// error.
-const PERMANENT_LOOKUP_ERROR_TEXTS: [(&str, Check); 3] = [
+const PERMANENT_LOOKUP_ERROR_TEXTS: [(&str, Check); 4] = [
     ("the API server refuses (", Check::Rbac),
     ("automountServiceAccountToken", Check::Rbac),
     (" has no port; ", Check::PortUnknown),
+    ("; correct `port_name`", Check::PortUnknown),
 ];
 
 pub(crate) fn is_broadcast_strategy(strategy: &StrategyStatus) -> bool {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, timeout};
-use unisono::discovery::{Kubernetes, KubernetesConfig, KubernetesSource, Lookup, StrategyContext};
+use unisono::discovery::{Kubernetes, KubernetesAddress, KubernetesConfig, KubernetesSource, Lookup, StrategyContext};
 
 use crate::support::views::TIMEOUT;
 use server::{OpenBody, Server};
@@ -159,4 +159,133 @@ async fn a_watch_that_is_too_old_or_silent_is_followed_by_a_list() {
     skip_seconds(70).await;
     wait_for_change(&lookup).await;
     list_and_watch(&mut server, &lookup, &[4]).await;
+}
+
+/// The result of a lookup whose list gets this answer.
+async fn look_up_with_answer(
+    server: &mut Server,
+    config: KubernetesConfig,
+    status: u16,
+    body: Value,
+) -> Result<Vec<u8>, String> {
+    let lookup = Kubernetes::new(KubernetesConfig { watch: false, ..config });
+    let answer = async { server.next_request().await.respond(status).send_line(body) };
+    tokio::join!(look_up(&lookup), answer).0
+}
+
+#[tokio::test]
+async fn no_request_follows_a_list_or_a_watch_before_its_retry_after() {
+    let mut server = Server::start("retry-after").await;
+    // The pauses are longer than the timeout of a request.
+    let lookup = Kubernetes::new(KubernetesConfig { timeout: Duration::from_secs(30), ..config(&server) });
+    let refuse = async |server: &mut Server| {
+        let head = hyper::Response::builder().status(429).header("Retry-After", "60");
+        server.next_request().await.respond_with(head).send_line("Too many requests, please try again later.");
+        Instant::now()
+    };
+    let list_after = async |server: &mut Server, refused: Instant| {
+        assert!(lookup.timeout() > Duration::from_secs(60));
+        let list = async {
+            skip_seconds(59).await;
+            server.next_request().await.respond(200).send_line(page(&[2], ""));
+            assert!(refused.elapsed() >= Duration::from_secs(60), "{:?}", refused.elapsed());
+        };
+        assert_eq!(tokio::join!(look_up(&lookup), list).0.unwrap(), [2]);
+    };
+    let (why, refused) = tokio::join!(look_up(&lookup), refuse(&mut server));
+    assert!(why.is_err());
+    list_after(&mut server, refused).await;
+    // This time the request is the watch.
+    let refused = refuse(&mut server).await;
+    wait_for_change(&lookup).await;
+    list_after(&mut server, refused).await;
+}
+
+#[tokio::test]
+async fn each_status_has_its_own_remedy() {
+    let mut server = Server::start("remedies").await;
+    for (status, remedy) in [
+        (400, "correct `selector` or `field_selector`"),
+        (404, "or change `source`"),
+        (429, "limiting requests"),
+        (503, "the health of the API server"),
+        (405, "any proxy"),
+    ] {
+        let config = config(&server);
+        let why = look_up_with_answer(&mut server, config, status, failure(status)).await.unwrap_err();
+        assert!(why.contains(remedy) && !why.contains("service account"), "{why}");
+    }
+}
+
+#[tokio::test]
+async fn a_field_that_endpoint_slices_lack_selects_pods() {
+    let mut server = Server::start("fields").await;
+    for selector in [None, Some("app=parking".to_owned())] {
+        let (source, field_selector) = (KubernetesSource::default(), Some("status.phase=Running".to_owned()));
+        let lookup =
+            Kubernetes::new(KubernetesConfig { source, selector, field_selector, watch: false, ..config(&server) });
+        let answers = async {
+            server.next_request().await.respond(400).send_line(failure(400));
+            let request = server.next_request().await;
+            assert!(request.uri.contains("/pods?") && request.uri.contains("status.phase"), "{}", request.uri);
+            request.respond(200).send_line(page(&[2], ""));
+        };
+        assert_eq!(tokio::join!(look_up(&lookup), answers).0.unwrap(), [2]);
+    }
+}
+
+#[tokio::test]
+async fn a_named_port_may_be_on_a_sidecar_and_a_setting_that_fits_no_pod_is_named() {
+    let mut server = Server::start("settings").await;
+    let mut pods = page(&[2], "");
+    let ports = |name: &str| json!([{ "name": name, "containerPort": 4_871 }]);
+    pods["items"][0]["spec"] = json!({
+        "containers": [{ "ports": ports("http") }],
+        "initContainers": [{ "ports": ports("setup") }, { "restartPolicy": "Always", "ports": ports("cluster") }],
+    });
+    let usual = config(&server);
+    let named = |name: &str| KubernetesConfig { port: None, port_name: Some(name.to_owned()), ..usual.clone() };
+    assert_eq!(look_up_with_answer(&mut server, named("cluster"), 200, pods.clone()).await.unwrap(), [2]);
+    for (config, said) in [
+        (named("clutser"), r#"named "clutser", only ["cluster", "http"]; correct `port_name`"#),
+        (
+            KubernetesConfig { address: KubernetesAddress::Hostname, ..usual.clone() },
+            "such as 127.0.0.2; set `address`",
+        ),
+    ] {
+        let why = look_up_with_answer(&mut server, config, 200, pods.clone()).await.unwrap_err();
+        assert!(why.contains(said), "{why}");
+    }
+}
+
+#[tokio::test]
+async fn a_field_that_endpoint_slices_lack_selects_among_the_pods_of_a_service() {
+    let mut server = Server::start("service-fields").await;
+    let lookup = Kubernetes::new(KubernetesConfig {
+        source: KubernetesSource::default(),
+        service: Some("parking".to_owned()),
+        selector: None,
+        field_selector: Some("status.phase=Running".to_owned()),
+        ..config(&server)
+    });
+    let slice = json!({ "endpoints": [{ "addresses": ["127.0.0.2"] }, { "addresses": ["127.0.0.3"] }] });
+    let answers = async {
+        server.next_request().await.respond(400).send_line(failure(400));
+        server
+            .next_request()
+            .await
+            .respond(200)
+            .send_line(json!({ "metadata": { "resourceVersion": "1" }, "items": [slice] }));
+        // The watch of the slices and the list of the pods arrive in any order.
+        let mut requests = [server.next_request().await, server.next_request().await];
+        requests.sort_by_key(|request| request.uri.contains("/pods?"));
+        let [slices, pods] = requests;
+        pods.respond(200).send_line(page(&[2, 4], ""));
+        (slices.respond(200), next_watch(&mut server, 1).await)
+    };
+    let (found, (_slices, pods)) = tokio::join!(look_up(&lookup), answers);
+    assert_eq!(found.unwrap(), [2]);
+    pods.send_line(json!({ "type": "ADDED", "object": pod(3) }));
+    wait_for_change(&lookup).await;
+    assert_eq!(look_up(&lookup).await.unwrap(), [2, 3]);
 }

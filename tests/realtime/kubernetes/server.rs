@@ -8,6 +8,7 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming};
+use hyper::http::response::Builder;
 use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
@@ -86,8 +87,12 @@ impl Server {
 impl PendingRequest {
     /// Sends the head of the answer.
     pub(super) fn respond(self, status: u16) -> OpenBody {
+        self.respond_with(Response::builder().status(status))
+    }
+
+    pub(super) fn respond_with(self, head: Builder) -> OpenBody {
         let (sender, parts) = mpsc::unbounded_channel();
-        let _ = self.answer.send(Response::builder().status(status).body(StreamedBody(parts)).unwrap());
+        let _ = self.answer.send(head.body(StreamedBody(parts)).unwrap());
         OpenBody(sender)
     }
 }
