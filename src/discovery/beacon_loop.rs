@@ -29,7 +29,7 @@ use crate::{time, wire};
 
 /// The transport of beacons.
 pub(super) trait BeaconTransport: Send {
-    /// Sends to all nodes in reach. Fails if nothing was sent; the error says what to do.
+    /// Sends to all nodes in reach. Fails if nothing was sent, or if no beacon can arrive; the error says what to do.
     fn send(&mut self, bytes: &[u8]) -> Result<(), String>;
 
     /// The next datagram and its sender. Cancel safe.
@@ -133,7 +133,9 @@ impl<A: BeaconTransport> BeaconLoop<A> {
     fn send_beacon(&mut self, beacon: &Beacon, own: &BeaconIdentity) -> Result<(), String> {
         let counter = own.counts.sent.fetch_add(1, Ordering::Relaxed) + 1;
         let datagrams = BeaconCipher::seal(&own.keys.borrow(), own.replica, beacon.address, counter, beacon.encode());
-        datagrams.iter().try_for_each(|datagram| self.transport.send(datagram))
+        // A transport that cannot receive still sends, so an error does not stop the other datagrams.
+        let errors = datagrams.iter().filter_map(|datagram| self.transport.send(datagram).err());
+        errors.min().map_or(Ok(()), Err)
     }
 
     /// The beacon, if it is from another node of this cluster. Anything else is counted or reported.

@@ -47,13 +47,10 @@ impl BeaconSocket {
         Self { address, socket: None, joined: BTreeSet::new(), retry_at: Instant::now(), warned: false }
     }
 
-    /// Joins a group on an interface. If that fails, the next call tries again.
-    pub(super) fn join_multicast_group(&mut self, group: IpAddr, on: &InterfaceAddress) {
+    /// Joins a group on an interface, unless the port cannot be bound. If that fails, the next call tries again.
+    pub(super) fn join_multicast_group(&mut self, group: IpAddr, on: &InterfaceAddress) -> Result<(), String> {
         self.bind_if_due();
-        let Some(socket) = &self.socket else { return };
-        if self.has_joined(group, on) {
-            return;
-        }
+        let Some(socket) = self.socket.as_ref().filter(|_| !self.has_joined(group, on)) else { return Ok(()) };
         let socket = SockRef::from(socket);
         let joined = match group {
             IpAddr::V4(group) => {
@@ -62,10 +59,16 @@ impl BeaconSocket {
             IpAddr::V6(group) => socket.join_multicast_v6(&group, on.index),
         };
         match joined {
-            Ok(()) => drop(self.joined.insert((group, on.index))),
-            // The interface went away and came back between two calls.
-            Err(error) if error.kind() == io::ErrorKind::AddrInUse => drop(self.joined.insert((group, on.index))),
-            Err(error) => log!(debug, %group, interface = on.name, %error, "failed to join a multicast group"),
+            // `AddrInUse`: the interface went away and came back between two calls.
+            Err(error) if error.kind() != io::ErrorKind::AddrInUse => Err(format!(
+                "failed to join the multicast group {group} on {}, so no beacon arrives there: {error}; on Linux, \
+                 raise net.ipv4.igmp_max_memberships or net.core.optmem_max, or list other nodes in `peers`",
+                on.name
+            )),
+            _ => {
+                self.joined.insert((group, on.index));
+                Ok(())
+            }
         }
     }
 
@@ -77,9 +80,13 @@ impl BeaconSocket {
     /// socket 20 groups, and not every system can leave a single one without its interface.
     pub(super) fn retain_interfaces(&mut self, links: &[InterfaceAddress]) {
         if !self.joined.iter().all(|(_, index)| links.iter().any(|link| link.index == *index)) {
-            self.joined.clear();
-            self.socket = None;
+            self.leave_all_groups();
         }
+    }
+
+    pub(super) fn leave_all_groups(&mut self) {
+        self.joined.clear();
+        self.socket = None;
     }
 
     /// Sends to a group, or to the broadcast address of a link.

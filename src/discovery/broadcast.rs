@@ -52,9 +52,10 @@ impl BroadcastBeaconTransport {
     /// On loopback, a beacon also goes to this many node ports, because not every system delivers 127.255.255.255.
     const LOOPBACK_UNICAST_PORT_COUNT: u16 = 16;
 
-    /// The addresses for the next beacon. They are computed each time, because interfaces change.
-    fn beacon_destinations(&mut self, bound: SocketAddr) -> Vec<SocketAddr> {
-        let (own, port) = (bound.ip(), self.cluster_port);
+    /// The addresses for the next beacon. They are computed each time, because interfaces change. Also returns whether
+    /// the group of IPv6 was joined on the way.
+    fn beacon_destinations(&mut self, bound: SocketAddr) -> (Vec<SocketAddr>, Result<(), String>) {
+        let (own, port, mut joined) = (bound.ip(), self.cluster_port, Ok(()));
         let mut targets: Vec<SocketAddr> = if own.is_loopback() {
             let ports = (1..=Self::LOOPBACK_UNICAST_PORT_COUNT).filter_map(|ahead| port.checked_add(ahead));
             let nodes = ports.map(|port| SocketAddr::new(own, port));
@@ -70,11 +71,13 @@ impl BroadcastBeaconTransport {
             };
             let links: Vec<InterfaceAddress> = list_interface_addresses().into_iter().filter(is_own).collect();
             self.beacons.retain_interfaces(&links);
-            links.iter().for_each(|link| self.beacons.join_multicast_group(MULTICAST_GROUP_V6.into(), link));
+            for link in &links {
+                joined = joined.and(self.beacons.join_multicast_group(MULTICAST_GROUP_V6.into(), link));
+            }
             links.iter().map(|link| SocketAddrV6::new(MULTICAST_GROUP_V6, port, 0, link.index).into()).collect()
         };
         targets.retain(|target| *target != bound);
-        targets
+        (targets, joined)
     }
 
     /// Joins the group on loopback, and sends to it. Returns whether that was possible.
@@ -83,8 +86,8 @@ impl BroadcastBeaconTransport {
         let IpAddr::V4(own) = bound.ip() else { return false };
         let links = list_interface_addresses();
         let Some(link) = links.iter().find(|link| link.ip == Ipv4Addr::LOCALHOST) else { return false };
-        self.beacons.join_multicast_group(LOOPBACK_GROUP.into(), link);
-        self.beacons.has_joined(LOOPBACK_GROUP.into(), link)
+        self.beacons.join_multicast_group(LOOPBACK_GROUP.into(), link).is_ok()
+            && self.beacons.has_joined(LOOPBACK_GROUP.into(), link)
             && SockRef::from(&*socket).set_multicast_if_v4(&own).is_ok()
             && socket.send_to(bytes, (LOOPBACK_GROUP, self.cluster_port)).is_ok()
     }
@@ -108,7 +111,7 @@ impl BroadcastBeaconTransport {
 impl BeaconTransport for BroadcastBeaconTransport {
     fn send(&mut self, bytes: &[u8]) -> Result<(), String> {
         let (socket, bound) = self.socket.get();
-        let targets = self.beacon_destinations(bound);
+        let (targets, joined) = self.beacon_destinations(bound);
         // Behind NAT, no interface lies in the subnets.
         if targets.is_empty() && bound.ip().is_unspecified() {
             return Ok(());
@@ -129,7 +132,7 @@ impl BeaconTransport for BroadcastBeaconTransport {
             self.warn_if_out_of_reach(bound);
         }
         let what_to_do = "check the network, or list other nodes in `peers`";
-        if sent { Ok(()) } else { Err(format!("{failed}; {what_to_do}")) }
+        if sent { joined } else { Err(format!("{failed}; {what_to_do}")) }
     }
 
     async fn receive(&mut self) -> (SocketAddr, Bytes) {

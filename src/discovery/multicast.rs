@@ -1,10 +1,11 @@
 //! Beacons to a multicast group, sent separately on each interface.
 //!
 //! ```text
-//!   every beacon ─▶ the current interfaces ─┬─ new ones: join the group
+//!   every beacon ─▶ the current interfaces ─┬─ new ones: join the group, first on the cluster's interface
 //!                                           └─ all: send the beacon
 //! ```
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
@@ -14,8 +15,9 @@ use serde::{Deserialize, Serialize};
 use super::beacon_loop::{BeaconLoop, BeaconTransport};
 use super::beacon_socket::BeaconSocket;
 use super::beacon_timer::BeaconTimer;
-use super::interfaces::{InterfaceAddress, list_interface_addresses};
+use super::interfaces::{InterfaceAddress, InterfaceRoutes, list_interface_addresses};
 use super::{Strategy, StrategyContext, StrategyRun};
+use crate::util::log::log;
 
 /// The IPv6 group for beacons: transient, and never forwarded (RFC 4291, 2.7). It ends with `unisono` in ASCII.
 pub(super) const MULTICAST_GROUP_V6: Ipv6Addr = Ipv6Addr::new(0xff12, 0, 0, 0, 0x75, 0x6e69, 0x736f, 0x6e6f);
@@ -61,6 +63,7 @@ impl Default for MulticastConfig {
 ///
 /// A node sends a beacon every second while it is alone (more often at first), and every 4.5 to 6 s once it has peers.
 /// Unlike broadcast, multicast needs no common subnet, and can cross routers that are configured to forward it.
+/// Linux lets a node receive IPv4 beacons on 20 interfaces; the interface with the node's address is always among them.
 ///
 /// If the node has a [cluster key](crate::security), the key encrypts its beacons, like the `secret` option in
 /// libcluster.
@@ -128,7 +131,13 @@ impl Strategy for Multicast {
     fn run(&mut self, context: StrategyContext) -> StrategyRun<'_> {
         let family = self.config.bind.unwrap_or(context.own().ip());
         let beacons = BeaconSocket::new(family, self.config.port);
-        let groups = MulticastBeaconTransport { config: self.config.clone(), is_v4: family.is_ipv4(), beacons };
+        let groups = MulticastBeaconTransport {
+            config: self.config.clone(),
+            is_v4: family.is_ipv4(),
+            beacons,
+            context: context.clone(),
+            cluster_interface: None,
+        };
         let mut calls = BeaconLoop::new(groups, self.interval, self.logs_results);
         Box::pin(async move { calls.run(context).await })
     }
@@ -140,10 +149,14 @@ struct MulticastBeaconTransport {
     config: MulticastConfig,
     is_v4: bool,
     beacons: BeaconSocket,
+    context: StrategyContext,
+    /// The index of the interface that was first when the last beacon was sent.
+    cluster_interface: Option<u32>,
 }
 
 impl MulticastBeaconTransport {
-    /// The current interfaces to use, with one address of each.
+    /// The current interfaces to use, with one address of each. The cluster's interface is first: the one with this
+    /// node's address or, behind NAT, the one that other hosts most likely reach.
     fn selected_interfaces(&self) -> Vec<InterfaceAddress> {
         let names = &self.config.interfaces;
         let mut links = list_interface_addresses();
@@ -151,8 +164,11 @@ impl MulticastBeaconTransport {
         if let Some(bind) = self.config.bind.filter(|bind| !bind.is_unspecified()) {
             links.retain(|link| link.ip == bind);
         }
-        links.sort_by_key(|link| link.index);
-        links.dedup_by_key(|link| link.index);
+        let (own, routes) = (self.context.own().ip(), InterfaceRoutes::read());
+        let is_own = |link: &InterfaceAddress| link.ip == own || (link.ip.is_loopback() && own.is_loopback());
+        links.sort_by_cached_key(|link| (!is_own(link), link.rank(&routes)));
+        let mut seen = BTreeSet::new();
+        links.retain(|link| seen.insert(link.index));
         links
     }
 }
@@ -165,13 +181,22 @@ impl BeaconTransport for MulticastBeaconTransport {
                 .to_owned(),
             names => format!("no usable network interface named {} exists; correct `interfaces`", names.join(", ")),
         };
-        let (mut sent, links) = (false, self.selected_interfaces());
+        let (mut sent, mut joined, links) = (false, Ok(()), self.selected_interfaces());
         self.beacons.retain_interfaces(&links);
+        let first = links.first().map(|link| link.index);
+        // Other interfaces may hold all the memberships that a socket can have.
+        if std::mem::replace(&mut self.cluster_interface, first).is_some_and(|former| Some(former) != first) {
+            self.beacons.leave_all_groups();
+        }
         for link in links {
             let to = if self.config.broadcast_only { link.broadcast_address() } else { Some(group) };
             let Some(to) = to else { continue };
             if to.is_multicast() {
-                self.beacons.join_multicast_group(to, &link);
+                match self.beacons.join_multicast_group(to, &link) {
+                    Err(why) if Some(link.index) == first => joined = Err(why),
+                    Err(why) => log!(debug, why, "this node receives no beacons on one of its other interfaces"),
+                    Ok(()) => {}
+                }
             }
             match self.beacons.send(bytes, to, &link, self.config.ttl) {
                 Ok(()) => sent = true,
@@ -183,7 +208,7 @@ impl BeaconTransport for MulticastBeaconTransport {
                 }
             }
         }
-        if sent { Ok(()) } else { Err(failed) }
+        if sent { joined } else { Err(failed) }
     }
 
     async fn receive(&mut self) -> (SocketAddr, Bytes) {

@@ -85,7 +85,7 @@ fn config_field_for_bind_error(error: &BindError) -> &'static str {
         BindError::AdvertiseOutside { .. }
         | BindError::AdvertiseFamily { .. }
         | BindError::AdvertiseUnresolved { .. } => "advertise",
-        BindError::BindOutside { .. } => "bind",
+        BindError::BindOutside { .. } | BindError::Tentative { .. } => "bind",
         BindError::Io { source, .. } if source.kind() == ErrorKind::PermissionDenied => "own_port",
         BindError::Io { .. } => "bind",
     }

@@ -191,3 +191,67 @@ fn the_offline_doctor_checks_the_data_directory_and_hints_at_net() {
         Ok(())
     });
 }
+
+const ONLY_MULTICAST: [(&str, &str); 2] =
+    [("UNISONO_BROADCAST", "false"), ("UNISONO_DISCOVERY", r#"[{ kind = "multicast" }]"#)];
+
+/// Sets a parameter in `/proc/sys/net`, of which each host has its own.
+fn set_network_parameter(lab: &Lab, host: u8, name: &str, value: u32) {
+    let write = format!("echo {value} >/proc/sys/net/{name}");
+    assert!(lab.command_on(host, "sh").args(["-c", &write]).status().unwrap().success());
+}
+
+/// Linux allows a socket 20 groups.
+#[test]
+fn multicast_joins_on_the_clusters_interface_before_older_ones() {
+    run_plain_and_keyed(async |hosts| {
+        for (host, node) in [(1, "anna"), (2, "bela")] {
+            for link in 0..25 {
+                hosts.lab.ip(host, &format!("link add pod{link} up type bridge"))?;
+                hosts.lab.ip(host, &format!("address add 10.{host}.{link}.1/24 dev pod{link}"))?;
+            }
+            hosts.lab.ip(host, "address flush dev eth0")?;
+            hosts.lab.ip(host, "link add cluster up type bridge")?;
+            hosts.lab.ip(host, "link set eth0 master cluster")?;
+            hosts.lab.ip(host, &format!("address add {}/24 dev cluster", Lab::address(host)))?;
+            hosts.start(node, NET, &ONLY_MULTICAST)?;
+        }
+        hosts.assert_joined_at(["10.77.0.1", "10.77.0.2"]).await
+    });
+}
+
+#[test]
+fn a_group_that_cannot_be_joined_on_the_clusters_interface_is_a_warning() {
+    run_plain_and_keyed(async |hosts| {
+        set_network_parameter(&hosts.lab, 1, "ipv4/igmp_max_memberships", 0);
+        hosts.start("anna", NET, &ONLY_MULTICAST)?;
+        hosts.assert_warns("anna", "failed to join the multicast group 233.252.1.32 on eth0").await?;
+        // Its own beacons still go out.
+        hosts.start("bela", NET, &ONLY_MULTICAST)?;
+        hosts.assert_joined_at(["10.77.0.1", "10.77.0.2"]).await
+    });
+}
+
+#[test]
+fn a_node_waits_for_duplicate_address_detection() {
+    run_plain_and_keyed(async |hosts| {
+        for (host, node, env) in [(1, "anna", &[][..]), (2, "bela", &[("UNISONO_OWN_PORT", "4871")])] {
+            set_network_parameter(&hosts.lab, host, "ipv6/conf/eth0/dad_transmits", 3);
+            hosts.lab.ip(host, &format!("address add fd77::{host}/64 dev eth0"))?;
+            hosts.start(node, "fd77::/64", env)?;
+        }
+        hosts.assert_joined_at(["[fd77::1]", "[fd77::2]"]).await
+    });
+}
+
+#[test]
+fn a_duplicate_address_fails_the_start() {
+    run_plain_and_keyed(async |hosts| {
+        hosts.lab.ip(2, "address add fd77::1/64 dev eth0 nodad")?;
+        hosts.lab.ip(1, "address add fd77::1/64 dev eth0")?;
+        hosts.start("anna", "fd77::/64", &[])?;
+        let error = "fd77::1 is still tentative, or failed duplicate address detection";
+        hosts.logs.poll_until("anna fails", || hosts.logs.contains_text("anna", error)).await;
+        Ok(())
+    });
+}

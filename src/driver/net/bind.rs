@@ -7,7 +7,7 @@ use std::time::Duration;
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::TcpListener;
 
-use super::address_choice::{AddressChoice, choose_addresses};
+use super::address_choice::{AddressChoice, choose_addresses, is_address_of_this_host};
 use super::bind_error::BindError;
 use super::datagrams::UdpHandles;
 use crate::discovery::{AmbiguousAddress, LocalAddress, Nets};
@@ -68,6 +68,9 @@ impl BoundSockets {
 const MAX_BIND_PORTS_TRIED: u16 = 512;
 /// How long to wait for a configured port that is still taken.
 const PORT_RELEASE_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long to wait for duplicate address detection (RFC 4862, 5.4). By default it takes up to two seconds, once the
+/// interface has a carrier.
+const TENTATIVE_ADDRESS_TIMEOUT: Duration = Duration::from_secs(10);
 /// The size of the socket buffers in bytes, enough for bursts. The kernel caps it at its limit (`net.core.rmem_max`).
 const SOCKET_BUFFER_BYTES: usize = 4 << 20;
 
@@ -83,10 +86,7 @@ pub async fn bind_node_sockets(config: &BindConfig) -> Result<BoundSockets, Bind
     if fixed_port == Some(cluster_port) {
         return Err(BindError::ClusterPort { port: cluster_port });
     }
-    let (udp, tcp, bound) = match config.port {
-        Some(port) => bind_with_retry(SocketAddr::new(ip, port)).await?,
-        None => bind_first_free_port(ip, cluster_port)?,
-    };
+    let (udp, tcp, bound) = bind_with_retry(ip, config).await?;
     let mut advertised = advertised_ip.zip(advertised_port).map_or(bound, SocketAddr::from);
     if advertised.port() == 0 {
         advertised.set_port(bound.port());
@@ -122,24 +122,33 @@ pub(in crate::driver) fn rebind_node_sockets(
     }
 }
 
-/// Retries while the port is taken, for at most [`PORT_RELEASE_TIMEOUT`]. A node that was just dropped keeps its port
-/// for a moment, because its sockets close on the thread that served them. With port 0, the system may choose a port
-/// that is free for TCP but taken for UDP.
-async fn bind_with_retry(address: SocketAddr) -> Result<UdpAndTcpSockets, BindError> {
+/// Retries while the address is tentative, as just after boot, and while the port is taken. A node that was just
+/// dropped keeps its port for a moment, because its sockets close on the thread that served them. With port 0, the
+/// system may choose a port that is free for TCP but taken for UDP.
+async fn bind_with_retry(ip: IpAddr, config: &BindConfig) -> Result<UdpAndTcpSockets, BindError> {
     let begin = tokio::time::Instant::now();
     loop {
-        match bind_exact(address) {
-            Err(BindError::Occupied { .. }) if begin.elapsed() < PORT_RELEASE_TIMEOUT => {
-                tokio::time::sleep(PORT_RELEASE_TIMEOUT / 50).await;
-            }
-            bound => return bound,
+        let bound = match config.port {
+            Some(port) => bind_exact(SocketAddr::new(ip, port)),
+            None => bind_first_free_port(ip, config.cluster_port),
+        };
+        let timeout = match bound {
+            Err(BindError::Occupied { .. }) => PORT_RELEASE_TIMEOUT,
+            Err(BindError::Tentative { .. }) => TENTATIVE_ADDRESS_TIMEOUT,
+            _ => Duration::ZERO,
+        };
+        if begin.elapsed() >= timeout {
+            return bound;
         }
+        tokio::time::sleep(timeout / 50).await;
     }
 }
 
 fn bind_exact(address: SocketAddr) -> Result<UdpAndTcpSockets, BindError> {
+    let ip = address.ip();
     bind_tcp_and_udp(address).map_err(|source| match source.kind() {
         io::ErrorKind::AddrInUse => BindError::Occupied { address },
+        io::ErrorKind::AddrNotAvailable if ip.is_ipv6() && is_address_of_this_host(ip) => BindError::Tentative { ip },
         _ => BindError::Io { address, source },
     })
 }
@@ -151,12 +160,11 @@ fn bind_first_free_port(ip: IpAddr, cluster_port: u16) -> Result<UdpAndTcpSocket
         return Err(BindError::NoFreePort { ip, first, last });
     }
     for port in first..=last {
-        let address = SocketAddr::new(ip, port);
-        match bind_tcp_and_udp(address) {
-            Ok(sockets) => return Ok(sockets),
+        match bind_exact(SocketAddr::new(ip, port)) {
+            Err(BindError::Occupied { .. }) => {}
             // Windows denies access to ports that are reserved for other programs.
-            Err(error) if matches!(error.kind(), io::ErrorKind::AddrInUse | io::ErrorKind::PermissionDenied) => {}
-            Err(source) => return Err(BindError::Io { address, source }),
+            Err(BindError::Io { source, .. }) if source.kind() == io::ErrorKind::PermissionDenied => {}
+            bound => return bound,
         }
     }
     Err(BindError::NoFreePort { ip, first, last })

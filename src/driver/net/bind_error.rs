@@ -86,4 +86,13 @@ pub enum BindError {
         /// The error of the resolver.
         source: io::Error,
     },
+    /// The host has this IPv6 address, but duplicate address detection has not confirmed it.
+    #[error(
+        "{ip} is still tentative, or failed duplicate address detection; check that its interface has a carrier, and \
+         that no other host has this address"
+    )]
+    Tentative {
+        /// The address.
+        ip: IpAddr,
+    },
 }
