@@ -171,3 +171,23 @@ async fn calls_are_timed_by_endpoint_within_a_bound() {
     assert_eq!(metrics.get("unisono_call_seconds", &[]), Some(140.0));
     assert!(metrics.into_text().contains(r#"unisono_endpoint_call_seconds_count{kind="handler",name="\"7\"\n"} 1"#));
 }
+
+#[tokio::test]
+async fn a_second_family_of_one_name_is_refused() {
+    let larry = Cluster::builder().name("test").port(0).start().await.unwrap();
+    let own = larry.metrics().await.unwrap();
+    let histogram = own.iter().find(|it| matches!(it.kind, unisono::metrics::MetricKind::Histogram(_))).unwrap();
+    let series = format!("{}_count", histogram.name).leak();
+    let pairs = [["cars", "cars_total"], ["cars_total", "cars"], ["cars", "cars"], ["cars_total", "cars_total_total"]];
+    for [first, second] in pairs {
+        let mut metrics = own.clone();
+        metrics.add(first, "First.", 1.0);
+        metrics.add("cars_count", "No histogram has this name.", 1.0);
+        assert_eq!(metrics.iter().count(), own.iter().count() + 2);
+        let page = metrics.clone().into_openmetrics();
+        metrics.add(second, "Second.", 2.0);
+        metrics.add_by(second, "Second.", "deck", [("north", 2.0)]);
+        metrics.add(series, "A series of the histogram.", 2.0);
+        assert_eq!(metrics.into_openmetrics(), page);
+    }
+}

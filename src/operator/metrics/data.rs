@@ -1,8 +1,15 @@
 //! Metrics as plain data.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::sync::Mutex;
 
 use crate::time::Histogram;
+use crate::util::log::log;
+use crate::util::sync::IgnorePoison as _;
+
+/// The refused names that are logged already. An application adds its metrics again for each scrape.
+static REFUSED_NAMES: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
 
 /// A snapshot of one node's metrics, returned by [`Cluster::metrics`](crate::Cluster::metrics).
 ///
@@ -57,6 +64,23 @@ pub struct Sample {
     pub histogram: Option<Histogram>,
 }
 
+impl Metric {
+    /// The name of the family in OpenMetrics.
+    pub(super) fn family(&self) -> &'static str {
+        self.name.strip_suffix("_total").unwrap_or(self.name)
+    }
+
+    /// Whether a text page has this name for the family or for one of its series.
+    fn uses_name(&self, name: &str) -> bool {
+        let suffixes: &[&str] = match self.kind {
+            MetricKind::Counter => &["", "_total"],
+            MetricKind::Gauge => &[""],
+            MetricKind::Histogram(_) => &["", "_bucket", "_count", "_sum"],
+        };
+        name.strip_prefix(self.family()).is_some_and(|suffix| suffixes.contains(&suffix))
+    }
+}
+
 impl Sample {
     pub(super) fn new(labels: Vec<(&'static str, Cow<'static, str>)>, value: f64) -> Self {
         Self { labels, value, histogram: None }
@@ -82,8 +106,9 @@ impl Metrics {
 
     /// Adds a metric without labels, such as one of your application's metrics.
     ///
-    /// The metric is a counter if its name ends with `_total`, and a gauge otherwise. The name must be unique, and
-    /// consist of letters, digits and `_`.
+    /// The metric is a counter if its name ends with `_total`, and a gauge otherwise. The name must consist of
+    /// letters, digits and `_`, and be unique even without that suffix: after `cars`, `cars_total` is refused. A
+    /// refused metric is left out, and a warning is logged once.
     pub fn add(&mut self, name: &'static str, help: &'static str, value: f64) {
         self.push(name, help, vec![Sample::new(Vec::new(), value)]);
     }
@@ -103,7 +128,14 @@ impl Metrics {
 
     pub(super) fn push(&mut self, name: &'static str, help: &'static str, samples: Vec<Sample>) {
         let kind = if name.ends_with("_total") { MetricKind::Counter } else { MetricKind::Gauge };
-        self.0.push(Metric { name, help, kind, samples });
+        let new = Metric { name, help, kind, samples };
+        let Some(first) = self.iter().find(|it| it.uses_name(new.family()) || new.uses_name(it.family())) else {
+            return self.0.push(new);
+        };
+        let is_news = REFUSED_NAMES.lock().ignore_poison().insert(name);
+        if is_news {
+            log!(warn, ?name, first = ?first.name, "ignoring a metric whose name conflicts with another; rename it");
+        }
     }
 
     pub(super) fn add_histogram(&mut self, name: &'static str, help: &'static str, histogram: Histogram) {

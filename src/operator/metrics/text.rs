@@ -50,16 +50,15 @@ struct PrometheusCollector(Metrics);
 
 impl Collector for PrometheusCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        for Metric { name, help, kind, samples } in self.0.iter().filter(|metric| !metric.samples.is_empty()) {
+        for metric @ Metric { help, kind, samples, .. } in self.0.iter().filter(|metric| !metric.samples.is_empty()) {
             let metric_type = match kind {
                 MetricKind::Counter => MetricType::Counter,
                 MetricKind::Gauge => MetricType::Gauge,
                 MetricKind::Histogram(_) => MetricType::Histogram,
             };
-            let name = name.strip_suffix("_total").unwrap_or(name);
             // The encoder escapes only the values of labels.
             let help = help.replace('\\', r"\\").replace('\n', r"\n").replace('"', "\\\"");
-            let mut family = encoder.encode_descriptor(name, &help, None, metric_type)?;
+            let mut family = encoder.encode_descriptor(metric.family(), &help, None, metric_type)?;
             for sample in samples {
                 if sample.labels.is_empty() {
                     encode_prometheus_sample(&mut family, kind, sample)?;
