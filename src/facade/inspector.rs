@@ -62,6 +62,6 @@
 //! - **`unisono get` flags values that JSON cannot represent**, such as `Some(None)`, and `unisono set` refuses to edit
 //!   them.
 //! - **The [event log](crate::Cluster::story) records each change made through the inspector**, without the value.
-//!   `unisono record` prints the event log.
+//!   So does the Events tab.
 
 pub use crate::operator::inspector::{Inspector, InspectorError, InspectorServer, probes};

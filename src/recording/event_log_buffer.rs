@@ -9,6 +9,10 @@ use std::mem::discriminant;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Once, Weak};
 
+#[cfg(feature = "inspector")]
+use tokio::sync::broadcast;
+
+use super::causes::RecentChanges;
 use super::file::{create_private_file, expand_node_placeholder};
 use super::story::{Story, StoryEntry};
 use crate::engine::{Command, Event, EventLines};
@@ -21,9 +25,9 @@ use crate::util::text::Escaped;
 const MAX_EVENT_LOG_ENTRIES: usize = 2_048;
 /// Maximum length of a text, in bytes.
 const MAX_EVENT_LOG_TEXT_BYTES: usize = 256;
-/// How long after a change of members or roles the log gives that change as the cause of a role's start or move, in
-/// milliseconds.
-const ROLE_MOVE_CAUSE_WINDOW_MS: u64 = 15_000;
+/// Maximum number of requests that wait for a subscriber.
+#[cfg(feature = "inspector")]
+const MAX_UNREAD_REQUESTS: usize = 1_024;
 
 /// The event logs that any panic of this process dumps.
 static LOGS_TO_DUMP_ON_PANIC: Mutex<Vec<Weak<EventLogBuffer>>> = Mutex::new(Vec::new());
@@ -42,8 +46,10 @@ struct EventLogState {
     entries: VecDeque<StoryEntry>,
     dropped: u64,
     lines: EventLines,
-    /// The last change of members or roles, with its time.
-    last_change: Option<(u64, String)>,
+    changes: RecentChanges,
+    /// Created for the first subscriber.
+    #[cfg(feature = "inspector")]
+    requests: Option<broadcast::Sender<StoryEntry>>,
     /// The last event of each problem that lasts, and that no other state shows. The doctor reads them.
     problems: Vec<Event>,
 }
@@ -64,20 +70,14 @@ impl EventLogBuffer {
         }
         let parts = line.what_and_cause();
         let (what, cause) = parts.as_ref().map_or((&*text, None), |(what, cause)| (what, Some(&**cause)));
-        match event {
-            Event::RoleStarted { .. } | Event::RoleMoves { .. } => {
-                let change = self.state.lock().ignore_poison().last_change.clone();
-                let recent =
-                    change.filter(|(at_ms, _)| (self.wall_ms)().saturating_sub(*at_ms) <= ROLE_MOVE_CAUSE_WINDOW_MS);
-                self.push_entry(what, recent.map(|(_, change)| format!("after {change}")).as_deref());
-            }
-            Event::Joined { .. }
-            | Event::Down { .. }
-            | Event::Left { .. }
-            | Event::Rejoined { .. }
-            | Event::RoleGaveUp { .. } => self.log_cluster_change(what, cause),
-            _ => self.push_entry(what, cause),
-        }
+        let mut state = self.state.lock().ignore_poison();
+        state.changes.on_event(now_ms, &self.node, event, what);
+        let guess = match event {
+            Event::RoleStarted { role, .. } | Event::RoleMoves { role, .. } => state.changes.cause_for(now_ms, role),
+            _ => None,
+        };
+        drop(state);
+        self.push_entry(what, cause.or(guess.as_deref()));
         Some(text)
     }
 
@@ -116,20 +116,41 @@ impl EventLogBuffer {
             Command::RemoveEntityType { entity, .. } => format!("remove the entity type {entity}"),
             _ => return,
         };
-        self.log_cluster_change(&format!("this node was asked to {what}"), None);
+        let (now_ms, what) = ((self.wall_ms)(), format!("this node was asked to {what}"));
+        self.state.lock().ignore_poison().changes.on_command(now_ms, command, &what);
+        self.log_request(&what, None);
     }
 
-    fn log_cluster_change(&self, what: &str, cause: Option<&str>) {
-        self.state.lock().ignore_poison().last_change = Some(((self.wall_ms)(), truncate_to_line(what)));
+    /// Logs a request for a change, or its outcome. No event reports these, so subscribers get the entry.
+    pub(crate) fn log_request(&self, what: &str, cause: Option<&str>) {
         self.push_entry(what, cause);
+        #[cfg(feature = "inspector")]
+        {
+            let requests = self.state.lock().ignore_poison().requests.clone();
+            if let Some(requests) = requests {
+                // An error means that nobody is subscribed.
+                let _ = requests.send(self.new_entry(what, cause));
+            }
+        }
     }
 
-    pub(crate) fn push_entry(&self, what: &str, cause: Option<&str>) {
-        let entry = StoryEntry {
+    /// Subscribes to the entries of [`Self::log_request`].
+    #[cfg(feature = "inspector")]
+    pub(crate) fn requests(&self) -> broadcast::Receiver<StoryEntry> {
+        let mut state = self.state.lock().ignore_poison();
+        state.requests.get_or_insert_with(|| broadcast::Sender::new(MAX_UNREAD_REQUESTS)).subscribe()
+    }
+
+    fn new_entry(&self, what: &str, cause: Option<&str>) -> StoryEntry {
+        StoryEntry {
             at: WallTime::from_millis((self.wall_ms)()),
             what: truncate_to_line(what),
             cause: cause.map(truncate_to_line),
-        };
+        }
+    }
+
+    pub(super) fn push_entry(&self, what: &str, cause: Option<&str>) {
+        let entry = self.new_entry(what, cause);
         let mut state = self.state.lock().ignore_poison();
         if state.entries.len() == MAX_EVENT_LOG_ENTRIES {
             state.entries.pop_front();

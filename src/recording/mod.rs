@@ -13,6 +13,7 @@
 //! Records are positional, except for the settings and the rare inputs, which name their fields (`named`). `format_1`
 //! reads format 1.
 
+mod causes;
 mod config;
 pub(crate) mod describe;
 mod event_log_buffer;

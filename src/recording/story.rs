@@ -11,8 +11,8 @@ use crate::util::text::Escaped;
 
 /// A node's event log: its last 2,048 events and commands, as returned by [`Cluster::story`](crate::Cluster::story).
 ///
-/// The log contains no row values. It contains only those row keys that an operator has changed through an inspector
-/// that shows rows.
+/// The log contains no row values. It contains only those row keys and job ids that an operator has changed through an
+/// inspector that shows rows.
 #[doc(alias = "EventLog")]
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -36,8 +36,8 @@ pub struct StoryEntry {
     pub at: WallTime,
     /// A description of the event or command.
     pub what: String,
-    /// The event's cause, if known. A cause that begins with "after" is a guess: it names the latest change to the
-    /// cluster before the event.
+    /// The event's cause, if known. A cause that begins with "after" is a guess: it names the latest change that can
+    /// have led to the event.
     pub cause: Option<String>,
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use unisono::config::{RecorderConfig, Settings};
 use unisono::recorder::{ReplayError, replay};
 use unisono::testkit::TestCluster;
-use unisono::{Cluster, Lww};
+use unisono::{Cluster, Lww, RoleSpec};
 
 use crate::support::scratch::ScratchDir;
 use crate::workloads::LONG;
@@ -124,6 +124,47 @@ fn a_story_says_why_a_role_started() {
         assert!(entry("larry went down").at.since(entry("this node is ready").at) >= Duration::from_secs(60));
         assert_eq!(entry("role gate started").cause.as_deref(), Some("after larry went down"));
         assert_eq!(story, serde_json::from_str(&serde_json::to_string(&story).unwrap()).unwrap());
+    });
+}
+
+fn cause_of(node: &Cluster, what: &str) -> Option<String> {
+    let story = node.story();
+    let entry = story.entries.iter().rfind(|entry| entry.what.starts_with(what));
+    entry.unwrap_or_else(|| panic!("{story}")).cause.clone()
+}
+
+#[test]
+fn a_restarted_node_gives_its_own_start_as_the_cause_and_logs_one_convergence() {
+    TestCluster::run(1, |cluster| async move {
+        let setup = |builder| with_gate(builder).role(RoleSpec::new("door").kind("gate").count(3));
+        cluster.start_all(["larry", "gary", "moe"], setup).await.unwrap();
+        cluster.assert_converged().await;
+        cluster.crash("larry");
+        cluster.settle().await.unwrap();
+        let larry = cluster.restart("larry").await.unwrap();
+        cluster.assert_converged().await;
+        assert_eq!(cause_of(&larry, "role door started").as_deref(), Some("after this node became ready"));
+        for name in ["a", "b", "c"] {
+            larry.add_role(RoleSpec::new(name).kind("gate")).await.unwrap();
+            cluster.assert_converged().await;
+        }
+        let story = larry.story().to_string();
+        assert_eq!(story.matches("have converged: gary, larry, moe").count(), 1, "{story}");
+    });
+}
+
+#[test]
+fn a_change_of_one_role_is_not_the_cause_for_another() {
+    TestCluster::run(1, |cluster| async move {
+        let larry = cluster.start("larry", with_gate).await.unwrap();
+        cluster.assert_converged().await;
+        let add = |name| larry.add_role(RoleSpec::new(name).kind("gate"));
+        tokio::try_join!(add("a"), add("b")).unwrap();
+        cluster.assert_converged().await;
+        for name in ["a", "b"] {
+            let expected = format!("after this node was asked to add the role {name}");
+            assert_eq!(cause_of(&larry, &format!("role {name} started")), Some(expected));
+        }
     });
 }
 

@@ -122,6 +122,8 @@ async fn a_plain_entity_is_ended_when_it_is_idle_stuck_or_deaf() {
     }
     assert_output(server.at(), "entity clerk", 0, r#""ann" gary idle 0 3 "bob" gary idle 0 1"#).await;
     assert_output(server.at(), "end-entity clerk ann", 0, "was asked to stop").await;
+    let what = r#"this node was asked to stop an entity of the type "clerk" on gary"#;
+    super::changes::assert_logged(&larry, &server, what).await;
     assert_eq!(clerk("ann").call(false).await, Ok(1));
 
     let ann = clerk("ann");

@@ -4,6 +4,7 @@
 
 mod access;
 mod backup;
+mod changes;
 mod command;
 mod documented_commands;
 mod edits;

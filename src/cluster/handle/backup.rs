@@ -205,12 +205,12 @@ impl Cluster {
         }
         self.check_free_memory(source.memory.bytes()).await?;
         let log = &self.node.event_log;
-        log.push_entry(&format!("this node was asked to import {}", source.summary), None);
+        log.log_request(&format!("this node was asked to import {}", source.summary), None);
         let import = Import::new(source, Arc::clone(&self.node.context.store), self.node.context.now());
         let result = self.import_batches(import).await;
         match &result {
-            Ok(counts) => log.push_entry("the import is complete", Some(&counts.to_string())),
-            Err(why) => log.push_entry("the import failed", Some(&why.to_string())),
+            Ok(counts) => log.log_request("the import is complete", Some(&counts.to_string())),
+            Err(why) => log.log_request("the import failed", Some(&why.to_string())),
         }
         result
     }

@@ -56,11 +56,11 @@ impl Cluster {
     {
         let restore = self.begin_restore(reader, tables, false).await?;
         let log = &self.node.event_log;
-        log.push_entry(&format!("this node was asked to restore {}", restore.source.summary), None);
+        log.log_request(&format!("this node was asked to restore {}", restore.source.summary), None);
         let result = self.run_restore(restore).await;
         match &result {
-            Ok(report) => log.push_entry("the restore is complete", Some(&report.total().to_string())),
-            Err(why) => log.push_entry("the restore failed", Some(&why.to_string())),
+            Ok(report) => log.log_request("the restore is complete", Some(&report.total().to_string())),
+            Err(why) => log.log_request("the restore failed", Some(&why.to_string())),
         }
         result
     }

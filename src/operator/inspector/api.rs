@@ -136,7 +136,7 @@ async fn get_metrics(
 }
 
 /// One sample for each change of the loads. `?after=AT_MS` selects the later samples, and `?limit=NUMBER` downsamples
-/// evenly.
+/// evenly. A sample without loads begins a gap, and is never left out.
 async fn get_load_history(shared: InspectorStateExtractor, parameters: UrlQueryPairs) -> JsonResult {
     let after: u64 = required_query_parameter(&parameters, "after")
         .map_or(Ok(0), str::parse)
@@ -146,8 +146,9 @@ async fn get_load_history(shared: InspectorStateExtractor, parameters: UrlQueryP
         .map_err(InspectorApiError::bad_request)?;
     let loads: Vec<_> =
         shared.history.lock().ignore_poison().loads.iter().filter(|(at_ms, _)| *at_ms > after).cloned().collect();
-    let loads = loads.iter().step_by(loads.len().div_ceil(limit.get()).max(1));
-    Ok(Json(loads.map(|(at_ms, load)| json!({ "at_ms": at_ms, "load": load })).collect()))
+    let step = loads.len().div_ceil(limit.get()).max(1);
+    let loads = loads.iter().enumerate().filter(|(index, (_, load))| index % step == 0 || load.is_empty());
+    Ok(Json(loads.map(|(_, (at_ms, load))| json!({ "at_ms": at_ms, "load": load })).collect()))
 }
 
 async fn get_placement_explanation(shared: InspectorStateExtractor, parameters: UrlQueryPairs) -> JsonResult {

@@ -108,6 +108,10 @@ async fn locate(
         .role(&shard)
         .and_then(|role| Some(role.running().min_by_key(|host| host.started)?.node.clone()));
     query.ends = ends;
+    // The host logs the request too.
+    if let Some(host) = node.as_ref().filter(|host| ends && *host != cluster.node()) {
+        shared.log_request(&format!("stop an entity of the type {:?} on {host}", query.entity), None);
+    }
     let own_report = match &node {
         Some(host) => ask_host(cluster, host, &query).await.and_then(|report| report),
         None => Err(format!("the entity's shard is not running on any node; run `unisono explain {shard}` to see why")),

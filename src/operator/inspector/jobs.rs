@@ -35,6 +35,12 @@ impl JobParameters {
         Ok(jobs)
     }
 
+    /// Call this before the change: a request that fails or is abandoned may still change jobs.
+    fn log_request(&self, shared: &InspectorState, what: &str, id: Option<&str>) {
+        let queue = self.queue.as_deref().unwrap_or_default();
+        shared.log_request(&format!("{what} the queue {queue:?}"), id.map(|id| ("id", id)));
+    }
+
     /// Lists show an unusual id as JSON. That is taken too, unless a job has this very text as its id.
     fn id(&self, queue: &Jobs<()>) -> JobResult<String> {
         let text = self.id.as_deref().ok_or_else(|| InspectorApiError::missing_parameter("id"))?;
@@ -67,6 +73,7 @@ pub(super) async fn post_retry_job(shared: InspectorStateExtractor, query: JobQu
     let Query(parameters) = query.map_err(InspectorApiError::bad_request)?;
     let queue = parameters.queue(&shared)?;
     let id = parameters.id(&queue)?;
+    parameters.log_request(&shared, "retry a job of", Some(&id));
     if !queue.retry(&id).await.map_err(InspectorApiError::unavailable)? {
         return Err(InspectorApiError(StatusCode::NOT_FOUND, format!("the queue has no failed job {id:?}")));
     }
@@ -77,6 +84,7 @@ pub(super) async fn post_discard_job(shared: InspectorStateExtractor, query: Job
     let Query(parameters) = query.map_err(InspectorApiError::bad_request)?;
     let queue = parameters.queue(&shared)?;
     let id = parameters.id(&queue)?;
+    parameters.log_request(&shared, "discard a job of", Some(&id));
     let text = match queue.cancel(&id).await.map_err(InspectorApiError::unavailable)? {
         CancelOutcome::Removed => format!("the job {id:?} was discarded"),
         CancelOutcome::Aborted => format!("the job {id:?} was running and has been aborted and discarded"),
@@ -101,24 +109,30 @@ pub(super) async fn get_job(shared: InspectorStateExtractor, query: JobQuery) ->
 
 pub(super) async fn post_retry_failed_jobs(shared: InspectorStateExtractor, query: JobQuery) -> JobResult {
     let Query(parameters) = query.map_err(InspectorApiError::bad_request)?;
-    let jobs = parameters.queue(&shared)?.retry_failed().await.map_err(InspectorApiError::unavailable)?;
+    let queue = parameters.queue(&shared)?;
+    parameters.log_request(&shared, "retry all dead-lettered jobs of", None);
+    let jobs = queue.retry_failed().await.map_err(InspectorApiError::unavailable)?;
     Ok(Json(json!({ "text": format!("failed jobs scheduled for retry: {jobs}"), "jobs": jobs })))
 }
 
 pub(super) async fn post_discard_failed_jobs(shared: InspectorStateExtractor, query: JobQuery) -> JobResult {
     let Query(parameters) = query.map_err(InspectorApiError::bad_request)?;
-    let jobs = parameters.queue(&shared)?.discard_failed().await.map_err(InspectorApiError::unavailable)?;
+    let queue = parameters.queue(&shared)?;
+    parameters.log_request(&shared, "discard all dead-lettered jobs of", None);
+    let jobs = queue.discard_failed().await.map_err(InspectorApiError::unavailable)?;
     Ok(Json(json!({ "text": format!("failed jobs discarded: {jobs}"), "jobs": jobs })))
 }
 
 pub(super) async fn post_pause_queue(shared: InspectorStateExtractor, query: JobQuery) -> JobResult {
     let Query(parameters) = query.map_err(InspectorApiError::bad_request)?;
     parameters.queue(&shared)?.pause().map_err(InspectorApiError::unavailable)?;
+    parameters.log_request(&shared, "pause", None);
     Ok(Json(json!({ "text": "the queue is paused; running jobs continue" })))
 }
 
 pub(super) async fn post_resume_queue(shared: InspectorStateExtractor, query: JobQuery) -> JobResult {
     let Query(parameters) = query.map_err(InspectorApiError::bad_request)?;
     parameters.queue(&shared)?.resume().map_err(InspectorApiError::unavailable)?;
+    parameters.log_request(&shared, "resume", None);
     Ok(Json(json!({ "text": "the queue is resumed" })))
 }

@@ -197,12 +197,8 @@ fn edit_error(error: JsonEditError) -> InspectorApiError {
     }
 }
 
-/// The story is shown without `show_rows` and is dumped to files. So it never gets the value, and gets the key only if
-/// rows are shown.
 fn log_edit(shared: &InspectorState, verb: &str, table: &JsonTable, key: &str) {
-    let key = if shared.options.shows_rows { format!(": key {key:?}") } else { String::new() };
-    let what = format!("this node was asked to {verb} a row of the table {:?}{key}", table.name());
-    shared.cluster.node.event_log.push_entry(&what, Some("a request to the inspector"));
+    shared.log_request(&format!("{verb} a row of the table {:?}", table.name()), Some(("key", key)));
 }
 
 /// Sends `change` for each change of a row of the store. With `key` or `readable`, it is for each change of a value.

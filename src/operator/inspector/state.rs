@@ -38,6 +38,16 @@ pub(super) struct InspectorState {
     pub(super) row_slots: Arc<Semaphore>,
 }
 
+impl InspectorState {
+    /// Logs that this node was asked to do `what`. The event log is shown without `show_rows` and is dumped to files.
+    /// So it never gets a value, and gets the name and text of a `key` only if rows are shown.
+    pub(super) fn log_request(&self, what: &str, key: Option<(&str, &str)>) {
+        let key = key.filter(|_| self.options.shows_rows).map(|(name, text)| format!(": {name} {text:?}"));
+        let what = format!("this node was asked to {what}{}", key.unwrap_or_default());
+        self.cluster.node.event_log.log_request(&what, Some("a request to the inspector"));
+    }
+}
+
 pub(super) type InspectorStateExtractor = axum::extract::State<Arc<InspectorState>>;
 
 /// A request that failed: `{"error": "what is wrong; what to do"}`.

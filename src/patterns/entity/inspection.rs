@@ -84,7 +84,7 @@ pub(crate) async fn inspect_entity(query: EntityQuery, context: HandlerContext) 
 /// The story does not name the key, which may be personal data.
 fn log_end(cluster: &Cluster, entity: &str) {
     let what = format!("this node was asked to stop an entity of the type {entity:?}");
-    cluster.node.event_log.push_entry(&what, Some("a request to an inspector"));
+    cluster.node.event_log.log_request(&what, Some("a request to an inspector"));
 }
 
 pub(crate) async fn inspect_type(entity: String, context: HandlerContext) -> TypeReport {
