@@ -31,7 +31,12 @@ export async function startNode(t, name, { settings, peer, host, at = '127.0.0.1
   if (host) link.port = await host.forward(link.port);
   const headers = { Authorization: `Bearer ${TOKEN}` };
   const get = async (path) => (await fetch(new URL(`api/${path}`, link), { headers })).json();
-  const node = { name, link, get, kill: () => kill(child), signal: (signal) => child.kill(signal) };
+  const post = async (path, body = '') => {
+    const options = { method: 'POST', headers: { ...headers, 'Content-Type': 'application/json' }, body };
+    const response = await fetch(new URL(`api/${path}`, link), options);
+    if (!response.ok) throw new Error(await response.text());
+  };
+  const node = { name, link, get, post, kill: () => kill(child), signal: (signal) => child.kill(signal) };
   const own = (state) => state.members.find((member) => member.is_self && member.in_view);
   return { ...node, address: own(await until(node, own)).address };
 }

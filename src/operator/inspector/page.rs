@@ -16,6 +16,7 @@ const INSPECTOR_WEB_ASSETS: &[(&str, &str, &str)] = &[
     ("/icon.svg", "image/svg+xml", include_str!("page/icon.svg")),
     ("/style.css", "text/css; charset=utf-8", include_str!("page/style.css")),
     ("/app.js", JAVASCRIPT_MIME_TYPE, include_str!("page/app.js")),
+    ("/commands.js", JAVASCRIPT_MIME_TYPE, include_str!("page/commands.js")),
     ("/dom.js", JAVASCRIPT_MIME_TYPE, include_str!("page/dom.js")),
     ("/entities.js", JAVASCRIPT_MIME_TYPE, include_str!("page/entities.js")),
     ("/lists.js", JAVASCRIPT_MIME_TYPE, include_str!("page/lists.js")),

@@ -24,7 +24,7 @@ function header(open) {
   };
   const tab = ([name, view]) => h('a', { href: to(name), 'aria-current': view === open && 'page' }, view.title);
   const word = state?.ended ? 'not running' : link;
-  const tone = { live: 'good', paused: 'warn', unreachable: 'bad', 'not running': 'bad' }[word];
+  const tone = { live: 'good', delayed: 'warn', paused: 'warn', unreachable: 'bad', 'not running': 'bad' }[word];
   return h('header',
     h('button.skip', { type: 'button', onclick: focusTitle }, 'Skip to content'),
     h('div.top',

@@ -45,11 +45,13 @@ export function patch(parent, children, selected = selectedRange()) {
   // Removals come first, so that the nodes that stay need not move. A node that moves loses the focus.
   for (const node of [...unused.values()].flat()) node.remove();
   let next = parent.firstChild;
+  let isOutdated = false;
   nodes.forEach((node, index) => {
     const child = wanted[index];
     const text = child.tag ? null : escaped(child, parent.matches('pre, textarea'));
     if (child.tag) update(node, child, selected);
-    else if (node.data !== text && !selected?.intersectsNode(node)) node.data = text;
+    else if (node.data !== text && isBeingCopied(node, selected)) isOutdated = true;
+    else if (node.data !== text) node.data = text;
     const isInUse = () => node.contains(document.activeElement) || selected?.intersectsNode(node);
     if (node === next || isInUse()) {
       // The nodes that are skipped here are moved behind this one when it is their turn.
@@ -58,7 +60,12 @@ export function patch(parent, children, selected = selectedRange()) {
       parent.insertBefore(node, next);
     }
   });
+  parent.toggleAttribute('data-outdated', isOutdated);
 }
+
+/** One selected value stays, so that it can be copied, and is struck through when it changes. A badge never stays. */
+const isBeingCopied = (node, selected) =>
+  selected?.intersectsNode(node) && node.data.includes(String(selected).trim()) && !node.parentNode.matches('.badge');
 
 const identity = (child) => (child?.tag ? `${child.tag} ${child.key}` : '');
 

@@ -1,9 +1,10 @@
 //! One entity type with its stuck and its busiest entities, and one entity. The hosts rank them, so any number will do.
 
+import { commands } from './commands.js';
 import { h } from './dom.js';
 import { answer, badge, button, card, clock, count, number, span, table, to } from './parts.js';
 import { folded } from './rows.js';
-import { ask, store } from './store.js';
+import { ask, placement, store } from './store.js';
 
 /**
  * @typedef {object} Activity
@@ -49,8 +50,8 @@ const showsRows = () => /** @type {{ state: { shows_rows: boolean } | null }} */
 
 export function openEntities() {
   const { type, key } = route();
-  if (key !== undefined) ask('entity', 'entity', { type, key });
-  else if (showsRows()) ask('type', 'entity-type', { type });
+  if (key !== undefined) ask('entity', 'entity', { type, key }, placement);
+  else if (showsRows()) ask('type', 'entity-type', { type }, placement);
 }
 
 /** @param {Activity} activity */
@@ -131,7 +132,7 @@ function savedFacts({ state, is_hidden: isHidden, alarm_at_ms: alarm, outbox, er
 }
 
 /** @param {EntityReport} report */
-function facts({ shard, node, problem, activity, saved }) {
+function facts({ key, shard, node, problem, activity, saved }) {
   const all = {
     Shard: h('a', { href: to('roles', { role: shard }) }, shard),
     Node: node ?? 'none',
@@ -145,7 +146,7 @@ function facts({ shard, node, problem, activity, saved }) {
   return [
     problem && h('p.banner.bad', problem),
     h('dl.facts', Object.entries(all).map(([name, value]) => [h('dt', name), h('dd', value)])),
-    activity && h('p.muted', 'The command ', h('code', 'unisono end-entity'), ' stops this entity, even if it hangs.'),
+    activity && commands({ 'Stop it, even if it hangs': ['end-entity', route().type, key] }),
   ];
 }
 

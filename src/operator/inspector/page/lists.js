@@ -1,5 +1,6 @@
 //! The views that are lists: members, tables, the application, discovery, events, the doctor and the recorder.
 
+import { commands } from './commands.js';
 import { escaped, h } from './dom.js';
 import { drawEntities, openEntities } from './entities.js';
 import {
@@ -7,7 +8,7 @@ import {
   table, timeline, to, trouble,
 } from './parts.js';
 import { drawRows, openRows } from './rows.js';
-import { ask, set, store } from './store.js';
+import { ask, send, set, store } from './store.js';
 
 const chips = (texts) => (texts.length ? h('div.chips', texts.map((text) => h('span.chip', text))) : null);
 const labels = (member) => Object.entries(member.labels).map((label) => label.join('='));
@@ -18,7 +19,7 @@ export const members = {
   draw(state) {
     const found = matching(state.members, (it) => [it.node, it.address, condition(it)[0], ...labels(it)]);
     const measured = (name) => (it) => (it.is_self || it.liveness === 'down' ? null : span(it[name]));
-    return card(count(state.members.length, 'member'), filter('Filter members'),
+    const list = card(count(state.members.length, 'member'), filter('Filter members'),
       table('members', found, (it) => it.replica, {
         Node: (it) => [it.node, ' ', it.is_self && badge('this node', 'accent'), h('p.muted', it.address)],
         State: (it) => [badge(...condition(it)), it.why && h('p.muted.why', it.why)],
@@ -31,8 +32,19 @@ export const members = {
         Labels: (it) => chips(labels(it)),
       }),
       state.health != null && h('p.muted', `This node's health score is ${state.health}; 0 is healthy.`));
+    return [list, maintenance(state)];
   },
 };
+
+function maintenance({ node, members }) {
+  const isCordoned = members.some((it) => it.is_self && it.cordoned);
+  return card(`Cordon or drain ${node}`, null,
+    h('p.muted', 'For another member, pass the address of its inspector to ', h('code', '--at'), '.'),
+    commands({
+      ...(isCordoned ? { 'Accept new roles again': ['uncordon'] } : { 'Keep new roles away': ['cordon'] }),
+      'Hand over all roles and leave': ['drain'],
+    }));
+}
 
 export const tables = {
   title: 'Tables',
@@ -55,14 +67,28 @@ export const tables = {
 };
 
 function askFailedJobs(queue) {
+  const failures = ({ queues }) => queues.filter((it) => it.name === queue).map((it) => [it.failed, it.failures]);
   set(store.local, { queue, failed: null });
-  ask('failed', 'failed-jobs', { queue });
+  ask('failed', 'failed-jobs', { queue }, failures);
 }
 
 async function changeQueue(path, queue) {
-  await ask('change', path, { queue }, 'POST');
-  if (store.local.queue === queue) askFailedJobs(queue);
+  const last = store.local.change;
+  if (last?.busy && last.path === path && last.queue === queue) return;
+  const change = { busy: true, path, queue };
+  set(store.local, { change });
+  set(change, { busy: false, ...(await send(path, { queue }, 'POST')) });
 }
+
+function changeOutcome() {
+  if (!store.local.change?.isUnanswered) {
+    return answer('change', ({ text }) => `${text[0].toUpperCase()}${text.slice(1)}.`, null, 'Waiting for the node…');
+  }
+  return h('p.answer.warn', { role: 'status' }, 'The node did not answer. It may have made the change.');
+}
+
+/** The second click of a double click would repeat the change, or hit the button that has replaced this one. */
+const changeButton = (text, change) => button(text, (event) => event.detail > 1 || change());
 
 function discardFailedJobs({ name, failed }) {
   if (confirm(`Discard ${count(failed, 'dead-lettered job')} in ${name}? This cannot be undone.`)) {
@@ -75,8 +101,7 @@ const jobId = (id) => (/^[^\s"\\]+$/u.test(id) && escaped(id) === id ? id : JSON
 
 const failedJobs = (queue) =>
   card(`Dead-lettered jobs in ${queue}`, button('Refresh', () => askFailedJobs(queue)),
-    h('p.muted', 'Up to 100, oldest first. To retry a job: ', h('code', 'unisono retry QUEUE ID'),
-      '. To discard a job: ', h('code', 'unisono discard QUEUE ID'), '.'),
+    h('p.muted', 'Up to 100, oldest first.'),
     answer('failed', (all) => `${count(all.length, 'job')}.`, (all) =>
       table('dead-lettered jobs', all, (it) => it.id, {
         Id: (it) => h('code', jobId(it.id)),
@@ -84,7 +109,8 @@ const failedJobs = (queue) =>
         Attempts: (it) => number(it.attempts),
         Error: (it) => it.error,
         Job: (it) => h('code', JSON.stringify(it.job).slice(0, 200)),
-      })));
+      })),
+    commands({ 'Retry one job': ['retry', queue, 'ID'], 'Discard one job': ['discard', queue, 'ID'] }));
 
 export const application = {
   title: 'Application',
@@ -131,19 +157,19 @@ export const application = {
         Running: (it) => number(it.running),
         Workers: ({ name, workers, is_paused: isPaused }) => [
           badge(isPaused ? `${number(workers)}, paused` : number(workers), isPaused || workers === 0 ? 'warn' : 'good'),
-          allowsChanges && !isPaused && [' ', button('Pause queue', () => changeQueue('pause-queue', name))],
-          allowsChanges && isPaused && [' ', button('Resume queue', () => changeQueue('resume-queue', name))],
+          allowsChanges && !isPaused && [' ', changeButton('Pause queue', () => changeQueue('pause-queue', name))],
+          allowsChanges && isPaused && [' ', changeButton('Resume queue', () => changeQueue('resume-queue', name))],
         ],
         Attempts: (it) => [`${number(it.successes)} succeeded`, h('p.muted', `${number(it.failures)} failed`)],
         'Dead-lettered': ({ name, failed }) => [
           badge(number(failed), failed > 0 ? 'warn' : 'good'),
           failed > 0 && showsRows && [' ', button('List', () => askFailedJobs(name))],
           failed > 0 && allowsChanges && [
-            ' ', button('Retry all', () => changeQueue('retry-failed-jobs', name)),
-            ' ', button('Discard all', () => discardFailedJobs({ name, failed })),
+            ' ', changeButton('Retry all', () => changeQueue('retry-failed-jobs', name)),
+            ' ', changeButton('Discard all', () => discardFailedJobs({ name, failed })),
           ],
         ],
-      }, allowsChanges ? answer('change', ({ text }) => `${text[0].toUpperCase()}${text.slice(1)}.`, () => null) : []),
+      }, allowsChanges ? changeOutcome() : []),
       store.local.queue != null && failedJobs(store.local.queue),
       list('Timers', timers, 'Up to 200 timers recorded in the cluster.', {
         Timer: (it) => [it.name, it.node && h('p.muted', `on ${it.node}`)],

@@ -2,7 +2,7 @@
 
 import { h } from './dom.js';
 import { answer, card, clock, filter, matching, number, paged } from './parts.js';
-import { ask, store } from './store.js';
+import { LATE_MS, ask, store } from './store.js';
 
 /** The number of samples that are fetched, and the number that are added while the view is open. */
 const PAST = 100;
@@ -28,9 +28,9 @@ export const load = {
     const box = (one) => parts(one, samples, names);
     return [
       card('Scores over time', filter('Filter by node'),
-        h('p.muted', 'New work goes to a node with a low score. ',
+        h('p.muted', 'New work goes to a node with a low score. A gap means no data. ',
           found.length > COLOURS && `These are the ${COLOURS} busiest of ${found.length}.`),
-        answer('past', () => null, () => null, null),
+        answer('past', () => null, null, null),
         scores(busiest, samples)),
       card('Score breakdown', null,
         paged('nodes', [...found].reverse(), 12, (shown) => h('ul.nodes.large', byName(shown).map(box)))),
@@ -38,11 +38,17 @@ export const load = {
   },
 };
 
+/** A sample without loads begins a gap. The node's history fills the gaps in which only the page was away. */
 function samplesUntil({ at_ms, load }) {
-  const added = (store.local.added ??= []);
-  if (at_ms - (added.at(-1)?.at_ms ?? 0) >= SAMPLE_MS && added.push({ at_ms, load }) > ADDED) added.shift();
-  const past = (added.length < ADDED && store.local.past?.data) || [];
-  return [...past.filter((sample) => sample.at_ms < added[0].at_ms), ...added, { at_ms, load }];
+  const { samples = [], seen, past, merged } = store.local;
+  if (seen && (seen.streams !== store.streams || at_ms - seen.at_ms > LATE_MS)) {
+    samples.push(seen, { at_ms: seen.at_ms + 1, load: [] }, { at_ms, load });
+  }
+  if (at_ms - (samples.at(-1)?.at_ms ?? 0) >= SAMPLE_MS) samples.push({ at_ms, load });
+  const byTime = new Map([...((past?.data !== merged && past?.data) || []), ...samples].map((it) => [it.at_ms, it]));
+  const all = [...byTime.values()].sort((a, b) => a.at_ms - b.at_ms).slice(-PAST - ADDED);
+  Object.assign(store.local, { samples: all, seen: { at_ms, load, streams: store.streams }, merged: past?.data });
+  return [...all.filter((sample) => sample.at_ms < at_ms), { at_ms, load }];
 }
 
 /** The load of a node in each sample; undefined while the node was not in view. */

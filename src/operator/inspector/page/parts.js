@@ -100,27 +100,38 @@ export function table(what, items, keyOf, columns) {
       h('tbody', shown.map(row))));
 }
 
-/** What `ask` got. A screen reader hears the summary. */
+export const fetched = (at_ms) => h('p.muted.fetched', `Fetched at ${clock(at_ms)}.`);
+
+/** What `ask` got, and when. A screen reader hears the summary. Without `draw`, there is only the summary. */
 export function answer(name, summary, draw, waiting = 'Loading…') {
-  const { busy, data, error } = store.local[name] ?? {};
-  const text = busy ? waiting : error ? `Failed: ${error}` : data && summary(data);
-  return [h('p.answer', { role: 'status', class: error && 'bad' }, text), data && draw(data)];
+  const { busy, isQuiet, data, at_ms, error } = store.local[name] ?? {};
+  const text = busy && !(isQuiet && data) ? waiting : error ? `Failed: ${error}` : data && summary(data);
+  const status = h('p.answer', { role: 'status', class: error && 'bad' }, text);
+  return [status, data && draw && [fetched(at_ms), draw(data)]];
 }
 
 /** One word for an event that needs attention, or nothing. */
 export const trouble = ({ level, data }) =>
   data?.event === 'down' ? 'down' : { warn: 'warning', error: 'error' }[level];
 
-/** Entries are `{ id, at_ms, text, level?, cause? }`. */
+/** Entries are `{ id, at_ms, text, level?, cause? }`, newest first. Equal ones in a row share a line. */
 export function timeline(entries) {
-  const entry = ({ id, at_ms, text, cause, ...event }) => {
+  const runs = [];
+  for (const it of entries) {
+    const [newest] = runs.at(-1) ?? [];
+    if (newest?.text === it.text && newest.cause === it.cause) runs.at(-1).push(it);
+    else runs.push([it]);
+  }
+  const entry = (run) => {
+    const [{ at_ms, text, cause, ...event }, oldest] = [run[0], run.at(-1)];
     const word = trouble(event);
     const tone = word && (word === 'warning' ? 'warn' : 'bad');
-    return h('li', { key: `${id} ${at_ms}`, class: tone },
+    return h('li', { key: `${oldest.id} ${oldest.at_ms}`, class: tone },
       h('span.time', `${clock(at_ms)}.${String(at_ms % 1000).padStart(3, '0')}`),
-      h('div', tone && [badge(word, tone), ' '], text, cause && h('p.muted', `Cause: ${cause}`)));
+      h('div', tone && [badge(word, tone), ' '], text, cause && h('p.muted', `Cause: ${cause}`),
+        run.length > 1 && h('p.muted', `${count(run.length, 'time')} since ${clock(oldest.at_ms)}`)));
   };
-  return h('ol.timeline', entries.map(entry));
+  return h('ol.timeline', runs.map(entry));
 }
 
 /** An arrow for each pair of nodes, with the roles that go along it. */

@@ -4,9 +4,9 @@ import { h } from './dom.js';
 import {
   answer, arrows, badge, bar, button, card, count, filter, instancesOf, matching, paged, table, to,
 } from './parts.js';
-import { ask, store } from './store.js';
+import { ask, placement, store } from './store.js';
 
-const explain = () => ask('explanation', 'explain', { role: store.route.role });
+const explain = () => ask('explanation', 'explain', { role: store.route.role }, placement);
 
 export const roles = {
   title: 'Roles',
@@ -66,7 +66,7 @@ function whatIf(state) {
     event.preventDefault();
     const { role, instances, ...nodes } = Object.fromEntries(new FormData(event.target));
     const changes = Object.entries({ ...nodes, count: role && `${role}=${instances}` });
-    ask('outcome', 'what-if', changes.filter(([, value]) => value));
+    ask('outcome', 'what-if', changes.filter(([, value]) => value), placement);
   };
   const field = (label, name, tag, attributes, ...children) =>
     h('div', h('label', { for: name }, label), h(tag, { id: name, name, ...attributes }, children));

@@ -1,8 +1,9 @@
 //! The rows of one table, a page at a time. The node searches and pages; this view holds only what it shows.
 
+import { commands } from './commands.js';
 import { h } from './dom.js';
-import { badge, button, card, clock, count, number, span, table, to } from './parts.js';
-import { ask, set, store } from './store.js';
+import { badge, button, card, clock, count, fetched, number, span, table, to } from './parts.js';
+import { keepFresh, send, set, store } from './store.js';
 
 /**
  * @typedef {object} Entry A row. Key and value are JSON within a string, so that no number is rounded.
@@ -31,11 +32,12 @@ import { ask, set, store } from './store.js';
  * @property {boolean} busy
  * @property {number} searched
  * @property {Page} [page]
+ * @property {number} [at_ms] When the page was fetched.
  * @property {string} [error]
  *
  * @typedef {object} Local
  * @property {Listing} [listing]
- * @property {{ data?: Page, error?: string }} [part]
+ * @property {string | null} [changing] The key of the row whose commands are shown.
  * @property {ReturnType<typeof setTimeout>} [typing]
  */
 
@@ -55,16 +57,22 @@ const route = () => /** @type {{ table: string, search?: string }} */ (store.rou
  * @param {string[]} cursors
  */
 async function read(search, cursors) {
+  const exists = (/** @type {{ tables: { name: string }[] }} */ { tables }) =>
+    tables.some(({ name }) => name === route().table);
+  // A cursor is valid only in the process that made it.
+  keepFresh('listing', () => read(search, local().listing?.cursors ?? []), exists);
+  const { page, at_ms } = local().listing ?? {};
   /** @type {Listing} */
-  const listing = { search, cursors, busy: true, searched: 0, page: local().listing?.page };
+  const listing = { search, cursors, busy: true, searched: 0, page, at_ms };
   set(store.local, { listing });
   /** @type {Entry[]} */
   const entries = [];
   for (let from = cursors.at(-1), pinned = 0; listing.busy; ) {
     const limit = PAGE_ROWS - entries.length;
-    await ask('part', 'entries', { table: route().table, search, limit, text: true, ...(from && { from }) });
+    const parameters = { table: route().table, search, limit, text: true, ...(from && { from }) };
+    /** @type {{ data?: Page, at_ms?: number, error?: string }} */
+    const { data, at_ms, error } = await send('entries', parameters);
     if (local().listing !== listing) return;
-    const { data, error } = local().part ?? {};
     if (!data) return set(listing, { busy: false, page: undefined, error });
     if (data.exact) pinned = 1;
     // The node sorts each answer, so only rows of several answers need sorting here.
@@ -73,7 +81,7 @@ async function read(search, cursors) {
     if (isJoined) entries.push(...entries.splice(pinned).sort((a, b) => KEY_ORDER.compare(a.key, b.key)));
     from = data.next ?? undefined;
     const busy = Boolean(from) && entries.length < PAGE_ROWS && (search !== '' || entries.length === 0);
-    set(listing, { busy, searched: listing.searched + data.searched, page: { ...data, entries } });
+    set(listing, { busy, searched: listing.searched + data.searched, page: { ...data, entries }, at_ms });
   }
 }
 
@@ -106,6 +114,20 @@ export function folded(text, isEncoded) {
   return [code(`${start}…`, isEncoded), h('details', h('summary', 'Show more'), code(text, isEncoded))];
 }
 
+/**
+ * The commands for one row. `set` replaces the whole value, so it gets no value of which a part is missing.
+ * @param {Entry} entry
+ */
+function change({ key, value, is_value_encoded: isEncoded, problem, left_out: leftOut }) {
+  const isOpen = local().changing === key;
+  const onclick = () => set(store.local, { changing: isOpen ? null : key });
+  const whole = isEncoded || problem || leftOut > 0 ? 'VALUE' : value;
+  return [
+    h('p', h('button.link', { type: 'button', 'aria-expanded': String(isOpen), onclick }, 'Change or remove')),
+    isOpen && commands({ Change: ['set', route().table, key, whole], Remove: ['remove', route().table, key] }),
+  ];
+}
+
 /** @param {Entry[]} entries */
 function list(entries) {
   const now = /** @type {{ state: { at_ms: number } | null }} */ (store).state?.at_ms ?? 0;
@@ -116,6 +138,7 @@ function list(entries) {
       folded(it.value, it.is_value_encoded),
       it.left_out > 0 && h('p.muted', `and ${count(it.left_out, 'more element')}`),
       it.problem && h('p.muted', badge('failed to deserialize', 'warn'), ' ', it.problem),
+      !it.is_key_encoded && change(it),
     ],
     Author: (it) => it.author,
     Written: (it) => clock(it.at_ms),
@@ -160,6 +183,7 @@ export function drawRows() {
     card([`Rows of ${route().table} `, page?.entries[0]?.durable && badge('durable', 'accent')],
       [h('input', field), button('Refresh', () => read(listing.search, listing.cursors))],
       h('p.answer', { role: 'status', class: error && 'bad' }, summary(listing)),
+      page && fetched(listing.at_ms),
       page?.hint && h('p.banner.accent',
         `Here ${page.hint}.`.split('`').map((part, at) => (at % 2 ? h('code', part) : part))),
       pager(listing),
