@@ -170,8 +170,8 @@
 //! [`watch_saved_states`](crate::Cluster::watch_saved_states) follow it. The local replica may be slightly stale, or
 //! include changes that are not yet safely replicated.
 //!
-//! Point the CLI at the inspector of a node that has registered the entity type. `unisono set` and `unisono remove`
-//! need the inspector's `allow_changes` setting.
+//! Point the CLI at a node that has registered the entity type. `unisono set` and `unisono remove` need the inspector's
+//! `allow_changes` setting.
 //!
 //! ```sh
 //! unisono entity account                               # also lists failing alarms, with their keys and errors

@@ -27,10 +27,7 @@
 //! sends each call's deadline to the mailbox. Load shedding for handlers (`Cluster::add_handler`) ignores a caller's
 //! `tokio::time::timeout`.
 //!
-//! **Backpressure.** Once `enqueue` calls to a job queue keep timing out, the calling node limits how many are in
-//! flight to that queue. `enqueue` calls over the concurrency limit wait locally for up to 5 s, and fail with `Full` if
-//! still unsent; a call's timeout starts when it is sent. If callers use `tokio::time::timeout`, waiting `enqueue`
-//! calls are sent newest first (LIFO). The `enqueue` concurrency limit is lifted when no call has hit it for 10 s.
+//! **Backpressure.** [`Jobs::enqueue`](crate::job::Jobs::enqueue) limits how many calls are in flight.
 //!
 //! **Retries.** A retry loop without a delay cannot starve other tasks: an overloaded server or handler delays `Full`
 //! by 10 ms, and other call errors periodically yield to tokio's scheduler. Retry with a backoff anyway: it saves CPU,

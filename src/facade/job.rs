@@ -88,7 +88,7 @@
 //! # }
 //! ```
 //!
-//! A handler must not block its thread, because blocking also delays the jobs in its node's shards.
+//! A handler that blocks its thread also delays the jobs in its node's shards.
 //!
 //! | Unsupported feature | Use instead |
 //! |---|---|

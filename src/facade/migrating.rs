@@ -2,9 +2,7 @@
 //!
 //! unisono has its own wire protocol, so its nodes cannot join another library's cluster.
 //!
-//! In CAP terms, unisono is AP by default: every side of a network partition stays available, and tables are eventually
-//! consistent. For [leader election](crate::recipes#leader-election), run a singleton: a [role](crate::role) with one
-//! instance.
+//! For [leader election](crate::recipes#leader-election), run a singleton: a [role](crate::role) with one instance.
 //!
 //! # Beethoven
 //!

@@ -3,7 +3,7 @@
 //! A *role* is a task that the cluster keeps running. A role's *kind* names the function that it runs, and each running
 //! copy is an *instance*. The cluster places an instance on the least busy node that has registered the kind. When a
 //! node crashes or leaves, its roles fail over to other nodes. See the [role guarantees](crate::guide#role-guarantees).
-//! For leader election, use a singleton role, as in [this recipe](crate::recipes#leader-election).
+//! A singleton role gives you [leader election](crate::recipes#leader-election).
 //!
 //! ```
 //! # use std::time::Duration;

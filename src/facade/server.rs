@@ -88,36 +88,6 @@
 //! The server answers no calls during the restart backoff. A bad request should not cause a restart, so reject it with
 //! a [`Refusal`]. If callers must distinguish several errors, make `Reply` a `Result` instead.
 //!
-//! ```
-//! use unisono::server::{Refusal, ServerConfig, ServerContext, ServerResult};
-//! use unisono::{Cluster, DistrServer, Lww, error::CallError};
-//!
-//! struct Prices;
-//!
-//! impl DistrServer for Prices {
-//!     type Call = String; type Reply = (); type Cast = (); type Key = String; type Value = Lww<u32>;
-//!
-//!     fn config(&self) -> ServerConfig { ServerConfig::new("prices") }
-//!
-//!     async fn handle_call(&mut self, cents: String, context: &ServerContext<Self>) -> ServerResult {
-//!         let cents: u32 = cents.parse().map_err(Refusal::new)?; // fails only this call
-//!         context.table().insert("hour", &cents)?; // an error here restarts the server
-//!         Ok(())
-//!     }
-//! }
-//!
-//! # #[tokio::main(flavor = "current_thread")]
-//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! # let cluster = Cluster::builder().name("doc-refusal").port(0).start().await?;
-//! # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
-//! let prices = cluster.serve(|| Prices)?;
-//! assert!(matches!(prices.call("free".into()).await, Err(CallError::Refused { .. })));
-//! prices.call("250".into()).await?;
-//! assert_eq!(prices.starts(), 1);
-//! # Ok(())
-//! # }
-//! ```
-//!
 //! # Caveats
 //!
 //! - **Two servers that share a table do not coordinate their writes**: each updates its local replica, so one update

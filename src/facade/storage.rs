@@ -156,10 +156,7 @@
 //! not. To replace a disk while other nodes run, start the node with an empty data directory.
 //!
 //! If a crashed node restarts from its data directory under a new name, its old name remains a Down member until it is
-//! evicted, after an hour or by `unisono forget`. The old name loses its vote once the reachable voters are a majority
-//! of all voters, including the old name. From then on it only delays the collection of removed rows. If two live
-//! members have held copies of one directory at the same time, such as hosts that booted from one image, both keep
-//! their votes.
+//! evicted, after an hour or by `unisono forget`. [`Cluster::forget`] says when it loses its vote.
 //!
 //! To experiment with a copied data directory, start a node on it with [`detach`](Builder::detach), at an address that
 //! no member has ever used, and without peers or broadcast discovery; **otherwise that node joins the real cluster.**

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::data_file::{FORMAT, FORMAT_WITH_LOG};
 use super::error::StorageError;
-use super::reserve::{Reserve, append_noise};
+use super::reserve::{Reserve, append_noise, lacks_room};
 use super::volume::Volume;
 use crate::util::directory_sync::sync_directory;
 use crate::util::sync::IgnorePoison as _;
@@ -207,6 +207,9 @@ impl Volume for Directory {
     }
 
     fn create_log(&self) -> io::Result<Box<dyn StorageBackend>> {
+        if lacks_room(&self.path, LOG_BYTES as u64 + LOG_RESERVE_BYTES) {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
         append_noise(&mut open_private(&self.path.join(LOG_RESERVE_FILE))?, 0, LOG_RESERVE_BYTES)?;
         self.set_format(FORMAT_WITH_LOG)?;
         let path = self.path.join(LOG_FILE);

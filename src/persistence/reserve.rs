@@ -4,6 +4,7 @@
 
 use std::fs::{File, Metadata};
 use std::io::{self, Seek, SeekFrom, Write};
+use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use xxhash_rust::xxh3::xxh3_64;
@@ -49,16 +50,25 @@ impl Reserve {
 
 /// Zeros would take no room on a file system that compresses.
 pub(super) fn append_noise(file: &mut File, mut length: u64, wanted: u64) -> io::Result<()> {
-    let mut noise = Vec::new();
+    // Such a file system compresses no more than a step at a time.
+    let noise: Vec<u8> = (0..STEP_BYTES / 8).flat_map(|number| xxh3_64(&number.to_le_bytes()).to_le_bytes()).collect();
     while length < wanted {
-        noise.clear();
-        for offset in (length..length + STEP_BYTES).step_by(size_of::<u64>()) {
-            noise.extend_from_slice(&xxh3_64(&offset.to_le_bytes()).to_le_bytes());
-        }
         file.write_all(&noise)?;
         length += STEP_BYTES;
     }
     Ok(())
+}
+
+/// Whether an attempt to take this room is known to fail. It would fill the disk for other programs too.
+#[cfg(any(target_os = "linux", target_vendor = "apple"))]
+pub(super) fn lacks_room(directory: &Path, bytes: u64) -> bool {
+    // A file system without a size reports no blocks.
+    rustix::fs::statvfs(directory).is_ok_and(|it| it.f_blocks > 0 && it.f_bavail.saturating_mul(it.f_frsize) < bytes)
+}
+
+#[cfg(not(any(target_os = "linux", target_vendor = "apple")))]
+pub(super) fn lacks_room(_: &Path, _: u64) -> bool {
+    false
 }
 
 /// The data file has holes.

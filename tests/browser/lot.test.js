@@ -1,13 +1,10 @@
 //! The page of `parking_lot --web` in Chromium.
 
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
-import { resolve } from 'node:path';
-import { createInterface } from 'node:readline';
 import { after, test } from 'node:test';
 
 import { checkLook, launch, press, see, withPage } from './browser.js';
-import { EXAMPLES, kill, startLot } from './nodes.js';
+import { startLot } from './nodes.js';
 
 const browser = await launch();
 after(() => browser.close());
@@ -131,17 +128,8 @@ test('the kill of an isolated node loses its own cars, and is no failover', asyn
   });
 });
 
-async function startMajorityLot(t) {
-  const program = process.env.UNISONO_PARKING_LOT ?? resolve(EXAMPLES, 'parking_lot');
-  const options = { env: { PATH: process.env.PATH }, stdio: ['ignore', 'pipe', 'inherit'] };
-  const child = spawn(program, ['--web', '--partition', 'majority'], options);
-  t.after(() => kill(child, 'SIGTERM'));
-  for await (const line of createInterface(child.stdout)) if (line.includes('http://')) return line.trim();
-  throw new Error('parking_lot ended before it printed its link');
-}
-
 test('a minority admits no cars, and reconnects while they are waiting', async (t) => {
-  await withPage(browser, await startMajorityLot(t), async (page) => {
+  await withPage(browser, await startLot(t, ['--partition', 'majority']), async (page) => {
     await page.emulateMedia({ reducedMotion: 'reduce' });
     await see(page, 'header', 'only the majority side admits cars');
     await press(page, 'Isolate harry');

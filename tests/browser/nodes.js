@@ -67,10 +67,10 @@ export async function startCluster(t, names, optionsOf = () => ({})) {
   return nodes;
 }
 
-/** Starts `parking_lot --web`, which ends with the test `t`. Returns its link. */
-export async function startLot(t) {
+/** Starts `parking_lot --web` with more `options`. It ends with the test `t`. Returns its link. */
+export async function startLot(t, options = []) {
   const env = { PATH: process.env.PATH };
-  const child = spawn(PARKING_LOT, ['--web'], { env, stdio: ['ignore', 'pipe', 'inherit'] });
+  const child = spawn(PARKING_LOT, ['--web', ...options], { env, stdio: ['ignore', 'pipe', 'inherit'] });
   // SIGTERM lets it end its nodes.
   t.after(() => kill(child, 'SIGTERM'));
   await once(child, 'spawn');

@@ -166,6 +166,11 @@ impl Cluster {
     ///
     /// If the evicted member does rejoin, it loses no data, but removed rows may reappear.
     ///
+    /// A node that restarts from its data directory under a new name needs no such call. The old name loses its vote
+    /// once the reachable voters are a majority of all voters, including the old name. From then on it only delays the
+    /// collection of removed rows. If two live members have held copies of one directory at the same time, such as
+    /// hosts that booted from one image, both keep their votes.
+    ///
     /// # Errors
     ///
     /// - [`OperateError::Denied`] if this node knows no such member or disk, or if the member is not Down.

@@ -113,8 +113,10 @@ impl<J: Serialize + DeserializeOwned> Jobs<J> {
     /// Returns a [`JobError`] if the job is invalid, the queue is full, or the call to the job's shard owner fails. To
     /// retry after a timeout without creating a duplicate, give the job a [key](JobOptions::key).
     ///
-    /// Under [overload](crate::error#overload), the call first waits up to 5 s for its turn, or fails with
-    /// [`MessageError::Full`].
+    /// Under [overload](crate::error#overload), once calls keep timing out, this node limits how many are in flight to
+    /// the queue. A call then waits up to 5 s for its turn, or fails with [`MessageError::Full`]; its timeout starts
+    /// when it is sent. If callers use `tokio::time::timeout`, waiting calls are sent newest first. The limit is lifted
+    /// when no call has hit it for 10 s.
     ///
     /// # Cancel safety
     ///

@@ -74,8 +74,39 @@ pub enum CallError {
 /// and of any version, gets [`MessageError::Refused`](crate::error::MessageError::Refused).
 ///
 /// Return the refusal directly, with `?` or `.into()`. If it is the source of another error, or is returned from
-/// another method, it restarts the server like any other error. The [`server`](crate::server#fail-one-call) module has
-/// an example.
+/// another method, it restarts the server like any other error.
+///
+/// # Examples
+///
+/// ```
+/// use unisono::server::{Refusal, ServerConfig, ServerContext, ServerResult};
+/// use unisono::{Cluster, DistrServer, Lww, error::CallError};
+///
+/// struct Prices;
+///
+/// impl DistrServer for Prices {
+///     type Call = String; type Reply = (); type Cast = (); type Key = String; type Value = Lww<u32>;
+///
+///     fn config(&self) -> ServerConfig { ServerConfig::new("prices") }
+///
+///     async fn handle_call(&mut self, cents: String, context: &ServerContext<Self>) -> ServerResult {
+///         let cents: u32 = cents.parse().map_err(Refusal::new)?; // fails only this call
+///         context.table().insert("hour", &cents)?; // an error here restarts the server
+///         Ok(())
+///     }
+/// }
+///
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let cluster = Cluster::builder().name("doc-refusal").port(0).start().await?;
+/// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+/// let prices = cluster.serve(|| Prices)?;
+/// assert!(matches!(prices.call("free".into()).await, Err(CallError::Refused { .. })));
+/// prices.call("250".into()).await?;
+/// assert_eq!(prices.starts(), 1);
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{}", Escaped(.why))]
 #[doc(alias("reject", "bad_request"))]

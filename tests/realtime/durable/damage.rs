@@ -17,7 +17,7 @@ const SET_ASIDE_LOG: &str = "damaged-1.log";
 type StoredFiles = BTreeMap<String, Vec<u8>>;
 
 /// Opens a directory with these files as a node does. Returns its rows, or `None` if the data file is set aside.
-fn open_files(path: &Path, stored: &StoredFiles) -> Option<[Vec<Row>; 2]> {
+fn open_files(path: &Path, stored: &StoredFiles, damaged: &str) -> Option<[Vec<Row>; 2]> {
     let lock = || Directory::lock(path, "durable-flips").unwrap();
     // There is none after a leave.
     let _ = fs::remove_file(path.join(LOG_FILE));
@@ -26,7 +26,9 @@ fn open_files(path: &Path, stored: &StoredFiles) -> Option<[Vec<Row>; 2]> {
     let rows: [Vec<Row>; 2] =
         DataFile::open(&lock()).unwrap().read_rows().unwrap().map(|rows| rows.into_rows().collect());
     let Ok(kept) = fs::read(path.join(SET_ASIDE_FILE)) else { return Some(rows) };
-    assert!(kept.get(HEADER_BYTES..) == stored[DATA_FILE].get(HEADER_BYTES..) && rows.iter().all(Vec::is_empty));
+    assert!(rows.iter().all(Vec::is_empty));
+    // redb recovers an intact data file from the crash before the log is read.
+    assert!(damaged != DATA_FILE || kept.get(HEADER_BYTES..) == stored[DATA_FILE].get(HEADER_BYTES..));
     assert!(fs::read(path.join(SET_ASIDE_LOG)).ok().as_ref() == stored.get(LOG_FILE));
     fs::remove_file(path.join(SET_ASIDE_FILE)).unwrap();
     let _ = fs::remove_file(path.join(SET_ASIDE_LOG));
@@ -60,7 +62,7 @@ async fn stored_versions(directory: &Path) -> Vec<StoredFiles> {
 async fn a_file_with_a_flipped_bit_is_set_aside_or_has_a_committed_state() {
     let directory = ScratchDir::new("durable-flips");
     let (versions, path) = (stored_versions(&directory).await, directory.join("larry"));
-    let states: Vec<_> = versions.iter().map(|stored| open_files(&path, stored).unwrap()).collect();
+    let states: Vec<_> = versions.iter().map(|stored| open_files(&path, stored, DATA_FILE).unwrap()).collect();
     assert!(states[1] != states[2], "the log has the last commit");
     // After a crash, damage in the last record looks like a torn write, so the commit before it counts.
     for (stored, file, allowed) in [
@@ -74,7 +76,7 @@ async fn a_file_with_a_flipped_bit_is_set_aside_or_has_a_committed_state() {
         for offset in (0..HEADER_BYTES).chain(used.step_by(199)) {
             let mut damaged = stored.clone();
             damaged.get_mut(file).unwrap()[offset] ^= 1 << (offset % 8);
-            match open_files(&path, &damaged) {
+            match open_files(&path, &damaged, file) {
                 Some(rows) => assert!(allowed.contains(&rows), "{file}, offset {offset}"),
                 None => set_aside += 1,
             }
