@@ -55,7 +55,9 @@ impl BroadcastBeaconTransport {
     /// The addresses for the next beacon. They are computed each time, because interfaces change. Also returns whether
     /// the group of IPv6 was joined on the way.
     fn beacon_destinations(&mut self, bound: SocketAddr) -> (Vec<SocketAddr>, Result<(), String>) {
-        let (own, port, mut joined) = (bound.ip(), self.cluster_port, Ok(()));
+        let own = bound.ip();
+        let port = self.cluster_port;
+        let mut joined = Ok(());
         let mut targets: Vec<SocketAddr> = if own.is_loopback() {
             let ports = (1..=Self::LOOPBACK_UNICAST_PORT_COUNT).filter_map(|ahead| port.checked_add(ahead));
             let nodes = ports.map(|port| SocketAddr::new(own, port));

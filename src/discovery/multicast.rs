@@ -164,7 +164,8 @@ impl MulticastBeaconTransport {
         if let Some(bind) = self.config.bind.filter(|bind| !bind.is_unspecified()) {
             links.retain(|link| link.ip == bind);
         }
-        let (own, routes) = (self.context.own().ip(), InterfaceRoutes::read());
+        let own = self.context.own().ip();
+        let routes = InterfaceRoutes::read();
         let is_own = |link: &InterfaceAddress| link.ip == own || (link.ip.is_loopback() && own.is_loopback());
         links.sort_by_cached_key(|link| (!is_own(link), link.rank(&routes)));
         let mut seen = BTreeSet::new();
@@ -181,7 +182,9 @@ impl BeaconTransport for MulticastBeaconTransport {
                 .to_owned(),
             names => format!("no usable network interface named {} exists; correct `interfaces`", names.join(", ")),
         };
-        let (mut sent, mut joined, links) = (false, Ok(()), self.selected_interfaces());
+        let mut sent = false;
+        let mut joined = Ok(());
+        let links = self.selected_interfaces();
         self.beacons.retain_interfaces(&links);
         let first = links.first().map(|link| link.index);
         // Other interfaces may hold all the memberships that a socket can have.

@@ -175,7 +175,8 @@ struct PodInfo<'a> {
 impl PodInfo<'_> {
     fn location(&self, config: &KubernetesConfig) -> Option<PodLocation> {
         let ip: IpAddr = self.ip.parse().ok()?;
-        let (namespace, domain) = (self.namespace, &config.cluster_domain);
+        let namespace = self.namespace;
+        let domain = &config.cluster_domain;
         let host = match (config.address, self.hostname.zip(self.service)) {
             (KubernetesAddress::Ip, _) => PodHost::Ip,
             (KubernetesAddress::Dns, _) => {

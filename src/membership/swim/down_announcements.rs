@@ -35,7 +35,8 @@ pub(super) type ExitedProcessBackoffs = BTreeMap<(SocketAddr, ReplicaId), (usize
 impl Swim {
     /// Announces this node to one random unreachable member, and to at most one address of an exited process.
     pub(super) fn announce_to_down_members(&mut self, classify: impl Fn(ReplicaId) -> DownProcess) {
-        let (mut unreachable, mut exited) = (Vec::new(), Vec::new());
+        let mut unreachable = Vec::new();
+        let mut exited = Vec::new();
         for record in self.members.iter().filter(|record| record.state == SwimState::Down) {
             match classify(record.identity.replica) {
                 DownProcess::Unverified => {}
@@ -46,7 +47,8 @@ impl Swim {
         let random =
             (!unreachable.is_empty()).then(|| unreachable[self.rng.random_range(0..unreachable.len())].clone());
 
-        let (now, period) = (self.runtime.now, self.runtime.timing.announce_down);
+        let now = self.runtime.now;
+        let period = self.runtime.timing.announce_down;
         let key = |identity: &Identity| (identity.address, identity.replica);
         let backoff = |identity: &Identity| self.exited_backoffs.get(&key(identity)).copied().unwrap_or((0, now));
         // The process that exited last goes first: it is the most likely to be restarted.
