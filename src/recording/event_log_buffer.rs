@@ -128,7 +128,7 @@ impl EventLogBuffer {
         {
             let requests = self.state.lock().ignore_poison().requests.clone();
             if let Some(requests) = requests {
-                // An error means that nobody is subscribed.
+                // An error means that the channel has no subscribers.
                 let _ = requests.send(self.new_entry(what, cause));
             }
         }
