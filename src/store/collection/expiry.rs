@@ -69,6 +69,8 @@ impl Store {
             core.set_record(slot, ended, Origin::Expired);
         }
         self.update_earliest_expiry(&core);
+        let expiring_rows = core.expiring.len();
+        core.arena_handles.shrink_to(expiring_rows);
         drop(core);
         if due.len() == ROWS_PER_HOLD {
             self.let_waiters_in();

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::arena_handles::ArenaHandles;
 use super::buckets::{Digest, RowHashSums};
 use super::clock_jump_table::ClockJumpTable;
 use super::confirmations::Confirmations;
@@ -93,6 +94,7 @@ pub(in crate::store) struct StoreState {
     pub(in crate::store) tombstones: BTreeSet<TimeIndexEntry>,
     /// The rows that expire, ordered by time.
     pub(in crate::store) expiring: BTreeSet<TimeIndexEntry>,
+    pub(in crate::store) arena_handles: ArenaHandles,
     /// While `expiring` is rebuilt for a new timeline: the former timeline, and the rows that it still orders.
     pub(in crate::store) unmigrated: Option<(Arc<Timeline>, BTreeSet<TimeIndexEntry>)>,
     /// Whether local writes are sent to other replicas.
@@ -164,6 +166,7 @@ impl StoreState {
             sums: RowHashSums::default(),
             tombstones: BTreeSet::new(),
             expiring: BTreeSet::new(),
+            arena_handles: ArenaHandles::default(),
             unmigrated: None,
             is_replicated: config.sends,
             is_alone: false,

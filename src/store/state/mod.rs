@@ -1,5 +1,6 @@
 //! What changes under the store's one lock: `StoreState` in `core`, and each of its parts.
 
+pub(super) mod arena_handles;
 pub(super) mod buckets;
 pub(super) mod clock_jump_table;
 pub(super) mod confirmations;

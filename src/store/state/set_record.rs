@@ -121,6 +121,9 @@ impl StoreState {
         let meta = record.meta();
         if let Some(end) = meta.expiry(&self.gaps.indexed) {
             self.update_expiry_index(slot, record, end, PRESENT);
+            if PRESENT {
+                self.arena_handles.grow_to(self.expiring.len());
+            }
         }
         hash::row_hash(slot.key_hash, &meta, value)
     }
