@@ -35,8 +35,10 @@ impl EncodedBytes {
         if self.inline_len.is_some() {
             self.set_heap(self.to_vec());
         }
+        let len = self.heap.len();
         self.heap.extend_from_slice(prefix);
-        self.heap.rotate_right(prefix.len());
+        self.heap.copy_within(..len, prefix.len());
+        self.heap[..prefix.len()].copy_from_slice(prefix);
     }
 
     /// Returns false if the item is too long or postcard cannot encode it. The attempt on the heap then tells which.

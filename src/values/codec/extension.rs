@@ -56,14 +56,20 @@ fn write_extension<S: Serializer>(serializer: S, kind: i8, data: Vec<u8>) -> Res
     serializer.serialize_newtype_struct(rmp_serde::MSGPACK_EXT_STRUCT_NAME, &(kind, Bytes::from(data)))
 }
 
+/// Below 3 for the markers of extensions: `c7` to `c9`, and `d4` to `d8`.
 #[inline]
-fn is_extension_marker(byte: u8) -> bool {
-    matches!(byte, 0xc7..=0xc9 | 0xd4..=0xd8)
+fn distance_to_markers(byte: u8) -> u8 {
+    byte.wrapping_sub(0xc7).min(byte.wrapping_sub(0xd4).saturating_sub(2))
 }
 
-/// Any byte counts, even within a number or a text. Without an early exit from a chunk, many are tested at once.
+#[inline]
+fn is_extension_marker(byte: u8) -> bool {
+    distance_to_markers(byte) < 3
+}
+
+/// Any byte counts, even within a number or a text. The compiler vectorizes a minimum, but not a test of each byte.
 pub(super) fn may_have_extension(bytes: &[u8]) -> bool {
-    bytes.chunks(256).any(|chunk| chunk.iter().fold(false, |found, byte| found | is_extension_marker(*byte)))
+    bytes.chunks(256).any(|chunk| chunk.iter().copied().map(distance_to_markers).fold(u8::MAX, u8::min) < 3)
 }
 
 /// A value of one of the two types.
@@ -135,5 +141,19 @@ impl<'de, E: Error> Deserializer<'de> for NestedNull<E> {
     serde::forward_to_deserialize_any! {
         bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf unit unit_struct seq tuple
         tuple_struct map struct enum identifier ignored_any
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn exactly_the_markers_of_extensions_are_found() {
+        for byte in 0..=u8::MAX {
+            let is_marker = matches!(byte, 0xc7..=0xc9 | 0xd4..=0xd8);
+            let bytes = [&[0; 300][..], &[byte, 0xff]].concat();
+            assert_eq!([is_extension_marker(byte), may_have_extension(&bytes)], [is_marker; 2], "{byte:x}");
+        }
     }
 }
