@@ -94,7 +94,7 @@ pub enum DiscoveryKind {
         /// The DNS server, such as `10.0.0.2:53`. Default: the system resolver.
         #[serde(default)]
         server: Option<SocketAddr>,
-        /// The timeout of a query to `server`, 1 ms to 1 day. Default: 2 s.
+        /// The timeout of a query, 1 ms to 1 day; only with `server`. Default: 2 s.
         #[serde(default, with = "crate::time::span::option")]
         timeout: Option<Duration>,
     },
@@ -256,6 +256,15 @@ mod tests {
         let text = r#"discovery = [{ kind = "dns", name = "app", port = 1, records = "aaaa", server = "[::1]:53" },
             { kind = "srv", name = "app", timeout = "500ms" }]"#;
         assert_eq!(strategy_names(text).unwrap(), ["dns", "srv"]);
+    }
+
+    #[cfg(feature = "dns")]
+    #[test]
+    fn a_dns_timeout_is_refused_without_a_server() {
+        let text = r#"discovery = [{ kind = "dns", name = "app", port = 1, timeout = "500ms", id = "east" }]"#;
+        let error = strategy_names(text).unwrap_err().to_string();
+        assert!(error.contains(r#""east", `timeout` applies only to a `server`"#), "{error}");
+        assert_eq!(strategy_names(&text.replace("id =", r#"server = "[::1]:53", id ="#)).unwrap(), ["east"]);
     }
 
     #[cfg(all(feature = "kubernetes", feature = "clouds"))]

@@ -176,6 +176,14 @@ pub enum ConfigError {
         /// The Cargo feature that the strategy requires.
         feature: &'static str,
     },
+    /// A discovery strategy has an [invalid setting](crate::discovery::Strategy::invalid_setting).
+    #[error("discovery: in the strategy {strategy:?}, {why}")]
+    DiscoverySetting {
+        /// The name of the strategy.
+        strategy: String,
+        /// The mistake, and its remedy.
+        why: String,
+    },
     /// A duration setting is outside its allowed range.
     #[error(
         "{field}: {} is out of range; use a duration from {} to {}",
@@ -350,7 +358,7 @@ impl ConfigError {
             Self::Kind { .. } | Self::KindTwice { .. } => "role_kind",
             Self::Entity { .. } => "entity_kind",
             Self::HandlerName { .. } | Self::HandlerTwice { .. } => "handler",
-            Self::DiscoveryFeature { .. } => "discovery",
+            Self::DiscoveryFeature { .. } | Self::DiscoverySetting { .. } => "discovery",
             Self::LastPort | Self::PortZero => "port",
             Self::Wildcard { .. } => "bind",
             Self::KeyFile { .. } | Self::KeysAndFile => "security.key_file",

@@ -275,7 +275,7 @@ impl Config {
         for config in &self.discovery {
             strategies.push(config.build_strategy(self.port)?);
         }
-        self.check_ports(&strategies)?;
+        self.check_strategies(&strategies)?;
         Ok(strategies)
     }
 
@@ -292,9 +292,17 @@ impl Config {
         self.own_port.filter(|port| *port > 0)
     }
 
-    /// Checks that the node's own port is fixed if a strategy may find hosts without a port, because `own_port` is then
-    /// assumed for those hosts.
-    pub(crate) fn check_ports(&self, strategies: &[Box<dyn Strategy>]) -> Result<(), ConfigError> {
+    /// Checks the settings of each strategy. The node's own port must be fixed if a strategy may find hosts without a
+    /// port, because `own_port` is then assumed for those hosts.
+    pub(crate) fn check_strategies(&self, strategies: &[Box<dyn Strategy>]) -> Result<(), ConfigError> {
+        for strategy in strategies {
+            if let Some(why) = strategy.invalid_setting() {
+                return Err(ConfigError::DiscoverySetting {
+                    strategy: strategy.name().to_owned(),
+                    why: why.to_owned(),
+                });
+            }
+        }
         match strategies.iter().find(|strategy| strategy.needs_port() && self.fixed_own_port().is_none()) {
             Some(strategy) => Err(ConfigError::HostPort { field: "discovery", strategy: strategy.name().to_owned() }),
             None => Ok(()),

@@ -67,10 +67,10 @@ pub struct Srv {
 }
 
 /// The name server that is asked.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 struct NameServer {
     address: Option<SocketAddr>,
-    timeout: Duration,
+    timeout: Option<Duration>,
 }
 
 /// The error reported when a [`Dns`] or [`Srv`] lookup yields no addresses.
@@ -106,15 +106,9 @@ pub enum DnsError {
     },
 }
 
-impl Default for NameServer {
-    fn default() -> Self {
-        Self { address: None, timeout: NAME_SERVER_TIMEOUT }
-    }
-}
-
 impl NameServer {
     async fn load_resolver(self) -> Result<Arc<StubResolver>, QueryError> {
-        StubResolver::load(self.address, self.timeout).await
+        StubResolver::load(self.address, self.timeout.unwrap_or(NAME_SERVER_TIMEOUT)).await
     }
 }
 
@@ -174,11 +168,12 @@ macro_rules! server_settings {
             self
         }
 
-        /// Sets the timeout of each DNS query. Each server is tried twice. Default: 2 s. It does not apply to the
-        /// system resolver.
+        /// Sets the timeout of each DNS query. Each server is tried twice. Default: 2 s.
+        ///
+        /// The system resolver has its own timeouts, so [`Dns`] accepts this only with a [`server`](Self::server).
         #[must_use]
         pub fn timeout(mut self, timeout: Duration) -> Self {
-            self.server.timeout = timeout;
+            self.server.timeout = Some(timeout);
             self
         }
     };
@@ -221,6 +216,13 @@ impl Lookup for Dns {
 
     fn needs_port(&self) -> bool {
         self.port.is_none()
+    }
+
+    fn invalid_setting(&self) -> Option<&str> {
+        (self.server.timeout.is_some() && self.server.address.is_none()).then_some(
+            "`timeout` applies only to a `server`; remove it, and set `options timeout:` in resolv.conf for the system \
+             resolver",
+        )
     }
 
     fn look_up<'a>(&'a self, context: &'a StrategyContext) -> LookupResult<'a> {

@@ -46,6 +46,11 @@ pub trait Lookup: Send + Sync + 'static {
         false
     }
 
+    /// Describes a mistake in the lookup's settings, and its remedy. The node then does not start. Default: `None`.
+    fn invalid_setting(&self) -> Option<&str> {
+        None
+    }
+
     /// Returns whether each lookup result is logged at the `info` level. Default: false.
     fn logs_results(&self) -> bool {
         false
@@ -143,6 +148,10 @@ impl<L: Lookup> Lookup for Tuned<L> {
 
     fn needs_port(&self) -> bool {
         self.lookup.needs_port()
+    }
+
+    fn invalid_setting(&self) -> Option<&str> {
+        self.lookup.invalid_setting()
     }
 
     fn logs_results(&self) -> bool {

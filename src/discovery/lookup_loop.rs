@@ -44,6 +44,10 @@ impl<L: Lookup> Strategy for L {
         Lookup::needs_port(self)
     }
 
+    fn invalid_setting(&self) -> Option<&str> {
+        Lookup::invalid_setting(self)
+    }
+
     fn is_lookup(&self) -> bool {
         true
     }

@@ -71,6 +71,11 @@ pub trait Strategy: Send + 'static {
         false
     }
 
+    /// Describes a mistake in the strategy's settings, and its remedy. The node then does not start. Default: `None`.
+    fn invalid_setting(&self) -> Option<&str> {
+        None
+    }
+
     /// Whether this is a [`Lookup`](super::Lookup), whose first answer a new node waits for.
     #[doc(hidden)]
     fn is_lookup(&self) -> bool {

@@ -63,7 +63,7 @@ fn a_name_in_a_file() {
 #[test]
 fn address_and_srv_records() {
     let Some(_namespace) = enter_patient_namespace() else { return };
-    assert_node_ends_during_lookup(Dns::new("app.example").port(7).timeout(10 * TIMEOUT));
+    assert_node_ends_during_lookup(Dns::new("app.example").port(7));
     assert_node_ends_during_lookup(Srv::new("_app._udp.example").timeout(10 * TIMEOUT));
 }
 

@@ -118,7 +118,7 @@ impl Builder {
     /// The future does not borrow the builder, which is not `Sync`.
     fn check_all(&self) -> impl Future<Output = Result<ValidatedConfig, StartError>> + Send + use<> {
         let validated = self.validate().and_then(|validated| {
-            self.settings.config.check_ports(&self.strategies)?;
+            self.settings.config.check_strategies(&self.strategies)?;
             Ok(validated)
         });
         let discarded = self.discarded.settings_still_lost_in(&self.settings);
