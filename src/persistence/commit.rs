@@ -72,7 +72,8 @@ impl Commit {
                 down_disks: down_disks.clone(),
             })
         });
-        postcard::to_io(&scopes, bytes).map(drop)
+        *bytes = postcard::to_extend(&scopes, std::mem::take(bytes))?;
+        Ok(())
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {

@@ -27,6 +27,14 @@ const COMMIT_DELAY: Duration = Duration::from_millis(5);
 const MIN_RETRY_PAUSE: Duration = Duration::from_millis(100);
 const MAX_RETRY_PAUSE: Duration = Duration::from_secs(5);
 
+/// What a round has written.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Written {
+    Nothing,
+    ToLog,
+    ToDataFile,
+}
+
 /// Commits the changes of a store. Dropping it closes the file and frees the volume.
 #[derive(Debug)]
 pub struct DiskWriter {
@@ -171,6 +179,7 @@ impl DiskWriter {
             progress.behind_since.get_or_insert(began);
             false
         });
+        let was_merging = self.log.is_merging();
         let mut result = self.commit(now, emit);
         if let (Err(why), Some(volume)) = (&result, self.volume.as_deref()) {
             let had_copy = self.compaction.has_copy();
@@ -192,19 +201,23 @@ impl DiskWriter {
             self.rewrite_all();
         }
         self.store.on_commit_ended(result.is_ok());
+        let mut file_bytes = None;
         if let Some(volume) = &self.volume {
-            volume.keep_reserve();
+            // The callers of an append do not wait for questions about a data file that has not changed.
+            if was_merging || result != Ok(Written::ToLog) {
+                volume.keep_reserve();
+                file_bytes = Some(volume.file_bytes());
+            }
             set_aside_files::refresh(&**volume, &self.disk);
         }
         let had_failed = self.disk.progress.borrow().status.error.is_some();
-        let file_bytes = self.volume.as_ref().map_or(0, |volume| volume.file_bytes());
         self.disk.progress.send_modify(|progress| {
-            progress.status.file_bytes = file_bytes;
+            progress.status.file_bytes = file_bytes.unwrap_or(progress.status.file_bytes);
             progress.status.error = result.clone().err();
             progress.status.failures += u64::from(result.is_err());
-            if let Ok(has_written) = result {
+            if let Ok(written) = result {
                 (progress.round, progress.behind_since) = (round, None);
-                progress.status.commits += u64::from(has_written);
+                progress.status.commits += u64::from(written != Written::Nothing);
             }
         });
         // After the state, so that a reader of the event finds it.
@@ -217,8 +230,7 @@ impl DiskWriter {
         result.is_ok()
     }
 
-    /// Returns whether there was anything to write.
-    fn commit(&mut self, now: Now, emit: &impl Fn(Event)) -> Result<bool, DataFileError> {
+    fn commit(&mut self, now: Now, emit: &impl Fn(Event)) -> Result<Written, DataFileError> {
         if let Some(age) = self.store.stale_disk_age() {
             let _ = self.end_log();
             self.close_file();
@@ -251,14 +263,16 @@ impl DiskWriter {
             }
         }
         if commit.is_empty() {
-            return self.check_file_has_its_name().map(|()| false);
+            return self.check_file_has_its_name().map(|()| Written::Nothing);
         }
         let contexts = commit.0.each_ref().map(|changes| changes.as_ref().map(|it| it.checkpoint.context.clone()));
-        if self.prepare_append(&commit)? {
+        let written = if self.prepare_append(&commit)? {
             self.log.append(commit).map_err(DataFileError::Io)?;
+            Written::ToLog
         } else {
             self.commit_to_data_file(commit)?;
-        }
+            Written::ToDataFile
+        };
         self.check_file_has_its_name()?;
         self.disk.progress.send_if_modified(|progress| {
             for (committed, context) in progress.committed.iter_mut().zip(contexts) {
@@ -268,7 +282,7 @@ impl DiskWriter {
             }
             false
         });
-        Ok(true)
+        Ok(written)
     }
 
     /// Makes room for a commit in the log. Returns `false` if it has to go to the data file.
