@@ -48,6 +48,7 @@ use tokio::sync::watch;
 pub(crate) use app_runtime::SILENCE_UNTIL_APP_STALLED;
 pub use app_runtime::{AppRuntime, NodeThread};
 pub use channels::app_messages::{AppMessages, EnqueueError, IncomingMessageHandler};
+pub(crate) use channels::command::QueuedEngineRequest;
 pub use channels::command::{CommandSender, EngineReplyReceiver, NodeGone};
 pub use channels::end_state::Ended;
 use channels::end_state::NodeShutdownState;

@@ -76,10 +76,24 @@ pub(super) struct Progress {
     pub(super) committed: [CausalContext; 2],
 }
 
+/// The number of a round of the writer.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) struct DiskRound(u64);
+
+impl DiskRound {
+    /// The round that was running, or had ended last, when this one was the next.
+    pub(crate) fn previous(self) -> Self {
+        Self(self.0.saturating_sub(1))
+    }
+}
+
 /// The requests to a writer, and its progress. It writes in rounds; each takes all changes that were made before it.
 #[derive(Debug, Default)]
 pub struct Disk {
     pub(super) rounds_begun: AtomicU64,
+    /// The last round for which a caller waits, and the last one for which the writer was woken.
+    awaited_round: AtomicU64,
+    requested_round: AtomicU64,
     /// A row has changed.
     #[cfg_attr(not(feature = "storage"), allow(dead_code, reason = "only the writer reads it"))]
     pub(super) changed: Notify,
@@ -101,12 +115,8 @@ impl Disk {
     /// # Errors
     /// [`FlushError`], at once while commits fail.
     pub async fn flush(&self) -> Result<(), FlushError> {
-        let round = self.rounds_begun.load(Ordering::SeqCst) + 1;
-        self.progress.send_if_modified(|progress| {
-            progress.awaited_since.get_or_insert_with(tokio::time::Instant::now);
-            false
-        });
-        self.awaited.notify_one();
+        let DiskRound(round) = self.await_next_round();
+        self.begin_awaited_round();
         loop {
             let round_ended = self.round_ended.notified();
             match &*self.progress.borrow() {
@@ -115,6 +125,41 @@ impl Disk {
                     return Err(FlushError::Failed(why.clone()));
                 }
                 now if now.is_closed => return Err(FlushError::Closed),
+                _ => {}
+            }
+            round_ended.await;
+        }
+    }
+
+    /// The round that takes all changes so far. It may not begin before [`Self::begin_awaited_round`].
+    pub(crate) fn await_next_round(&self) -> DiskRound {
+        let round = self.rounds_begun.load(Ordering::SeqCst) + 1;
+        if self.awaited_round.fetch_max(round, Ordering::SeqCst) < round {
+            self.progress.send_if_modified(|progress| {
+                progress.awaited_since.get_or_insert_with(tokio::time::Instant::now);
+                false
+            });
+        }
+        DiskRound(round)
+    }
+
+    /// Wakes the writer, once for each awaited round that has not begun.
+    pub(crate) fn begin_awaited_round(&self) {
+        let round = self.awaited_round.load(Ordering::SeqCst);
+        if self.requested_round.fetch_max(round, Ordering::SeqCst) < round
+            && self.rounds_begun.load(Ordering::SeqCst) < round
+        {
+            self.awaited.notify_one();
+        }
+    }
+
+    /// Waits until this round or a later one has succeeded. Returns `false` if the writer ends before. Cancel safe.
+    pub(crate) async fn wait_for_round(&self, DiskRound(round): DiskRound) -> bool {
+        loop {
+            let round_ended = self.round_ended.notified();
+            match &*self.progress.borrow() {
+                now if now.round >= round => return true,
+                now if now.is_closed => return false,
                 _ => {}
             }
             round_ended.await;
@@ -149,5 +194,28 @@ impl Disk {
         let awaited_since = progress.awaited_since.filter(|_| !progress.is_closed);
         let lag = progress.behind_since.or(awaited_since).map_or(Duration::ZERO, |since| since.elapsed());
         StorageStatus { backlog, lag, ..progress.status.clone() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+
+    use super::*;
+
+    #[test]
+    fn the_writer_is_woken_once_for_each_awaited_round_that_has_not_begun() {
+        let disk = Disk::default();
+        let wakes_writer = || {
+            disk.begin_awaited_round();
+            disk.awaited.notified().now_or_never().is_some()
+        };
+        assert!(!wakes_writer());
+        assert_eq!([disk.await_next_round(), disk.await_next_round()], [DiskRound(1); 2]);
+        assert_eq!([wakes_writer(), wakes_writer()], [true, false]);
+        disk.rounds_begun.store(1, Ordering::SeqCst);
+        assert_eq!(disk.await_next_round(), DiskRound(2));
+        disk.rounds_begun.store(2, Ordering::SeqCst);
+        assert!(!wakes_writer());
     }
 }

@@ -45,6 +45,7 @@ pub use config::StorageConfig;
 pub use data_file::{DataFile, DataFileError, Owner};
 #[cfg(feature = "storage")]
 pub use directory::Directory;
+pub(crate) use disk::DiskRound;
 pub use disk::{Disk, FlushError, StorageStatus};
 pub use error::StorageError;
 #[cfg(feature = "storage")]

@@ -68,6 +68,7 @@ pub use state::row_groups::RowGroups;
 pub use state::stability::StabilityReport;
 pub(crate) use writes::journal::{Journal, JournalWrite};
 pub use writes::transaction::StoreTransaction;
+pub(crate) use writes::write::EngineWake;
 pub use writes::write::RowUpdate;
 pub use writes::write_error::StoreWriteError;
 
@@ -448,7 +449,7 @@ impl Store {
         self.tables.read().ignore_poison().values().cloned().collect()
     }
 
-    fn wake_engine(&self) {
+    pub(crate) fn wake_engine(&self) {
         let waker = self.waker.lock().ignore_poison().clone();
         if let Some(waker) = waker {
             waker();

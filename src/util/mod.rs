@@ -7,6 +7,7 @@ pub(crate) mod directory_sync;
 pub(crate) mod log;
 pub(crate) mod log_scope;
 pub(crate) mod no_sigpipe;
+pub(crate) mod poll_when_woken;
 #[cfg(feature = "shutdown")]
 pub(crate) mod shutdown;
 pub(crate) mod suggest;

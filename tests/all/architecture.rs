@@ -24,6 +24,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("log_scope", &["trace_context"]),
     ("deferred_log", &["log_scope"]),
     ("no_sigpipe", &[]),
+    ("poll_when_woken", &[]),
     ("shutdown", &[]),
     ("suggest", &[]),
     ("sync", &[]),
@@ -138,6 +139,7 @@ const CLUSTER: &[&str] = &[
 ];
 /// `patterns.rs` limits what they take from `driver` and `engine`.
 const PATTERNS: &[&str] = &[
+    "poll_when_woken",
     "cluster",
     "configuration",
     "crdt",

@@ -40,6 +40,7 @@ mod engine_request;
 mod error;
 mod events;
 mod leave_task;
+mod save_batches;
 mod witnesses;
 
 pub use backup::{ExportError, ImportError};
@@ -53,5 +54,9 @@ pub use keyring::{Keyring, KeyringError};
 pub use roles::{AddRoleError, RemoveRoleError};
 pub(crate) use round_trip::PROBE_REPLY_TIMEOUT;
 pub use round_trip::RoundTripError;
+pub(crate) use save_batches::SaveBatches;
 pub use snapshot::{ClusterSnapshot, Digests, StoreCounters, TableSummary};
 pub use status_watch::StatusWatch;
+pub(crate) use witnesses::QueryTiming;
+
+pub(crate) use crate::persistence::DiskRound;

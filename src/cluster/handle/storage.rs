@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::Cluster;
 use crate::cluster::table::WaitError;
 use crate::engine::{Blocker, Command};
-use crate::persistence::{FlushError, StorageStatus};
+use crate::persistence::{DiskRound, FlushError, StorageStatus};
 
 /// # Durable storage
 impl Cluster {
@@ -47,6 +47,23 @@ impl Cluster {
     pub fn storage(&self) -> Option<StorageStatus> {
         let store = &self.node.context.store;
         Some(self.node.disk.get()?.status(store.disk_backlog() + store.unsent().disk_backlog()))
+    }
+
+    /// The round of the disk that takes all writes so far; `None` without a disk. See [`Self::begin_awaited_round`].
+    pub(crate) fn await_next_round(&self) -> Option<DiskRound> {
+        Some(self.node.disk.get()?.await_next_round())
+    }
+
+    pub(crate) fn begin_awaited_round(&self) {
+        if let Some(disk) = self.node.disk.get() {
+            disk.begin_awaited_round();
+        }
+    }
+
+    /// Waits for the round, if there is one, however often commits fail. Returns `false` if the node ends before.
+    pub(crate) async fn wait_for_round(&self, round: Option<DiskRound>) -> bool {
+        let Some((disk, round)) = self.node.disk.get().zip(round) else { return true };
+        disk.wait_for_round(round).await
     }
 
     /// Tells the engine whether the disk works for a type of saved entities that waits for it.

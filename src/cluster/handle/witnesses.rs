@@ -1,24 +1,41 @@
 //! Asks the other members for their verdict on a term of this node.
 
+use tokio::time::Instant;
+
 use super::Cluster;
+use super::save_batches::SaveBatches;
 use crate::engine::{Command, PendingReply, Quorum, Reply, Term, Verdict, WitnessGoal};
+use crate::persistence::DiskRound;
 use crate::roles::FencingToken;
 
+/// When the engine receives a request to the witnesses.
+#[derive(Clone, Copy)]
+pub(crate) enum QueryTiming<'a> {
+    Immediate,
+    /// With the next of these batches, once this round of the disk has ended.
+    Batched(&'a SaveBatches, Option<DiskRound>),
+}
+
 impl Cluster {
-    /// Waits for the verdict, without a limit. `None` if the node is gone. Cancel safe.
+    /// Waits for the verdict, without a limit. Also returns a time before which no witness was asked. `None` if the
+    /// node is gone. Cancel safe.
     pub(crate) async fn ask_witnesses(
         &self,
-        role: &str,
-        token: FencingToken,
-        goal: WitnessGoal,
-        quorum: Quorum,
+        (role, token): (&str, FencingToken),
+        (goal, quorum): (WitnessGoal, Quorum),
         replies: Vec<PendingReply>,
-    ) -> Option<Verdict> {
+        timing: QueryTiming<'_>,
+    ) -> Option<(Verdict, Instant)> {
+        let began = Instant::now();
         let term = Term { role: role.to_owned(), token };
         let command = |request| Command::AskWitnesses { request, term, goal, quorum, replies };
-        match self.node.commander.request(command).await.ok()?.last().await? {
-            Reply::Verdict(verdict) => Some(verdict),
-            _ => None,
-        }
+        let (request, answer) = self.node.commander.prepare(command);
+        let submitted_at = match timing {
+            QueryTiming::Immediate => self.node.commander.submit(request).await.map(|()| None).ok()?,
+            QueryTiming::Batched(batches, after) => Some(batches.add(self, after, request).await),
+        };
+        let Reply::Verdict(verdict) = answer.last().await? else { return None };
+        // The node's runtime has taken that time, and the application may have advanced the clock of its own.
+        Some((verdict, submitted_at.and_then(|it| it.get().copied()).map_or(began, |it| it.max(began))))
     }
 }

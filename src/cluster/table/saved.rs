@@ -11,7 +11,7 @@ use super::pending_effects_index::{PendingEffectsIndex, WorkKind};
 use super::watch::{Watch, WatchDetail, WatchSink, decode_saved_state_change};
 use super::{Rows, Table, WriteError};
 use crate::sabotage::{Rule, is_broken};
-use crate::store::StoreTransaction;
+use crate::store::{EngineWake, StoreTransaction};
 use crate::values::entity_state::saved::{Saved, SavedVersion, winning_version};
 use crate::values::{ReplicaShareRows, ReplicaSharesOfKey, RowError, replica_share_row_key, replica_share_row_value};
 
@@ -150,6 +150,7 @@ impl SavedTable {
     }
 
     /// Replaces the rows that were read by a version. Returns the new rows; `None` if the key has changed since.
+    /// The batch of the save wakes the engine.
     pub(crate) fn replace(
         &self,
         key: &[u8],
@@ -157,7 +158,7 @@ impl SavedTable {
         version: &SavedVersion,
     ) -> Result<Option<ReplicaShareRows>, WriteError> {
         let payload = version.encode()?;
-        self.write_if_unchanged(key, read, |writer, shares| {
+        self.write_if_unchanged(key, read, EngineWake::LeftToCaller, |writer, shares| {
             let stored = self.0.stored_table();
             let lineage = shares.lineage_for_new_share(key, (stored, &mut *writer), |_| true);
             let author = self.0.context.replica_share_author(writer);
@@ -172,7 +173,9 @@ impl SavedTable {
 
     /// Removes the rows that were read, unless the key has changed since.
     pub(crate) fn remove(&self, key: &[u8], read: &ReplicaShareRows) -> Result<(), WriteError> {
-        self.write_if_unchanged(key, read, |writer, shares| self.0.remove_live_replica_shares(writer, key, shares))?;
+        self.write_if_unchanged(key, read, EngineWake::Immediate, |writer, shares| {
+            self.0.remove_live_replica_shares(writer, key, shares)
+        })?;
         Ok(())
     }
 
@@ -180,11 +183,12 @@ impl SavedTable {
         &self,
         key: &[u8],
         read: &ReplicaShareRows,
+        engine_wake: EngineWake,
         write: impl FnOnce(&mut StoreTransaction<'_>, &ReplicaSharesOfKey) -> Result<R, WriteError>,
     ) -> Result<Option<R>, WriteError> {
         let now = self.0.context.now_if_running()?;
         self.0.admit_write(now)?;
-        self.0.shared.store.transact(now, |writer| {
+        self.0.shared.store.transact_with(now, engine_wake, |writer| {
             let shares = self.0.replica_shares_of_key(key);
             if shares.live != *read && !is_broken(Rule::SaveReplacesUnread) {
                 return Ok(None);

@@ -52,6 +52,13 @@ pub(crate) struct QueuedEngineRequest {
     replies: EngineReplySenders,
 }
 
+impl QueuedEngineRequest {
+    /// Whether its caller still waits for the replies.
+    pub(crate) fn is_awaited(&self) -> bool {
+        !self.replies.answer.is_closed()
+    }
+}
+
 /// The permits of requests that stay open. Each kind has its own.
 #[derive(Clone, Debug)]
 pub(in crate::driver) struct OpenRequestLimiter {
@@ -104,20 +111,36 @@ impl CommandSender {
     /// # Errors
     /// [`NodeGone`] when the node does not run any more.
     pub async fn request(&self, make: impl FnOnce(RequestId) -> Command) -> Result<EngineReplyReceiver, NodeGone> {
+        let (mut request, replies) = self.prepare(make);
+        if let Some(places) = self.slots.semaphore_for(&request.command) {
+            request.replies.slot = Some(self.acquire_slot(places).await?);
+        }
+        self.submit(request).await.map(|()| replies)
+    }
+
+    /// Builds a request for a later [`submit`](Self::submit), without a permit.
+    pub(crate) fn prepare(
+        &self,
+        make: impl FnOnce(RequestId) -> Command,
+    ) -> (QueuedEngineRequest, EngineReplyReceiver) {
         let request = RequestId(self.next.fetch_add(1, Ordering::Relaxed));
         let command = make(request);
-        let place = match self.slots.semaphore_for(&command) {
-            Some(places) => Some(self.acquire_slot(places).await?),
-            None => None,
-        };
         let (answer, last) = oneshot::channel();
-        let progress = WatchSender::new(None);
-        let dropped = self.dropped.clone();
-        let requests =
-            EngineReplyReceiver { progress: progress.subscribe(), last_progress: None, answer: Some(last), dropped };
-        let replies = EngineReplySenders { progress, answer, _slot: place };
-        self.requests.send(QueuedEngineRequest { request, command, replies }).await.map_err(|_| NodeGone)?;
-        Ok(requests)
+        // Each save of an entity asks the witnesses, which report no progress.
+        let progress = (!matches!(command, Command::AskWitnesses { .. })).then(|| WatchSender::new(None));
+        let receiver = EngineReplyReceiver {
+            progress: progress.as_ref().map(WatchSender::subscribe),
+            last_progress: None,
+            answer: Some(last),
+            dropped: self.dropped.clone(),
+        };
+        let replies = EngineReplySenders { progress, answer, slot: None };
+        (QueuedEngineRequest { request, command, replies }, receiver)
+    }
+
+    /// Waits while too many requests are queued. Cancel safe: a cancelled call has sent nothing.
+    pub(crate) async fn submit(&self, request: QueuedEngineRequest) -> Result<(), NodeGone> {
+        self.requests.send(request).await.map_err(|_| NodeGone)
     }
 
     async fn acquire_slot(&self, places: &Arc<Semaphore>) -> Result<OwnedSemaphorePermit, NodeGone> {
@@ -132,7 +155,7 @@ impl CommandSender {
 /// The replies to one command. Dropping it tells the engine that the caller does not wait any more.
 #[derive(Debug)]
 pub struct EngineReplyReceiver {
-    progress: WatchReceiver<Option<Reply>>,
+    progress: Option<WatchReceiver<Option<Reply>>>,
     /// The progress that was read last.
     last_progress: Option<Reply>,
     /// `None` once it was read.
@@ -145,9 +168,10 @@ impl EngineReplyReceiver {
     /// [`Reply::Waiting`] since the last call. Cancel safe.
     pub async fn next(&mut self) -> Option<Reply> {
         self.answer.as_ref()?;
+        let progress = async { self.progress.as_ref()?.wait_for(|progress| *progress != self.last_progress).await };
         tokio::select! {
             biased;
-            Some(progress) = self.progress.wait_for(|progress| *progress != self.last_progress) => {
+            Some(progress) = progress => {
                 self.last_progress.clone_from(&progress);
                 progress
             }
@@ -186,9 +210,9 @@ impl Drop for EngineReplyReceiver {
 /// The senders of the replies to one command.
 #[derive(Debug)]
 struct EngineReplySenders {
-    progress: WatchSender<Option<Reply>>,
+    progress: Option<WatchSender<Option<Reply>>>,
     answer: oneshot::Sender<Reply>,
-    _slot: Option<OwnedSemaphorePermit>,
+    slot: Option<OwnedSemaphorePermit>,
 }
 
 /// The requests that are not answered yet; lives in the event loop.
@@ -229,8 +253,8 @@ impl PendingEngineRequests {
     /// Passes a reply to the caller, if it still waits. Every reply except `Waiting` and `Pinned` ends the request.
     pub(in crate::driver) fn reply(&mut self, request: RequestId, reply: Reply) {
         if let Reply::Waiting(_) | Reply::Pinned = reply {
-            if let Some(replies) = self.open.get(&request) {
-                replies.progress.set(Some(reply));
+            if let Some(progress) = self.open.get(&request).and_then(|replies| replies.progress.as_ref()) {
+                progress.set(Some(reply));
             }
         } else if let Some(replies) = self.open.remove(&request) {
             // An error means that the caller does not wait any more.

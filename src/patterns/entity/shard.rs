@@ -22,6 +22,7 @@ use crate::cluster::table::KeyOwner;
 use crate::driver::panic_guard::catch_future_panic;
 use crate::roles::ShardName;
 use crate::util::log::log;
+use crate::util::poll_when_woken::poll_when_woken;
 use crate::util::text::{Escaped, log_excerpt};
 
 /// The number of sweeps for idle entities within the idle time.
@@ -94,14 +95,16 @@ impl RunningShard {
         sweeps.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut entities = JoinSet::new();
         let close = CloseKeyedInboxOnDrop(&self.inbox);
-        let mut gate = pin!(gate);
-        let mut own_work = pin!(own_work);
+        // Each entity that starts or ends wakes this task.
+        let (stopped, gate, own_work) = (pin!(self.context.stopped()), pin!(gate), pin!(own_work));
+        let (mut stopped, mut gate, mut own_work) =
+            (poll_when_woken(stopped), poll_when_woken(gate), poll_when_woken(own_work));
         let mut is_stopping = false;
         let mut has_own_work = true;
         while !is_stopping || has_own_work || !entities.is_empty() {
             tokio::select! {
                 biased;
-                () = self.context.stopped(), if !is_stopping => {
+                () = &mut stopped, if !is_stopping => {
                     self.inbox.stop();
                     is_stopping = true;
                 }

@@ -42,6 +42,8 @@ pub(in crate::store) struct OutboxQueue {
     overflowed: bool,
     /// When a write last woke the engine.
     last_wake: Instant,
+    /// Whether the waiting rows have not woken the engine. The next row must then do that, as if they were not there.
+    is_wake_owed: bool,
     pub(in crate::store) dropped: u64,
 }
 
@@ -56,6 +58,7 @@ impl OutboxQueue {
             owners: BTreeMap::new(),
             overflowed: false,
             last_wake: Instant::ZERO,
+            is_wake_owed: false,
             dropped: 0,
         }
     }
@@ -63,10 +66,10 @@ impl OutboxQueue {
     /// Adds a row; returns whether the queue was empty.
     #[inline]
     pub(in crate::store) fn push(&mut self, mut row: Row) -> bool {
-        let was_empty = self.rows.is_empty();
+        let was_empty = std::mem::take(&mut self.is_wake_owed) || self.rows.is_empty();
         let is_owner = row.table.is_owner();
         if is_owner && self.coalesce(&mut row) {
-            return false;
+            return was_empty;
         }
         let size = row.max_encoded_bytes();
         self.make_room(size);
@@ -77,6 +80,11 @@ impl OutboxQueue {
         self.bytes += size;
         self.rows.push_back(row);
         was_empty
+    }
+
+    /// The last write has not woken the engine, although it should have.
+    pub(in crate::store) fn owe_wake(&mut self) {
+        self.is_wake_owed = true;
     }
 
     /// Drops all waiting rows if this many more bytes exceed the limit.
@@ -110,7 +118,7 @@ impl OutboxQueue {
 
     /// Adds several rows, as a group if they are few; returns whether the queue was empty.
     fn push_transaction(&mut self, mut rows: impl Iterator<Item = Row>) -> bool {
-        let was_empty = self.rows.is_empty();
+        let was_empty = std::mem::take(&mut self.is_wake_owed) || self.rows.is_empty();
         let head: Vec<Row> = rows.by_ref().take(RowGroups::MAX_ROWS + 1).collect();
         let bytes = head.iter().map(Row::max_encoded_bytes).sum();
         if head.len() <= RowGroups::MAX_ROWS && bytes <= self.limit_bytes {

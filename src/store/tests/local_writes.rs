@@ -4,8 +4,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use super::*;
-use crate::store::StoreWriteError;
 use crate::store::writes::write::RowUpdate;
+use crate::store::{EngineWake, StoreTransaction, StoreWriteError};
 
 #[test]
 fn a_lone_replica_queues_only_system_rows() {
@@ -228,6 +228,23 @@ fn the_outbox_wakes_once_and_keeps_the_order() {
     assert_eq!(woken.load(Ordering::Relaxed), 2);
     store.merge(at_ms(1_000), vec![row(&cars_table(), b"x", entry(2, 1, 1_000, Some("theirs")))]);
     assert_eq!(seqs(store.take_outbox(9)), [4], "rows of others are no local writes");
+}
+
+#[test]
+fn a_write_that_leaves_the_wake_to_its_caller_holds_up_no_other_write() {
+    let (store, woken) = (store(1), Arc::new(AtomicUsize::new(0)));
+    let count = Arc::clone(&woken);
+    store.on_outbox(Box::new(move || _ = count.fetch_add(1, Ordering::Relaxed)));
+    let cars = store.table(&cars_table());
+    for key in [b"a", b"b"] {
+        let write = |writer: &mut StoreTransaction<'_>| writer.put(&cars, key, b"v", None);
+        store.transact_with(at_ms(1_000), EngineWake::LeftToCaller, write).unwrap();
+    }
+    assert_eq!(woken.load(Ordering::Relaxed), 0);
+    for key in ["c", "d"] {
+        put(&store, 1_000, key, "v");
+        assert_eq!(woken.load(Ordering::Relaxed), 1);
+    }
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::write::{RowUpdate, check_table_and_key, check_value_len};
+use super::write::{EngineWake, RowUpdate, check_table_and_key, check_value_len};
 use crate::crdt::{EntryMeta, Value};
 use crate::id::ReplicaId;
 use crate::store::rows::row::Row;
@@ -33,10 +33,20 @@ impl Store {
         now: Now,
         write: impl FnOnce(&mut StoreTransaction<'_>) -> Result<R, E>,
     ) -> Result<R, E> {
+        self.transact_with(now, EngineWake::Immediate, write)
+    }
+
+    #[inline]
+    pub(crate) fn transact_with<R, E: From<StoreWriteError>>(
+        &self,
+        now: Now,
+        engine_wake: EngineWake,
+        write: impl FnOnce(&mut StoreTransaction<'_>) -> Result<R, E>,
+    ) -> Result<R, E> {
         if !self.is_ready() {
             return Err(StoreWriteError::NotReady.into());
         }
-        self.run_local_write(now, |core| {
+        self.run_local_write_with(now, engine_wake, |core| {
             let mut writer = StoreTransaction { store: self, core, now, rows: Vec::new(), creation: None };
             let result = write(&mut writer);
             (result, writer.rows)

@@ -174,6 +174,16 @@ impl Store {
         now: Now,
         write: impl FnOnce(&mut StoreState) -> (R, I),
     ) -> Result<R, StoreWriteError> {
+        self.run_local_write_with(now, EngineWake::Immediate, write)
+    }
+
+    #[inline]
+    pub(super) fn run_local_write_with<R, I: IntoIterator<Item = Row>>(
+        &self,
+        now: Now,
+        engine_wake: EngineWake,
+        write: impl FnOnce(&mut StoreState) -> (R, I),
+    ) -> Result<R, StoreWriteError> {
         if thread_holds_store_lock() {
             return Err(StoreWriteError::Nested);
         }
@@ -188,7 +198,11 @@ impl Store {
                 return Err(StoreWriteError::Closed);
             }
             let (result, rows) = write(&mut core);
-            let wake = core.queue_in_outbox(now, rows);
+            let mut wake = core.queue_in_outbox(now, rows);
+            if wake && engine_wake == EngineWake::LeftToCaller {
+                core.outbox.owe_wake();
+                wake = false;
+            }
             self.update_earliest_expiry(&core);
             if let Some(noting) = &mut noting {
                 noting.is_queued = true;
@@ -201,6 +215,14 @@ impl Store {
         }
         Ok(result)
     }
+}
+
+/// Who wakes the engine, so that it sends the rows of a write.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum EngineWake {
+    Immediate,
+    /// The caller calls [`Store::wake_engine`] after several writes. The engine may send the rows sooner.
+    LeftToCaller,
 }
 
 #[inline]

@@ -52,6 +52,35 @@ async fn cut_power_and_restart(cluster: &TestCluster, hosts: &[&str]) {
 }
 
 #[test]
+fn saves_that_wait_for_a_stuck_disk_share_a_commit_and_hold_up_no_other_row() {
+    TestCluster::run(1, |cluster| async move {
+        let host = cluster.start("larry", with_disk).await.unwrap();
+        let peer = cluster.start("gary", |builder| builder.data_dir("/data")).await.unwrap();
+        cluster.settle().await.unwrap();
+        let [ours, theirs] = [&host, &peer].map(|node| node.table::<u8, unisono::Lww<u8>>("plain").unwrap());
+        cluster.disk("larry").set_fault(DiskFault::Stuck);
+        let mut calls = tokio::task::JoinSet::new();
+        for key in 0..40 {
+            let caller = [&host, &peer][usize::from(key % 2)].clone();
+            calls.spawn(async move { deposit(&caller, key, 7).await });
+            cluster.advance(Duration::from_millis(10)).await;
+            ours.insert(&key, &key).unwrap();
+            cluster.advance(Duration::from_millis(10)).await;
+            assert_eq!(theirs.get(&key), Some(key));
+        }
+        assert!(calls.try_join_next().is_none());
+        let commits_before = host.storage().unwrap().commits;
+        cluster.disk("larry").repair();
+        assert_eq!(calls.join_all().await, vec![Ok(7); 40]);
+        assert_eq!(host.storage().unwrap().commits - commits_before, 1);
+        cut_power_and_restart(&cluster, &["larry", "gary"]).await;
+        for key in 0..40 {
+            assert_eq!(deposit(&cluster.node("gary"), key, 0).await, Ok(7));
+        }
+    });
+}
+
+#[test]
 fn a_power_cut_right_after_a_reply_loses_neither_a_deposit_nor_a_job() {
     for hosts in [&HOSTS[..1], &HOSTS] {
         TestCluster::run(1, |cluster| async move {

@@ -9,7 +9,7 @@ use tokio::sync::Semaphore;
 
 use super::behaviour::SavedEntity;
 use super::kept::KeptVersions;
-use crate::cluster::handle::Cluster;
+use crate::cluster::handle::{Cluster, SaveBatches};
 use crate::cluster::messaging::MessageKey;
 use crate::cluster::node::{Extension, Node};
 use crate::cluster::role::DiskUse;
@@ -67,6 +67,7 @@ pub(crate) struct SavedType {
     pub(crate) is_queue: bool,
     /// Whether this node acknowledges a change only after its commit.
     pub(super) waits_for_disk: bool,
+    pub(super) batches: SaveBatches,
     /// Whether the disk has failed for so long that any other host would have taken the shards.
     pub(super) is_disk_overdue: AtomicBool,
     pub(crate) describe_key: fn(&MessageKey) -> String,
@@ -101,6 +102,7 @@ impl SavedType {
             state_as_json: |state| Ok(to_json(&Named::value::<E>(state).map_err(|why| why.to_string())?)?.to_string()),
             is_queue: spec.is_queue,
             waits_for_disk: spec.waits_for_disk.unwrap_or(disk == DiskUse::PromptCommits),
+            batches: SaveBatches::default(),
             is_disk_overdue: AtomicBool::new(false),
             alarm_permits: Arc::new(Semaphore::new(max_alarms)),
             delivery_permits: Arc::new(Semaphore::new(MAX_CONCURRENT_WORK)),

@@ -1,16 +1,21 @@
 //! [`Saver`]: writes the draft of one entity, and sends its answers when the witnesses have confirmed it.
 
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::task::Poll;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use tokio::sync::Notify;
 
 use super::behaviour::SaveWaiter;
 use super::draft::{Draft, DraftContent};
 use super::protocol::{Answer, Caller};
 use super::terms::{SavedShard, ShardTerm};
-use crate::cluster::table::{WaitError, WriteError};
+use crate::cluster::handle::{DiskRound, QueryTiming};
+use crate::cluster::table::WriteError;
 use crate::engine::{PendingReply, Verdict};
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Stamp;
@@ -19,8 +24,6 @@ use crate::values::entity_state::saved::{Ballot, sole_version_id};
 
 /// With this many answers in the draft, the entity takes no further call.
 const MAX_WAITING_ANSWERS: usize = 1_024;
-/// The pause before a disk that has failed is asked again.
-const DISK_RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// After this time, a successor may have deleted an entity and removed its row. Nothing would then outrank a version of
 /// the old term, so the host asks the witnesses before it writes one.
 pub(crate) const MAX_GRANT_AGE: Duration = Duration::from_secs(20);
@@ -35,7 +38,6 @@ pub(super) struct Saver {
     /// The same with names, for kept versions.
     named_key: Vec<u8>,
     draft: Mutex<Draft>,
-    has_work: Notify,
     has_room: Notify,
 }
 
@@ -54,7 +56,7 @@ impl From<WriteError> for SaveFailure {
 
 impl Saver {
     pub(super) fn new(shard: Arc<SavedShard>, key: Vec<u8>, named_key: Vec<u8>) -> Self {
-        Self { shard, key, named_key, draft: Mutex::default(), has_work: Notify::new(), has_room: Notify::new() }
+        Self { shard, key, named_key, draft: Mutex::default(), has_room: Notify::new() }
     }
 
     pub(super) fn draft(&self) -> MutexGuard<'_, Draft> {
@@ -98,7 +100,6 @@ impl Saver {
         if draft.is_saving || draft.is_changed() || !draft.waiting.is_empty() {
             caller.await_save();
             draft.waiting.push((caller, answer));
-            self.has_work.notify_one();
         } else {
             caller.answer(answer);
         }
@@ -110,14 +111,30 @@ impl Saver {
         }
     }
 
-    /// Lets [`run`](Self::run) end after the last answer.
-    pub(super) fn close(&self) {
-        self.draft().is_closed = true;
-        self.has_work.notify_one();
+    /// Runs `serve`, which takes the calls of the entity, and saves what it changes. Returns after the last answer.
+    ///
+    /// A task that wakes itself also wakes another worker thread of tokio. So `serve` wakes no saver that is idle, and
+    /// this polls that after each step of `serve`.
+    pub(super) async fn run_beside(&self, serve: impl Future<Output = ()>) {
+        let mut serve = pin!(serve.map(|()| self.draft().is_closed = true).fuse());
+        let mut save = pin!(self.save_drafts());
+        poll_fn(|context| {
+            // First, because a flood of calls could use up the task's cooperative budget.
+            if self.is_saving() && save.as_mut().poll(context).is_ready() {
+                return Poll::Ready(());
+            }
+            let _ = serve.as_mut().poll(context);
+            if self.is_saving() { Poll::Pending } else { save.as_mut().poll(context) }
+        })
+        .await;
     }
 
-    pub(super) async fn run(&self) {
-        while let Some((generation, mut answers)) = self.next_answers().await {
+    fn is_saving(&self) -> bool {
+        self.draft().is_saving
+    }
+
+    async fn save_drafts(&self) {
+        while let Some((generation, mut answers)) = poll_fn(|_| self.poll_answers()).await {
             let saved = tokio::select! {
                 biased;
                 saved = self.save(generation, &mut answers) => saved,
@@ -144,20 +161,16 @@ impl Saver {
     }
 
     /// The answers that wait, and the generation of their content. `None` when the entity has ended.
-    async fn next_answers(&self) -> Option<(u64, Vec<(Caller, Answer)>)> {
-        loop {
-            self.has_room.notify_one();
-            {
-                let mut draft = self.draft();
-                if !draft.waiting.is_empty() {
-                    draft.is_saving = true;
-                    return Some((draft.generation, std::mem::take(&mut draft.waiting)));
-                }
-                if draft.is_closed {
-                    return None;
-                }
-            }
-            self.has_work.notified().await;
+    fn poll_answers(&self) -> Poll<Option<(u64, Vec<(Caller, Answer)>)>> {
+        self.has_room.notify_one();
+        let mut draft = self.draft();
+        if !draft.waiting.is_empty() {
+            draft.is_saving = true;
+            Poll::Ready(Some((draft.generation, std::mem::take(&mut draft.waiting))))
+        } else if draft.is_closed {
+            Poll::Ready(None)
+        } else {
+            Poll::Pending
         }
     }
 
@@ -243,15 +256,19 @@ impl Saver {
     /// Waits until all writes of this node are safe. Returns `false` if the members have changed: a version names those
     /// that may confirm it, so it must be written again with the changed `writer`.
     async fn confirm(&self, writer: &mut Ballot, replies: Vec<PendingReply>) -> Result<bool, SaveFailure> {
-        let (verdict, disk) = if replies.is_empty() || is_broken(Rule::GuardedReplyBeforeDisk) {
-            tokio::join!(self.shard.ask_for_copy(*writer, replies), self.wait_for_disk())
-        } else {
+        let (cluster, saved) = (self.shard.context().cluster(), &self.shard.saved);
+        let commit = self.await_next_round()?;
+        let query_after = match commit {
+            _ if !replies.is_empty() && is_broken(Rule::GuardedReplyBeforeDisk) => None,
+            // The query travels while the disk writes.
+            Some(commit) if replies.is_empty() => Some(commit.previous()),
             // The engine sends the replies, and knows nothing of the disk. The row is on its way meanwhile.
-            self.wait_for_disk().await?;
-            (self.shard.ask_for_copy(*writer, replies).await, Ok(()))
+            commit => commit,
         };
-        match verdict {
-            Some(Verdict::Granted(_)) => disk.map(|()| true),
+        match self.shard.ask_for_copy(*writer, replies, QueryTiming::Batched(&saved.batches, query_after)).await {
+            Some(Verdict::Granted(_)) => {
+                cluster.wait_for_round(commit).await.then_some(true).ok_or(SaveFailure::Replaced)
+            }
             Some(Verdict::MembersChanged(members)) => {
                 writer.members = members;
                 Ok(false)
@@ -262,23 +279,21 @@ impl Saver {
 
     /// Whether the disk has all writes of this node, if the type waits for it. `false` if the shard ends first.
     pub(super) async fn confirm_disk(&self) -> bool {
+        let cluster = self.shard.context().cluster();
+        let Ok(commit) = self.await_next_round() else { return false };
+        cluster.begin_awaited_round();
         tokio::select! {
             biased;
-            stored = self.wait_for_disk() => stored.is_ok(),
+            is_committed = cluster.wait_for_round(commit) => is_committed,
             () = self.shard.last_save_timeout() => false,
         }
     }
 
-    async fn wait_for_disk(&self) -> Result<(), SaveFailure> {
+    /// The round of the disk that takes all writes so far, if the type waits for that.
+    fn await_next_round(&self) -> Result<Option<DiskRound>, SaveFailure> {
         if !self.shard.saved.waits_for_disk {
-            return Ok(());
+            return Ok(None);
         }
-        loop {
-            match self.shard.context().cluster().wait_durable(Duration::MAX).await {
-                Ok(()) => return Ok(()),
-                Err(WaitError::Stopped { .. }) => return Err(SaveFailure::Replaced),
-                Err(_) => tokio::time::sleep(DISK_RETRY_PAUSE).await,
-            }
-        }
+        self.shard.context().cluster().await_next_round().map(Some).ok_or(SaveFailure::Replaced)
     }
 }

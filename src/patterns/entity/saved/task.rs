@@ -1,5 +1,6 @@
 //! The task of a saved entity: it takes one request at a time, and hands the results to its saver.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -55,7 +56,7 @@ async fn run_entity<E: SavedEntity>(
     let saver = Saver::new(shard, table_key, Named::bytes(&key, false)?.to_vec());
     let context = SavedContext { key, token, cluster, entity, app_state, changes: TurnChanges::default() };
     let task = EntityTask::<E> { saver: &saver, turns: TurnRunner::new(context, receiver) };
-    tokio::join!(task.run(mailbox), saver.run());
+    saver.run_beside(pin!(task.run(mailbox))).await;
     Ok(())
 }
 
@@ -92,7 +93,6 @@ impl<E: SavedEntity> EntityTask<'_, E> {
             }
             self.saver.wait_for_room().await;
         }
-        self.saver.close();
     }
 
     /// `Ok` is an answer that must wait until the draft is safe, and `Err` one that shows nothing of it.

@@ -8,6 +8,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::saved_type::SavedType;
+use crate::cluster::handle::QueryTiming;
 use crate::cluster::role::RoleContext;
 use crate::cluster::table::pending_effects_index::DELETED_ROW_RETENTION;
 use crate::engine::{Event, Liveness, PendingReply, Quorum, Status, Verdict, WitnessGoal};
@@ -102,7 +103,7 @@ impl SavedShard {
         while let Some(Ballot { token, .. }) = self.takeover() {
             let verdict = tokio::select! {
                 biased;
-                verdict = self.ask_for_copy(Ballot { token, members }, Vec::new()) => verdict,
+                verdict = self.ask_for_copy(Ballot { token, members }, Vec::new(), QueryTiming::Immediate) => verdict,
                 () = self.last_save_timeout() => None,
             };
             let Some(Verdict::MembersChanged(changed)) = verdict else {
@@ -168,9 +169,15 @@ impl SavedShard {
 
     /// Waits until a quorum holds all writes of this node. Ends the term if a witness knows a higher token, or if the
     /// node is gone: the next read would show the version that was not confirmed.
-    pub(super) async fn ask_for_copy(&self, writer: Ballot, replies: Vec<PendingReply>) -> Option<Verdict> {
+    pub(super) async fn ask_for_copy(
+        &self,
+        writer: Ballot,
+        replies: Vec<PendingReply>,
+        timing: QueryTiming<'_>,
+    ) -> Option<Verdict> {
         let StoredToken { stamp, replica } = writer.token;
-        let verdict = self.ask(FencingToken { stamp, replica }, WitnessGoal::Copy(writer.members), replies).await;
+        let verdict =
+            self.ask_with(FencingToken { stamp, replica }, WitnessGoal::Copy(writer.members), replies, timing).await;
         if matches!(verdict, Some(Verdict::Superseded) | None)
             && self.term.lock().ignore_poison().take_if(|term| term.takeover.token == writer.token).is_some()
         {
@@ -193,10 +200,13 @@ impl SavedShard {
     }
 
     async fn hold_term(&self, token: FencingToken) {
-        let Some(verdict) = self.ask(token, WitnessGoal::Takeover, Vec::new()).await else { return };
+        let Some(verdict) = self.ask(token, WitnessGoal::Takeover).await else { return };
         if let Verdict::Granted(members) | Verdict::GrantedWithoutCopy(members) = verdict
             && self.copy_earlier_saves(token, members).await
         {
+            // A disk keeps only the tables that are declared, and the engine may not have come to that yet.
+            let node = &self.context().cluster().node.context;
+            node.store.write_durable_declarations(node.now());
             self.is_inheritance_uncopied.store(verdict != Verdict::Granted(members), Ordering::Relaxed);
             let takeover = Ballot { token: StoredToken { stamp: token.stamp, replica: token.replica }, members };
             let lost_member = if members.has_only(token.replica) { self.any_down_member() } else { None };
@@ -223,7 +233,7 @@ impl SavedShard {
             return true;
         }
         loop {
-            match self.ask(token, WitnessGoal::Copy(members), Vec::new()).await {
+            match self.ask(token, WitnessGoal::Copy(members)).await {
                 Some(Verdict::MembersChanged(changed)) => members = changed,
                 verdict => return matches!(verdict, Some(Verdict::Granted(_))),
             }
@@ -232,7 +242,7 @@ impl SavedShard {
 
     async fn check_inheritance(&self, token: FencingToken) {
         tokio::time::sleep(INHERITANCE_CHECK_INTERVAL).await;
-        if let Some(Verdict::Granted(_)) = self.ask(token, WitnessGoal::Takeover, Vec::new()).await {
+        if let Some(Verdict::Granted(_)) = self.ask(token, WitnessGoal::Takeover).await {
             self.is_inheritance_uncopied.store(false, Ordering::Relaxed);
         }
     }
@@ -242,10 +252,20 @@ impl SavedShard {
         self.running.inbox.suspend();
     }
 
-    async fn ask(&self, token: FencingToken, goal: WitnessGoal, replies: Vec<PendingReply>) -> Option<Verdict> {
-        let asked = Instant::now();
-        let verdict =
-            self.context().cluster().ask_witnesses(self.context().role(), token, goal, self.quorum, replies).await?;
+    async fn ask(&self, token: FencingToken, goal: WitnessGoal) -> Option<Verdict> {
+        self.ask_with(token, goal, Vec::new(), QueryTiming::Immediate).await
+    }
+
+    async fn ask_with(
+        &self,
+        token: FencingToken,
+        goal: WitnessGoal,
+        replies: Vec<PendingReply>,
+        timing: QueryTiming<'_>,
+    ) -> Option<Verdict> {
+        let term = (self.context().role(), token);
+        let (verdict, asked) =
+            self.context().cluster().ask_witnesses(term, (goal, self.quorum), replies, timing).await?;
         if let Verdict::Granted(members) | Verdict::GrantedWithoutCopy(members) = verdict {
             *self.last_grant.lock().ignore_poison() = Some((members, asked));
         }
