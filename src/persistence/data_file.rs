@@ -15,7 +15,8 @@ mod disk_list;
 mod recovery;
 mod totals;
 
-use std::io;
+use std::iter::Peekable;
+use std::{io, vec};
 
 use redb::{
     CompactionMode, Database, ReadableDatabase, ReadableTable, ReadableTableMetadata, Table, TableDefinition,
@@ -172,44 +173,51 @@ impl DataFile {
         Some(&self.state.owner).filter(|_| self.state.checkpoints.iter().any(Option::is_some))
     }
 
-    /// Reads the rows of the replicated and of the local tables.
+    /// Reads the rows of the replicated and of the local tables. They are in the order of the file, including those
+    /// from the log: a restore compares the adjacent shares of a key.
     ///
     /// # Errors
     /// [`DataFileError`], also if the rows are not those that were committed.
     pub fn read_rows(&mut self) -> Result<[LoadedRows; 2], DataFileError> {
         let mut rows = <[LoadedRows; 2]>::default();
         let mut totals = [RowTotals::default(); 2];
-        let recovered = SCOPES.map(|scope| {
-            let changes = self.recovered.0[usize::from(scope)].as_ref();
-            last_changes_by_key(scope, changes.map(|changes| changes.rows.clone()).unwrap_or_default())
-        });
+        let mut recovered = self.recovered_rows();
+        let mut last_table = None;
         catch_damage(|| {
             let transaction = self.database.begin_read().map_err(DataFileError::of_database)?;
             let table = match transaction.open_table(ROWS) {
                 Err(TableError::TableDoesNotExist(_)) if self.owner().is_none() => return Ok(()),
                 table => table.map_err(DataFileError::of_database)?,
             };
-            let mut last_table = None;
             for stored in table.iter().map_err(DataFileError::of_database)? {
                 let (key, value) = stored.map_err(DataFileError::of_database)?;
                 let (key, value) = (key.value(), value.value());
+                let mut is_replaced = false;
+                while let Some(change) = recovered.next_if(|(changed, _)| changed[..] <= *key) {
+                    is_replaced = change.0 == key;
+                    push_recovered_row(&mut rows, change, &mut last_table)?;
+                }
                 let scope = scope_of(key)?;
                 let (table, record) = decode_row(&key[1..], value, &mut last_table).ok_or_else(undecodable_row)?;
                 totals[scope].add(key, value);
-                if recovered[scope].binary_search_by(|row| row.0[..].cmp(key)).is_err() {
+                if !is_replaced {
                     rows[scope].push(table, record);
                 }
             }
             self.check_totals(&totals)
         })?;
-        let mut last_table = None;
-        for (rows, recovered) in rows.iter_mut().zip(recovered) {
-            for (key, record) in recovered.into_iter().filter_map(|(key, record)| Some((key, record?))) {
-                rows.push(decode_key(&key[1..], &mut last_table).ok_or_else(undecodable_row)?.0, record);
-            }
-        }
+        recovered.try_for_each(|change| push_recovered_row(&mut rows, change, &mut last_table))?;
         self.row_bytes = totals.map(|totals| totals.bytes);
         Ok(rows)
+    }
+
+    /// The last change of each key in the log, in the order of the file.
+    fn recovered_rows(&self) -> Peekable<vec::IntoIter<KeyedChange>> {
+        let mut rows = Vec::new();
+        for (scope, changes) in SCOPES.into_iter().zip(&self.recovered.0) {
+            rows.extend(last_changes_by_key(scope, changes.as_ref().map(|it| it.rows.clone()).unwrap_or_default()));
+        }
+        rows.into_iter().peekable()
     }
 
     fn check_totals(&self, totals: &[RowTotals; 2]) -> Result<(), DataFileError> {
@@ -316,6 +324,17 @@ fn settings() -> redb::Builder {
 
 fn scope_of(key: &[u8]) -> Result<usize, DataFileError> {
     SCOPES.iter().position(|scope| key.first() == Some(scope)).ok_or_else(undecodable_row)
+}
+
+fn push_recovered_row(
+    rows: &mut [LoadedRows; 2],
+    (key, record): KeyedChange,
+    last_table: &mut Option<TableName>,
+) -> Result<(), DataFileError> {
+    if let Some(record) = record {
+        rows[scope_of(&key)?].push(decode_key(&key[1..], last_table).ok_or_else(undecodable_row)?.0, record);
+    }
+    Ok(())
 }
 
 fn undecodable_row() -> DataFileError {
