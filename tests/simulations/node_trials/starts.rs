@@ -388,7 +388,8 @@ impl World {
     /// Each disk has the addresses of the others.
     async fn check_that_members_meet(&self, known_callers: Vec<usize>) {
         let hosts = [self.hosts_where(|host| !host.knows_no_cluster), known_callers].concat();
-        if !hosts.iter().all(|host| self.hosts[*host].runs()) {
+        // A single host has nobody to meet, and rightly waits if its disk lists a node that had only just joined.
+        if hosts.len() < 2 || !hosts.iter().all(|host| self.hosts[*host].runs()) {
             return;
         }
         self.faults.note_check("stored addresses lead to the members", true);
