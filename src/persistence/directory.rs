@@ -284,17 +284,16 @@ impl Volume for Directory {
 /// A device and an inode. No other file gets them while this one is open.
 type FileId = (u64, u64);
 
-/// It asks for no timestamps. After such a question, Linux 6.13 and later give the next write a new timestamp, and on
-/// some file systems each sync of the log then writes the inode too.
-#[cfg(target_os = "linux")]
+#[cfg(unix)]
 fn file_id(path: &Path) -> Option<FileId> {
-    use rustix::fs::{AtFlags, CWD, StatxFlags, makedev, statx};
-    let file = statx(CWD, path, AtFlags::empty(), StatxFlags::INO).ok()?;
-    Some((makedev(file.stx_dev_major, file.stx_dev_minor), file.stx_ino))
-}
-
-#[cfg(all(unix, not(target_os = "linux")))]
-fn file_id(path: &Path) -> Option<FileId> {
+    // `metadata` also asks for the timestamps. From Linux 6.13 on, the next write then gets a new one, and on some file
+    // systems each sync of the log writes the inode too.
+    #[cfg(target_os = "linux")]
+    if let Ok(file) =
+        rustix::fs::statx(rustix::fs::CWD, path, rustix::fs::AtFlags::empty(), rustix::fs::StatxFlags::INO)
+    {
+        return Some((rustix::fs::makedev(file.stx_dev_major, file.stx_dev_minor), file.stx_ino));
+    }
     fs::metadata(path).ok().map(|file| (file.dev(), file.ino()))
 }
 

@@ -135,12 +135,19 @@ impl Disk {
     pub(crate) fn await_next_round(&self) -> DiskRound {
         let round = self.rounds_begun.load(Ordering::SeqCst) + 1;
         if self.awaited_round.fetch_max(round, Ordering::SeqCst) < round {
-            self.progress.send_if_modified(|progress| {
-                progress.awaited_since.get_or_insert_with(tokio::time::Instant::now);
-                false
-            });
+            self.note_wait_for(round);
         }
         DiskRound(round)
+    }
+
+    fn note_wait_for(&self, round: u64) {
+        self.progress.send_if_modified(|progress| {
+            // A round takes this time when it begins. If it just has, the lag of an idle disk would grow without end.
+            if self.rounds_begun.load(Ordering::SeqCst) < round {
+                progress.awaited_since.get_or_insert_with(tokio::time::Instant::now);
+            }
+            false
+        });
     }
 
     /// Wakes the writer, once for each awaited round that has not begun.
@@ -217,5 +224,15 @@ mod tests {
         assert_eq!(disk.await_next_round(), DiskRound(2));
         disk.rounds_begun.store(2, Ordering::SeqCst);
         assert!(!wakes_writer());
+    }
+
+    #[test]
+    fn the_wait_for_a_round_that_has_just_begun_leaves_no_lag() {
+        let disk = Disk::default();
+        disk.rounds_begun.store(1, Ordering::SeqCst);
+        for (round, is_noted) in [(1, false), (2, true)] {
+            disk.note_wait_for(round);
+            assert_eq!(disk.progress.borrow().awaited_since.is_some(), is_noted);
+        }
     }
 }

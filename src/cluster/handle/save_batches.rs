@@ -84,7 +84,7 @@ impl SaveBatches {
 
     async fn submit_batches(&self, cluster: &Cluster) {
         loop {
-            // Even without a batch: a save whose query travels beside its commit waits for a later round than its batch.
+            // Even without a batch: a save whose query travels during its commit awaits a later round than its batch.
             cluster.begin_awaited_round();
             let first = self.waiting.lock().ignore_poison().keys().next().copied();
             let Some(round) = first else {

@@ -24,6 +24,8 @@ const MAX_LOG_BYTES: usize = 16 << 10;
 /// How many takeovers a version names. A version from before them may be taken for a conflict.
 const MAX_TAKEOVERS: usize = 3;
 
+pub(super) type WaitingAnswers = Vec<(Caller, Answer)>;
+
 /// What the task of an entity and its saver share.
 #[derive(Default)]
 pub(super) struct Draft {
@@ -32,7 +34,7 @@ pub(super) struct Draft {
     /// Counts how often the content was discarded. A call that began before that is repeated.
     pub(super) generation: u64,
     /// The answers that may be sent when the content is safe.
-    pub(super) waiting: Vec<(Caller, Answer)>,
+    pub(super) waiting: WaitingAnswers,
     /// Whether the saver holds answers.
     pub(super) is_saving: bool,
     /// Whether the task takes no more calls.

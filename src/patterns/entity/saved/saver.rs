@@ -11,7 +11,7 @@ use futures_util::FutureExt as _;
 use tokio::sync::Notify;
 
 use super::behaviour::SaveWaiter;
-use super::draft::{Draft, DraftContent};
+use super::draft::{Draft, DraftContent, WaitingAnswers};
 use super::protocol::{Answer, Caller};
 use super::terms::{SavedShard, ShardTerm};
 use crate::cluster::handle::{DiskRound, QueryTiming};
@@ -161,7 +161,7 @@ impl Saver {
     }
 
     /// The answers that wait, and the generation of their content. `None` when the entity has ended.
-    fn poll_answers(&self) -> Poll<Option<(u64, Vec<(Caller, Answer)>)>> {
+    fn poll_answers(&self) -> Poll<Option<(u64, WaitingAnswers)>> {
         self.has_room.notify_one();
         let mut draft = self.draft();
         if !draft.waiting.is_empty() {
