@@ -2,22 +2,27 @@
 
 mod resolver;
 mod sockets;
+mod system_resolver;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use self::resolver::{QueryError, StubResolver};
+use self::system_resolver::resolve_with_system;
+use super::lookup::DEFAULT_DISCOVERY_LOOKUP_TIMEOUT;
 use super::static_list::collect_resolved_addresses;
-use super::target::{MissingPortError, is_name_without_address, is_unknown_name};
+use super::target::MissingPortError;
 use super::{AddressRecords, Lookup, LookupAnswerState, LookupError, LookupResult, StrategyContext};
-use crate::util::blocking::resolve_host;
 
 /// How errors name the records that hold addresses.
 const ADDRESS_RECORD_TYPES: &str = "A or AAAA";
 
 /// Default timeout of a name server.
 const NAME_SERVER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// It is long, because glibc waits 5 s for a silent first server in each search domain, and then gets its answer.
+const SYSTEM_RESOLVER_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A discovery strategy that resolves a DNS name's A and AAAA records every five seconds.
 ///
@@ -50,7 +55,7 @@ pub struct Dns {
 ///
 /// The servers in `resolv.conf` are queried in the listed order. The next server is queried only if a server does not
 /// respond or reports a failure. A name counts as nonexistent only if it is missing from every search domain. The hosts
-/// in the records are resolved as described for [`Dns`].
+/// in the records are looked up in the hosts file, and then on the same servers.
 ///
 /// # Examples
 ///
@@ -112,26 +117,12 @@ impl NameServer {
     }
 }
 
-/// The addresses of a host, from the configured server or else from the system's resolver.
 async fn resolve_addresses(
-    server: Option<Arc<StubResolver>>,
+    resolver: &Arc<StubResolver>,
     (host, port): (&str, u16),
     records: AddressRecords,
 ) -> Result<Vec<SocketAddr>, QueryError> {
-    if let Some(server) = server {
-        return Ok(server.resolve_ips(host, records).await?.into_iter().map(|ip| SocketAddr::new(ip, port)).collect());
-    }
-    let mut found = resolve_host(host, port).await.map_err(|why| match why {
-        why if is_unknown_name(&why) => QueryError::NoName,
-        why if is_name_without_address(&why) => QueryError::NoRecords,
-        why => QueryError::Failed(why.to_string()),
-    })?;
-    found.retain(|address| match records {
-        AddressRecords::Both => true,
-        AddressRecords::A => address.is_ipv4(),
-        AddressRecords::Aaaa => address.is_ipv6(),
-    });
-    if found.is_empty() { Err(QueryError::NoRecords) } else { Ok(found) }
+    Ok(resolver.resolve_ips(host, records).await?.into_iter().map(|ip| SocketAddr::new(ip, port)).collect())
 }
 
 fn to_dns_error(name: &str, records: &'static str, why: QueryError) -> DnsError {
@@ -218,6 +209,10 @@ impl Lookup for Dns {
         self.port.is_none()
     }
 
+    fn timeout(&self) -> Duration {
+        if self.server.address.is_none() { SYSTEM_RESOLVER_TIMEOUT } else { DEFAULT_DISCOVERY_LOOKUP_TIMEOUT }
+    }
+
     fn invalid_setting(&self) -> Option<&str> {
         (self.server.timeout.is_some() && self.server.address.is_none()).then_some(
             "`timeout` applies only to a `server`; remove it, and set `options timeout:` in resolv.conf for the system \
@@ -229,11 +224,11 @@ impl Lookup for Dns {
         Box::pin(async move {
             let port = self.port.or(context.port()).ok_or_else(|| MissingPortError { host: self.name.clone() })?;
             let fail = |why| record_dns_error(to_dns_error(&self.name, ADDRESS_RECORD_TYPES, why), context);
-            let server = match self.server.address {
-                Some(_) => Some(self.server.load_resolver().await.map_err(fail)?),
-                None => None,
-            };
-            resolve_addresses(server, (&self.name, port), self.records).await.map_err(fail)
+            if self.server.address.is_none() {
+                return resolve_with_system(&self.name, port, self.records).await.map_err(fail);
+            }
+            let resolver = self.server.load_resolver().await.map_err(fail)?;
+            resolve_addresses(&resolver, (&self.name, port), self.records).await.map_err(fail)
         })
     }
 }
@@ -249,9 +244,9 @@ impl Lookup for Srv {
             let resolver = self.server.load_resolver().await.map_err(fail)?;
             let hosts = resolver.resolve_srv(&self.name).await.map_err(fail)?;
             let lookups = hosts.into_iter().map(|(host, port)| {
-                let server = self.server.address.map(|_| Arc::clone(&resolver));
+                let resolver = Arc::clone(&resolver);
                 async move {
-                    let found = resolve_addresses(server, (&host, port), AddressRecords::Both).await;
+                    let found = resolve_addresses(&resolver, (&host, port), AddressRecords::Both).await;
                     Ok(found.map_err(|why| to_dns_error(&host, ADDRESS_RECORD_TYPES, why))?)
                 }
             });

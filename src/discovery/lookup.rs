@@ -18,7 +18,7 @@ pub type LookupResult<'a> = Pin<Box<dyn Future<Output = Result<Vec<SocketAddr>, 
 pub type Changed<'a> = Pin<Box<dyn Future<Output = ()> + Send + 'a>>;
 
 /// Default timeout of a lookup.
-const DEFAULT_DISCOVERY_LOOKUP_TIMEOUT: Duration = Duration::from_secs(15);
+pub(super) const DEFAULT_DISCOVERY_LOOKUP_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A source of peer addresses that the node polls, such as DNS or a service registry.
 ///

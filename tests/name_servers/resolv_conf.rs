@@ -138,6 +138,41 @@ async fn a_name_has_the_address_that_the_c_library_finds() {
         assert!(getent.stdout.starts_with(ip.as_bytes()), "{resolv_conf}: {getent:?}");
         assert_eq!(look_up(dns(name)).await, Ok(addresses(&[&format!("{ip}:7")])), "{resolv_conf}");
     }
-    let why = look_up(dns("listed").records(AddressRecords::Aaaa)).await.unwrap_err();
+    let why = look_up(dns("app.example").records(AddressRecords::Aaaa)).await.unwrap_err();
     assert!(why.contains("has no A or AAAA records"), "{why}");
+}
+
+#[tokio::test]
+async fn only_the_wanted_record_type_ends_the_search() {
+    let Some(namespace) = Namespace::enter() else { return };
+    let Some(_server) = start_named(1, "app.first AAAA fd00::1\napp A 10.0.0.1").await else { return };
+    namespace.set_resolv_conf("nameserver 127.0.0.1\nsearch first.example example\n");
+    namespace.set_hosts(b"fd00::9 app\n");
+    assert_eq!(look_up(dns("app").records(AddressRecords::A)).await, Ok(addresses(&["10.0.0.1:7"])));
+}
+
+#[tokio::test]
+async fn internationalized_names_resolve_and_srv_targets_are_found_in_the_hosts_file() {
+    let Some(namespace) = Namespace::enter() else { return };
+    let records = "xn--bcher-kva A 10.0.0.1\n_app._udp SRV 0 0 8 xn--bcher-kva\n_app._udp SRV 0 0 9 listed.corp.";
+    let Some(_server) = start_named(1, records).await else { return };
+    namespace.set_resolv_conf("nameserver 127.0.0.1\n");
+    namespace.set_hosts(b"10.0.0.2 listed.corp\n");
+    assert_eq!(look_up(dns("bücher.example")).await, Ok(addresses(&["10.0.0.1:7"])));
+    assert_eq!(look_up(Srv::new("_app._udp.example")).await, Ok(addresses(&["10.0.0.1:8", "10.0.0.2:9"])));
+}
+
+#[tokio::test]
+async fn the_system_resolver_has_time_to_pass_a_silent_server_in_each_search_domain() {
+    let Some(namespace) = Namespace::enter() else { return };
+    let _silent = UdpSocket::bind(port_53(1)).unwrap();
+    let Some(_second) = start_named(2, "app A 10.0.0.1").await else { return };
+    namespace.set_resolv_conf(&format!("{BOTH_SERVERS}search a.example b.example c.example example\n"));
+    let builder = Cluster::builder().name("dns-silent").port(0).discovery(dns("app"));
+    let cluster = builder.start().await.unwrap();
+    // The four names take 20 s.
+    while cluster.discovery()[0].found.is_empty() {
+        assert_eq!(cluster.discovery()[0].error, None);
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
 }

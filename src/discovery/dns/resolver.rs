@@ -1,5 +1,6 @@
 //! Asks name servers as resolv.conf(5) describes: each name of the search list, and for each name the servers in order.
-//! It serves the queries that the system's resolver cannot make: for SRV records, and to a configured server.
+//! It serves the queries that the system's resolver cannot make: for SRV records with their hosts, and to a configured
+//! server.
 //!
 //! Hickory sends the queries, but does not walk these two lists. It gives all servers one common timeout, so a silent
 //! first server hides the second. It gives up after REFUSED, and it returns the error of the last search name.
