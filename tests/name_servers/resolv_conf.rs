@@ -170,6 +170,7 @@ async fn the_system_resolver_has_time_to_pass_a_silent_server_in_each_search_dom
     namespace.set_resolv_conf(&format!("{BOTH_SERVERS}search a.example b.example c.example example\n"));
     let builder = Cluster::builder().name("dns-silent").port(0).discovery(dns("app"));
     let cluster = builder.start().await.unwrap();
+    cluster.wait_ready(TIMEOUT).await.unwrap();
     // The four names take 20 s.
     while cluster.discovery()[0].found.is_empty() {
         assert_eq!(cluster.discovery()[0].error, None);
