@@ -321,8 +321,8 @@ impl World {
         let is_unreported = tracked.kind != Kind::Alarm && later.attempt > earlier.attempt;
         let mut safe = self.faults.calm_after(ended);
         if is_unreported {
-            // The job may have had no shard owner until that calm.
-            safe = self.faults.calm_after(ended + MAX_REPORT_TIME).max(safe + MAX_REPORT_TIME);
+            // The shard owner may fail before the report arrives. Its successor needs a calm, and then the report.
+            safe = self.faults.calm_after(ended + MAX_REPORT_TIME) + MAX_REPORT_TIME;
         } else if tracked.kind == Kind::Alarm {
             // Its end is written only when the save before it is confirmed.
             safe = safe.max(ended + MAX_REPORT_TIME);
