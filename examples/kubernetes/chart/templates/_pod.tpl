@@ -109,7 +109,8 @@ spec:
         {{- $env = set $env "UNISONO_STORAGE_DATA_DIR" "/var/lib/parking/data" }}
         {{- $env = set $env "UNISONO_FOUNDING_WAIT_FOR_DISKS" "5m" }}
         {{- end }}
-        {{- $env = set $env "UNISONO_DECLARATIVE_ROLES" (toString .Values.declarativeRoles) }}
+        {{- /* `helm upgrade --reuse-values` adds no value that the first installation lacked. */}}
+        {{- $env = set $env "UNISONO_DECLARATIVE_ROLES" (toString .Values.declarativeRoles | ne "false" | toString) }}
         {{- $minNodes := required "set minNodes to a majority of the replicas, as in --set minNodes=2" .Values.minNodes }}
         {{- $env = set $env "UNISONO_FOUNDING_MIN_NODES" $minNodes }}
         {{- range $name, $value := mergeOverwrite $env .Values.env }}
