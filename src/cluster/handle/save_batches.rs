@@ -38,7 +38,7 @@ struct SaveBatch {
     submitted_at: Arc<OnceLock<Instant>>,
 }
 
-/// Wakes the disk and the node when it is dropped, also if the first save of the batch is cancelled.
+/// On drop, wakes the disk writer and the batching task, even if the first save of the batch is cancelled.
 struct BatchStart<'a>(&'a SaveBatches, &'a Cluster);
 
 impl Drop for BatchStart<'_> {

@@ -388,7 +388,7 @@ impl World {
     /// Each disk has the addresses of the others.
     async fn check_that_members_meet(&self, known_callers: Vec<usize>) {
         let hosts = [self.hosts_where(|host| !host.knows_no_cluster), known_callers].concat();
-        // A single host has nobody to meet, and rightly waits if its disk lists a node that had only just joined.
+        // A single host has no peer to discover. It correctly waits if its disk lists a node that had just joined.
         if hosts.len() < 2 || !hosts.iter().all(|host| self.hosts[*host].runs()) {
             return;
         }
