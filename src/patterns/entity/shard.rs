@@ -96,7 +96,9 @@ impl RunningShard {
         let mut entities = JoinSet::new();
         let close = CloseKeyedInboxOnDrop(&self.inbox);
         // Each entity that starts or ends wakes this task.
-        let (stopped, gate, own_work) = (pin!(self.context.stopped()), pin!(gate), pin!(own_work));
+        let stopped = pin!(self.context.stopped());
+        let gate = pin!(gate);
+        let own_work = pin!(own_work);
         let (mut stopped, mut gate, mut own_work) =
             (poll_when_woken(stopped), poll_when_woken(gate), poll_when_woken(own_work));
         let mut is_stopping = false;

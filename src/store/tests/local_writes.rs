@@ -232,7 +232,8 @@ fn the_outbox_wakes_once_and_keeps_the_order() {
 
 #[test]
 fn a_write_that_leaves_the_wake_to_its_caller_holds_up_no_other_write() {
-    let (store, woken) = (store(1), Arc::new(AtomicUsize::new(0)));
+    let store = store(1);
+    let woken = Arc::new(AtomicUsize::new(0));
     let count = Arc::clone(&woken);
     store.on_outbox(Box::new(move || _ = count.fetch_add(1, Ordering::Relaxed)));
     let cars = store.table(&cars_table());
@@ -249,7 +250,8 @@ fn a_write_that_leaves_the_wake_to_its_caller_holds_up_no_other_write() {
 
 #[test]
 fn later_writes_wake_the_engine_again_while_rows_wait() {
-    let (store, woken) = (store(1), Arc::new(AtomicUsize::new(0)));
+    let store = store(1);
+    let woken = Arc::new(AtomicUsize::new(0));
     let count = Arc::clone(&woken);
     store.on_outbox(Box::new(move || _ = count.fetch_add(1, Ordering::Relaxed)));
     for (micros, times) in [(0, 1), (100, 1), (130, 2), (200, 2), (260, 3)] {

@@ -51,7 +51,8 @@ pub(crate) fn host_type<E: SavedEntity>(cluster: &Cluster, spec: &EntitySpec, di
         cluster.node.context.store.allow_deferred_saves(states_table(name).name());
     }
     SavedTypes::of(&cluster.node).add(Arc::clone(&saved));
-    let (batching, handle) = (Arc::clone(&saved), cluster.clone_non_owning());
+    let batching = Arc::clone(&saved);
+    let handle = cluster.clone_non_owning();
     cluster.node.spawner.spawn(async move { batching.batches.run(&handle).await });
     let housekeeping = TypeHousekeeping {
         cluster: cluster.clone_non_owning(),

@@ -256,7 +256,8 @@ impl Saver {
     /// Waits until all writes of this node are safe. Returns `false` if the members have changed: a version names those
     /// that may confirm it, so it must be written again with the changed `writer`.
     async fn confirm(&self, writer: &mut Ballot, replies: Vec<PendingReply>) -> Result<bool, SaveFailure> {
-        let (cluster, saved) = (self.shard.context().cluster(), &self.shard.saved);
+        let cluster = self.shard.context().cluster();
+        let saved = &self.shard.saved;
         let commit = self.await_next_round()?;
         let query_after = match commit {
             _ if !replies.is_empty() && is_broken(Rule::GuardedReplyBeforeDisk) => None,
