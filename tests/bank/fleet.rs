@@ -114,6 +114,12 @@ impl Fleet {
         await_condition(&format!("n{node} does not get into the state"), || holds(&self.ask(node, "state")));
     }
 
+    /// Waits until the disk of a node has all rows of the cluster, and so the whole list of disks. A deposit waits only
+    /// for the disks of the accounts' hosts.
+    pub(crate) fn persist(&mut self, node: usize) {
+        assert_eq!(self.ask(node, "persist"), Value::Null);
+    }
+
     /// Makes a deposit at each account. All must succeed.
     pub(crate) fn deposit(&mut self, node: usize) {
         self.deposit_while(node, |_| {});

@@ -36,6 +36,7 @@ fn an_old_disk_waits_for_a_majority_and_says_so() {
     let mut fleet = Fleet::new(4, &[("BANK_MAJORITY", "1"), ("UNISONO_FOUNDING_WAIT_FOR_DISKS", "1s")]);
     fleet.start_all(&THREE);
     fleet.deposit(0);
+    fleet.persist(0);
     fleet.kill(0);
     fleet.deposit(1);
     fleet.kill(1);
@@ -74,6 +75,7 @@ fn an_operator_ends_the_wait_for_a_lost_node() {
     fleet.start_all(&[0, 1]);
     fleet.deposit(0);
     fleet.audit(1);
+    fleet.persist(0);
     fleet.kill(1);
     fleet.kill(0);
     fleet.spawn(0);

@@ -21,6 +21,7 @@ use unisono::role::{PartitionPolicy, RoleError};
 
 const ACCOUNTS: u32 = 48;
 const JOB_TIME: Duration = Duration::from_millis(50);
+const PERSIST_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Default, Serialize, Deserialize)]
 struct Account {
@@ -64,6 +65,10 @@ async fn answer(cluster: &Cluster, line: &str) -> Result<Value, RoleError> {
     match line.split(' ').collect::<Vec<_>>()[..] {
         ["deposit", amount, millis] => deposit(cluster, amount.parse()?, Duration::from_millis(millis.parse()?)).await,
         ["forget", node] => Ok(json!(cluster.forget(&node.parse()?).await.map_err(|why| why.to_string()))),
+        ["persist"] => {
+            cluster.wait_converged(PERSIST_TIMEOUT).await?;
+            Ok(json!(cluster.wait_durable(PERSIST_TIMEOUT).await?))
+        }
         ["doctor"] => Ok(json!(cluster.doctor().await?.iter().map(ToString::to_string).collect::<Vec<_>>())),
         ["state"] if !cluster.is_ready() => Ok(json!({ "is_ready": false, "view": cluster.active_nodes().len() })),
         ["state"] => {
