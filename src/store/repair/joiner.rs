@@ -30,6 +30,7 @@ impl Store {
                 core.set_record(HashedTableKey::new(&table, &key), None, Origin::Local);
             }
         }
+        core.retained_tombstones.clear();
         core.deferred_dots = DeferredDots::default();
         core.replace_context(CausalContext::new());
     }

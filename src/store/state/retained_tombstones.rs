@@ -131,16 +131,20 @@ impl RetainedTombstones {
         (0..=self.by_key_hash.len() / NOTES_PER_PART).map(&mut next_part).collect()
     }
 
-    /// Notes with another seed are those of a contact node that was lost.
+    /// Takes over notes of the contact node, and the seed of their hashes.
     pub(in crate::store) fn adopt(&mut self, part: &RetainedTombstonesPart, now: Instant, max_span: Duration) {
-        if std::mem::replace(&mut self.seed, part.seed) != part.seed {
-            self.by_key_hash.clear();
-        }
+        self.seed = part.seed;
         self.extend_horizon(part.horizon, now + part.span.min(max_span));
         for SentNote { key_hash, rank: (time, author, is_tombstone), seconds_left } in part.notes.iter().cloned() {
             let until = now + Duration::from_secs(seconds_left.into()).min(max_span);
             self.insert_by_hash(key_hash, Rank { time, author, is_tombstone }, until);
         }
+    }
+
+    /// Drops the notes of a lost contact node. Without its newer rows, they would remove the only value of a key.
+    pub(in crate::store) fn clear(&mut self) {
+        self.by_key_hash.clear();
+        self.next_expiry = None;
     }
 
     fn insert_by_hash(&mut self, hash: u64, rank: Rank, until: Instant) {

@@ -83,6 +83,23 @@ fn a_joiner_that_changes_between_contact_nodes_loses_no_dot_of_its_own() {
 }
 
 #[test]
+fn the_notes_of_a_lost_contact_node_remove_no_row() {
+    let (contact_node, joiner) = (store(1), joiner());
+    put(&contact_node, 1_000, "car", "in");
+    let replaced = all_rows(&contact_node);
+    contact_node.note_removals_for(at_ms(1_000), std::time::Duration::from_secs(60));
+    put(&contact_node, 5_000, "car", "out");
+    for part in contact_node.retained_tombstones(at_ms(5_000)) {
+        joiner.adopt_retained_tombstones(at_ms(5_000), &part);
+    }
+    pull_rows(&joiner, &contact_node);
+    joiner.start_over();
+    joiner.open();
+    joiner.merge(at_ms(5_000), replaced.clone());
+    assert_eq!(all_rows(&joiner), replaced);
+}
+
+#[test]
 fn a_refused_row_of_a_initial_sync_stays_unknown() {
     let joiner = joiner();
     let merged = joiner.merge_initial_sync(at_ms(1_000), vec![row(&cars_table(), b"", entry(1, 1, 900, Some("in")))]);
