@@ -117,15 +117,20 @@ impl Disk {
     pub async fn flush(&self) -> Result<(), FlushError> {
         let DiskRound(round) = self.await_next_round();
         self.begin_awaited_round();
+        self.wait_for_outcome(|progress| match &progress.status.error {
+            _ if progress.round >= round => Some(Ok(())),
+            Some(why) => Some(Err(FlushError::Failed(why.clone()))),
+            None => progress.is_closed.then_some(Err(FlushError::Closed)),
+        })
+        .await
+    }
+
+    /// Looks at the progress now, and after each round, until it shows an outcome.
+    async fn wait_for_outcome<T>(&self, outcome_of: impl Fn(&Progress) -> Option<T>) -> T {
         loop {
             let round_ended = self.round_ended.notified();
-            match &*self.progress.borrow() {
-                now if now.round >= round => return Ok(()),
-                Progress { status: StorageStatus { error: Some(why), .. }, .. } => {
-                    return Err(FlushError::Failed(why.clone()));
-                }
-                now if now.is_closed => return Err(FlushError::Closed),
-                _ => {}
+            if let Some(outcome) = outcome_of(&self.progress.borrow()) {
+                return outcome;
             }
             round_ended.await;
         }
@@ -162,15 +167,11 @@ impl Disk {
 
     /// Waits until this round or a later one has succeeded. Returns `false` if the writer ends before. Cancel safe.
     pub(crate) async fn wait_for_round(&self, DiskRound(round): DiskRound) -> bool {
-        loop {
-            let round_ended = self.round_ended.notified();
-            match &*self.progress.borrow() {
-                now if now.round >= round => return true,
-                now if now.is_closed => return false,
-                _ => {}
-            }
-            round_ended.await;
-        }
+        self.wait_for_outcome(|progress| {
+            let has_succeeded = progress.round >= round;
+            (has_succeeded || progress.is_closed).then_some(has_succeeded)
+        })
+        .await
     }
 
     /// Lets the writer end after one more round.

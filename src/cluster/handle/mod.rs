@@ -57,6 +57,6 @@ pub use round_trip::RoundTripError;
 pub(crate) use save_batches::SaveBatches;
 pub use snapshot::{ClusterSnapshot, Digests, StoreCounters, TableSummary};
 pub use status_watch::StatusWatch;
-pub(crate) use witnesses::QueryTiming;
+pub(crate) use witnesses::{QueryTiming, WitnessRequest};
 
 pub(crate) use crate::persistence::DiskRound;

@@ -111,14 +111,15 @@ impl CommandSender {
     /// # Errors
     /// [`NodeGone`] when the node does not run any more.
     pub async fn request(&self, make: impl FnOnce(RequestId) -> Command) -> Result<EngineReplyReceiver, NodeGone> {
-        let (mut request, replies) = self.prepare(make);
+        let (mut request, mut replies) = self.prepare(make);
+        replies.progress = Some(request.replies.progress.insert(WatchSender::new(None)).subscribe());
         if let Some(places) = self.slots.semaphore_for(&request.command) {
             request.replies.slot = Some(self.acquire_slot(places).await?);
         }
         self.submit(request).await.map(|()| replies)
     }
 
-    /// Builds a request for a later [`submit`](Self::submit), without a permit.
+    /// Builds a request for a later [`submit`](Self::submit), without a permit or reports of progress.
     pub(crate) fn prepare(
         &self,
         make: impl FnOnce(RequestId) -> Command,
@@ -126,15 +127,9 @@ impl CommandSender {
         let request = RequestId(self.next.fetch_add(1, Ordering::Relaxed));
         let command = make(request);
         let (answer, last) = oneshot::channel();
-        // Each save of an entity asks the witnesses, which report no progress.
-        let progress = (!matches!(command, Command::AskWitnesses { .. })).then(|| WatchSender::new(None));
-        let receiver = EngineReplyReceiver {
-            progress: progress.as_ref().map(WatchSender::subscribe),
-            last_progress: None,
-            answer: Some(last),
-            dropped: self.dropped.clone(),
-        };
-        let replies = EngineReplySenders { progress, answer, slot: None };
+        let dropped = self.dropped.clone();
+        let receiver = EngineReplyReceiver { progress: None, last_progress: None, answer: Some(last), dropped };
+        let replies = EngineReplySenders { progress: None, answer, slot: None };
         (QueuedEngineRequest { request, command, replies }, receiver)
     }
 

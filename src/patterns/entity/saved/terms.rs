@@ -8,10 +8,10 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::saved_type::SavedType;
-use crate::cluster::handle::QueryTiming;
+use crate::cluster::handle::{QueryTiming, WitnessRequest};
 use crate::cluster::role::RoleContext;
 use crate::cluster::table::pending_effects_index::DELETED_ROW_RETENTION;
-use crate::engine::{Event, Liveness, PendingReply, Quorum, Status, Verdict, WitnessGoal};
+use crate::engine::{Event, Liveness, PendingReply, Quorum, Status, Term, Verdict, WitnessGoal};
 use crate::id::{MemberSetId, ReplicaId};
 use crate::patterns::entity::EntitySpec;
 use crate::patterns::entity::shard::RunningShard;
@@ -263,9 +263,9 @@ impl SavedShard {
         replies: Vec<PendingReply>,
         timing: QueryTiming<'_>,
     ) -> Option<Verdict> {
-        let term = (self.context().role(), token);
-        let (verdict, asked) =
-            self.context().cluster().ask_witnesses(term, (goal, self.quorum), replies, timing).await?;
+        let term = Term { role: self.context().role().to_owned(), token };
+        let request = WitnessRequest { term, goal, quorum: self.quorum, replies };
+        let (verdict, asked) = self.context().cluster().ask_witnesses(request, timing).await?;
         if let Verdict::Granted(members) | Verdict::GrantedWithoutCopy(members) = verdict {
             *self.last_grant.lock().ignore_poison() = Some((members, asked));
         }
