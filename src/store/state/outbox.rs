@@ -102,12 +102,12 @@ impl OutboxQueue {
     pub(in crate::store) fn push_and_should_wake_engine(
         &mut self,
         now: Instant,
-        mut rows: impl Iterator<Item = Row>,
+        first: Row,
+        mut others: impl Iterator<Item = Row>,
     ) -> bool {
-        let Some(first) = rows.next() else { return false };
-        let was_empty = match rows.next() {
+        let was_empty = match others.next() {
             None => self.push(first),
-            Some(second) => self.push_transaction([first, second].into_iter().chain(rows)),
+            Some(second) => self.push_transaction([first, second].into_iter().chain(others)),
         };
         let wakes = was_empty || now.since(self.last_wake) >= OUTBOX_REWAKE_INTERVAL;
         if wakes {

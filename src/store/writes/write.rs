@@ -253,11 +253,13 @@ fn is_wanted_by_engine(table: &TableName, is_alone: bool) -> bool {
 
 impl StoreState {
     /// Queues the rows of one write; returns whether to wake the engine.
-    #[inline]
+    #[expect(clippy::inline_always, reason = "a call would copy the row twice")]
+    #[inline(always)]
     fn queue_in_outbox(&mut self, now: Now, rows: impl IntoIterator<Item = Row>) -> bool {
         let is_alone = self.is_alone;
-        let wanted = rows.into_iter().filter(|row| is_wanted_by_engine(&row.table, is_alone));
-        self.is_replicated && self.outbox.push_and_should_wake_engine(now.instant, wanted)
+        let mut wanted = rows.into_iter().filter(|row| is_wanted_by_engine(&row.table, is_alone));
+        let Some(first) = wanted.next() else { return false };
+        self.is_replicated && self.outbox.push_and_should_wake_engine(now.instant, first, wanted)
     }
 
     /// Writes a value. Returns its dot, and its row if that is to be queued.
