@@ -53,18 +53,21 @@ impl<L: Lookup> Strategy for L {
     }
 
     fn run(&mut self, context: StrategyContext) -> StrategyRun<'_> {
-        let lookup = &*self;
-        let mut events = context.member_events();
-        let forward_events = async move {
-            loop {
-                lookup.on_member_event(events.next().await);
-            }
-        };
-        Box::pin(async move { tokio::join!(run_lookup_loop(lookup, context), forward_events).0 })
+        run_lookup(self, context)
     }
 }
 
-async fn run_lookup_loop(lookup: &impl Lookup, context: StrategyContext) {
+fn run_lookup(lookup: &dyn Lookup, context: StrategyContext) -> StrategyRun<'_> {
+    let mut events = context.member_events();
+    let forward_events = async move {
+        loop {
+            lookup.on_member_event(events.next().await);
+        }
+    };
+    Box::pin(async move { tokio::join!(run_lookup_loop(lookup, context), forward_events).0 })
+}
+
+async fn run_lookup_loop(lookup: &dyn Lookup, context: StrategyContext) {
     let mut state = DiscoveryLookupLoop {
         context: &context,
         last_answer: Vec::new(),
@@ -145,7 +148,7 @@ struct DiscoveryLookupLoop<'a> {
 }
 
 impl DiscoveryLookupLoop<'_> {
-    async fn look_up(&mut self, lookup: &impl Lookup) -> Result<Vec<SocketAddr>, LookupError> {
+    async fn look_up(&mut self, lookup: &dyn Lookup) -> Result<Vec<SocketAddr>, LookupError> {
         let timeout = lookup.timeout();
         let answer = self.retry_seeds_during(tokio::time::timeout(timeout, lookup.look_up(self.context))).await;
         answer.unwrap_or_else(|_| {

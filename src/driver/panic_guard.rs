@@ -60,12 +60,14 @@ pub(crate) fn drop_catching_panics<T>(values: impl IntoIterator<Item = T>) {
 
 /// Calls a function; a panic in it becomes an error with the panic's message.
 pub(crate) fn catch_panic<T>(function: impl FnOnce() -> T) -> Result<T, String> {
-    catch_handled_panic(function).map_err(|panic| {
-        let why = panic_message(&*panic);
-        // The payload of a panic may panic again when it is dropped. The payload of that second panic is leaked.
-        let _ = catch_handled_panic(|| drop(panic)).map_err(std::mem::forget);
-        why
-    })
+    catch_handled_panic(function).map_err(into_panic_message)
+}
+
+fn into_panic_message(panic: Box<dyn Any + Send>) -> String {
+    let why = panic_message(&*panic);
+    // The payload of a panic may panic again when it is dropped. The payload of that second panic is leaked.
+    let _ = catch_handled_panic(|| drop(panic)).map_err(std::mem::forget);
+    why
 }
 
 pub(crate) fn panic_message(panic: &(dyn Any + Send)) -> String {

@@ -12,10 +12,15 @@ use tracing::{Span, Value};
 /// `log!(warn, …)` is the macro `warn` of `tracing`.
 macro_rules! log {
     ($level:ident, $($line:tt)*) => {{
-        $crate::util::log::call_subscriber(|| tracing::$level!($($line)*));
+        $crate::util::log::write_line(&|| tracing::$level!($($line)*));
     }};
 }
 pub(crate) use log;
+
+/// Not generic, so that one copy of `catch_unwind` serves all lines.
+pub(crate) fn write_line(line: &dyn Fn()) {
+    call_subscriber(line);
+}
 
 /// `None` after a panic, which only the panic hook reports: there is no log for it.
 pub(crate) fn call_subscriber<T>(call: impl FnOnce() -> T) -> Option<T> {

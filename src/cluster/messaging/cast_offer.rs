@@ -12,7 +12,7 @@ use super::inbox::{Inbox, InboxItem};
 use super::packet::{MessageTarget, UndeliveredReason};
 use crate::crdt::codec;
 use crate::id::ReplicaId;
-use crate::values::codec::message::MessageEncoding;
+use crate::values::codec::message::decode_by_position;
 use crate::values::codec::message_encoder::encode_by_position;
 
 /// The target of the call that carries a [`CastHandoverBatch`].
@@ -38,8 +38,7 @@ impl CastHandoverBatch {
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, UndeliveredReason> {
-        let batch = MessageEncoding::Positions.decode_unmarked(bytes);
-        batch.map_err(|why| UndeliveredReason::NotUnderstood(why.to_string()))
+        decode_by_position(bytes).map_err(|why| UndeliveredReason::NotUnderstood(why.to_string()))
     }
 
     /// Puts casts into the inbox of the role until one is refused. Returns how many it took, or why it took none.

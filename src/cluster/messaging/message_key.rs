@@ -13,7 +13,7 @@ use super::error::MessageError;
 use crate::driver::panic_guard::catch_panic;
 use crate::roles::shard_of_hash;
 use crate::util::text::excerpt;
-use crate::values::codec::message::MessageEncoding::Positions;
+use crate::values::codec::message::decode_by_position;
 use crate::values::codec::message_encoder::encode_entity_key;
 use crate::values::to_json;
 
@@ -46,7 +46,7 @@ impl MessageKey {
 
     /// The value. Other bytes than those that the value encodes to are refused: they would give it a second entity.
     pub(crate) fn decode<K: Serialize + DeserializeOwned>(&self) -> Result<K, String> {
-        let key = Positions.decode_unmarked(&self.bytes).map_err(|why| format!("invalid entity key: {why}"))?;
+        let key = decode_by_position(&self.bytes).map_err(|why| format!("invalid entity key: {why}"))?;
         if encode_entity_key(&key)? != self.bytes {
             return Err(format!("the entity key is not the canonical encoding of a {}", std::any::type_name::<K>()));
         }

@@ -49,7 +49,7 @@ pub trait Plumbing: Send + Sync + 'static {
     fn tried(&self, address: SocketAddr, took: Duration, outcome: Result<(), LookupError>) {
         match outcome {
             Ok(()) => log!(info, %address, ?took, "connected"),
-            Err(why) => log!(warn, %address, ?took, why = %Escaped(why), "failed to connect to a discovered address"),
+            Err(why) => log!(warn, %address, ?took, why = %Escaped(&why), "failed to connect to a discovered address"),
         }
     }
 }

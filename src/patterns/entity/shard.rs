@@ -97,10 +97,11 @@ impl RunningShard {
         let close = CloseKeyedInboxOnDrop(&self.inbox);
         // Each entity that starts or ends wakes this task.
         let stopped = pin!(self.context.stopped());
+        let mut stopped = poll_when_woken(stopped);
         let gate = pin!(gate);
+        let mut gate = poll_when_woken(gate);
         let own_work = pin!(own_work);
-        let (mut stopped, mut gate, mut own_work) =
-            (poll_when_woken(stopped), poll_when_woken(gate), poll_when_woken(own_work));
+        let mut own_work = poll_when_woken(own_work);
         let mut is_stopping = false;
         let mut has_own_work = true;
         while !is_stopping || has_own_work || !entities.is_empty() {
@@ -217,9 +218,9 @@ impl RunningShard {
         self.context.cluster().node.router.failures.note_if_panic("entity", entity, why);
         let why = log_excerpt(why);
         if self.hosted.failure_reports.is_due() {
-            log!(warn, target: "unisono", role, "an entity of type {} failed: {}", Escaped(entity), Escaped(why));
+            log!(warn, target: "unisono", role, "an entity of type {} failed: {}", Escaped(entity), Escaped(&why));
         } else {
-            log!(debug, target: "unisono", role, "an entity of type {} failed: {}", Escaped(entity), Escaped(why));
+            log!(debug, target: "unisono", role, "an entity of type {} failed: {}", Escaped(entity), Escaped(&why));
         }
     }
 }

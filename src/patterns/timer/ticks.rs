@@ -167,7 +167,7 @@ impl Ticks {
                 }
                 Err(why) => {
                     let TimerKey { name, role, .. } = &self.key;
-                    log!(warn, "the timer {name:?} of the role {role:?} stopped: {}", Escaped(why));
+                    log!(warn, "the timer {name:?} of the role {role:?} stopped: {}", Escaped(&why));
                     break;
                 }
             }

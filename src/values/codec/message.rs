@@ -72,33 +72,15 @@ pub(crate) enum DecodeCause {
 }
 
 impl MessageEncoding {
-    /// Decodes a value that has no mark.
-    pub(crate) fn decode_unmarked<T: DeserializeOwned>(self, bytes: &[u8]) -> Result<T, DecodeError> {
-        self.decode_noting_drops(bytes, &mut DroppedFields::default())
-    }
-
-    /// The same, and adds the fields that `T` does not have to `dropped`.
-    pub(crate) fn decode_noting_drops<T>(self, bytes: &[u8], dropped: &mut DroppedFields) -> Result<T, DecodeError>
-    where
-        T: DeserializeOwned,
-    {
-        let result = match self {
-            Self::Positions => Postcard::decode(bytes),
-            Self::Names => MessagePack::decode_noting_drops(bytes, dropped),
-            Self::ReadableNames => MessagePack::read_noting_drops(bytes, Form::Readable, dropped),
-            Self::DualEncoding => DualEncoding::decode(bytes, dropped),
-        };
-        result.map_err(|failure| DecodeError::of::<T>(self.decode_cause(failure, bytes.len())))
-    }
-
-    fn decode_cause(self, failure: ValueDecodeError, bytes: usize) -> DecodeCause {
-        if failure.cause == ValueCause::NeedsNames {
+    fn decode_error(self, type_name: &'static str, failure: ValueDecodeError, bytes: usize) -> DecodeError {
+        let cause = if failure.cause == ValueCause::NeedsNames {
             DecodeCause::NeedsNames
         } else if self == Self::Positions {
             DecodeCause::OtherPositions(bytes)
         } else {
             DecodeCause::OtherNames(failure.into_text())
-        }
+        };
+        DecodeError { type_name, cause }
     }
 
     #[inline]
@@ -115,6 +97,17 @@ impl MessageEncoding {
         header[MARK.len()..].copy_from_slice(&[self as u8, low, high]);
         header
     }
+}
+
+/// Decodes a value that has no mark, and is always positional. No other decoder is compiled for its type.
+pub(crate) fn decode_by_position<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
+    Postcard::decode(bytes).map_err(|why| MessageEncoding::Positions.decode_error(type_name::<T>(), why, bytes.len()))
+}
+
+/// The same for a value that always has names. Adds the fields that `T` does not have to `dropped`.
+pub(crate) fn decode_by_name<T: DeserializeOwned>(bytes: &[u8], dropped: &mut DroppedFields) -> Result<T, DecodeError> {
+    let result = MessagePack::decode_noting_drops(bytes, dropped);
+    result.map_err(|why| MessageEncoding::Names.decode_error(type_name::<T>(), why, bytes.len()))
 }
 
 /// Decodes a value in either encoding.
@@ -155,7 +148,13 @@ impl<'a> MessageParts<'a> {
     }
 
     pub(crate) fn decode<T: DeserializeOwned>(self, dropped: &mut DroppedFields) -> Result<T, DecodeError> {
-        self.encoding.decode_noting_drops(self.value, dropped)
+        let result = match self.encoding {
+            MessageEncoding::Positions => Postcard::decode(self.value),
+            MessageEncoding::Names => MessagePack::decode_noting_drops(self.value, dropped),
+            MessageEncoding::ReadableNames => MessagePack::read_noting_drops(self.value, Form::Readable, dropped),
+            MessageEncoding::DualEncoding => DualEncoding::decode(self.value, dropped),
+        };
+        result.map_err(|why| self.encoding.decode_error(type_name::<T>(), why, self.value.len()))
     }
 
     /// The bytes of the message. They are plain if they can be.

@@ -61,11 +61,12 @@ impl MessageEncoder {
         T: Serialize + DeserializeOwned,
     {
         let rules = EncodeRules { usage, extensions: self.extensions, is_strict: self.is_named };
-        let first = encode_marked(value, self.is_named, rules);
-        if !self.is_named || self.fits(&first) {
-            return first.map_err(|error| describe_refusal(type_name::<T>(), &error));
+        let mut bytes = EncodedBytes::new();
+        match write_marked(value, self.is_named, rules, &mut bytes) {
+            Ok(()) if !self.is_named || bytes.len() <= self.max_bytes => Ok(bytes),
+            Err(error) if !self.is_named => Err(describe_refusal(type_name::<T>(), &error)),
+            by_names => self.encode_otherwise(value, rules, by_names.map(|()| bytes)),
         }
-        self.encode_otherwise(value, rules, first)
     }
 
     #[cold]
@@ -160,20 +161,27 @@ impl MessageEncoder {
     }
 }
 
-#[inline]
 fn encode_marked<T>(value: &T, is_named: bool, rules: EncodeRules) -> Result<EncodedBytes, ValueError>
 where
     T: Serialize + DeserializeOwned,
 {
     let mut bytes = EncodedBytes::new();
+    write_marked(value, is_named, rules, &mut bytes).map(|()| bytes)
+}
+
+#[inline]
+fn write_marked<T>(value: &T, is_named: bool, rules: EncodeRules, bytes: &mut EncodedBytes) -> Result<(), ValueError>
+where
+    T: Serialize + DeserializeOwned,
+{
     if is_named {
-        encode_checked::<T, MessagePack>(value, rules, &mut bytes)?;
-        MessageEncoding::Names.mark(&mut bytes);
+        encode_checked::<T, MessagePack>(value, rules, bytes)?;
+        MessageEncoding::Names.mark(bytes);
     } else {
-        encode_checked::<T, Postcard>(value, rules, &mut bytes)?;
-        MessageEncoding::Positions.mark(&mut bytes);
+        encode_checked::<T, Postcard>(value, rules, bytes)?;
+        MessageEncoding::Positions.mark(bytes);
     }
-    Ok(bytes)
+    Ok(())
 }
 
 /// Encodes a value by positions, without a mark and without a check.
@@ -201,7 +209,7 @@ fn warn_of_positions(type_name: &'static str, error: Option<ValueError>) {
     log_once(format!("{type_name} by position"), move || {
         let why = error.map_or_else(|| "it is too large".to_owned(), |error| error.describe(""));
         log!(warn,
-            parent: None, r#type = type_name, with_names = %Escaped(why),
+            parent: None, r#type = type_name, with_names = %Escaped(&why),
             "a message was sent by position, without names; a receiver with another version of its type may misread it"
         );
     });

@@ -83,7 +83,7 @@ impl ValueError {
             let why = self.describe("");
             log!(warn,
                 // Users filter by this target.
-                target: "unisono::typed::value_error", parent: None, r#type = type_name, why = %Escaped(why),
+                target: "unisono::typed::value_error", parent: None, r#type = type_name, why = %Escaped(&why),
                 "a value changes in a serialization round trip"
             );
         });

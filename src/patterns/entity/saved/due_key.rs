@@ -13,7 +13,8 @@ use crate::cluster::messaging::{MessageKey, OwnCallError, OwnWork};
 use crate::cluster::role::RoleContext;
 use crate::time::ExponentialBackoff;
 use crate::values::ValueUsage;
-use crate::values::codec::message::MessageEncoding::Names;
+use crate::values::codec::dropped_fields::DroppedFields;
+use crate::values::codec::message::decode_by_name;
 use crate::values::codec::message_encoder::MessageEncoder;
 
 /// A key that has work that is due. Its shard does not move for balance while this exists.
@@ -40,7 +41,8 @@ impl SavedShard {
     pub(crate) async fn call<E: SavedEntity>(&self, key: &[u8], call: E::Call) -> Option<E::Reply> {
         let key = MessageKey::from_encoded(Bytes::copy_from_slice(key));
         let call = Bytes::from(MessageEncoder::encode_unmarked(&call, ValueUsage::Message, false).ok()?);
-        Names.decode_unmarked(&self.request(&key, || Request::Idempotent(call.clone())).await?).ok()
+        let reply = self.request(&key, || Request::Idempotent(call.clone())).await?;
+        decode_by_name(&reply, &mut DroppedFields::default()).ok()
     }
 
     /// The number of shards may change when two clusters merge.

@@ -28,7 +28,7 @@ use crate::time::Stamp;
 use crate::time::span::saturating_millis;
 use crate::util::sync::IgnorePoison as _;
 use crate::values::ValueUsage;
-use crate::values::codec::message::MessageEncoding::Names;
+use crate::values::codec::message::decode_by_name;
 use crate::values::codec::message_encoder::MessageEncoder;
 use crate::values::entity_state::pending_effects::OutboxEntry;
 use crate::values::entity_state::saved::SAVED_LAYOUT;
@@ -214,7 +214,7 @@ impl<E: SavedEntity> SavedRef<E> {
         let span = MessageSpan::call(|| shard.endpoint());
         let answer = self.target.call(call, timeout.min(MAX_REPEAT_TIME), &span).await;
         let (reply, host) = span.finish(answer.map_err(|error| self.target.explain(error)))?;
-        span.finish(shard.receive_reply(host, |dropped| Names.decode_noting_drops(&reply, dropped)))
+        span.finish(shard.receive_reply(host, |dropped| decode_by_name(&reply, dropped)))
     }
 
     /// Makes a call that may be carried out several times, so the entity does not remember it. Its reply is current.
@@ -227,7 +227,7 @@ impl<E: SavedEntity> SavedRef<E> {
             let left = until.saturating_duration_since(Instant::now());
             match shard.call_in_span(Request::Idempotent(call.clone()), left, &MessageSpan::default()).await {
                 Ok((Answer::Reply(reply), host)) => {
-                    return shard.receive_reply(host, |dropped| Names.decode_noting_drops(&reply, dropped));
+                    return shard.receive_reply(host, |dropped| decode_by_name(&reply, dropped));
                 }
                 Ok((Answer::Repeat, _)) | Err(MessageError::Interrupted { .. }) => {}
                 Ok((Answer::CallNotUnderstood(why), _)) => return Err(MessageError::NotUnderstood { why }),

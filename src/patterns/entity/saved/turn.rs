@@ -20,9 +20,9 @@ use crate::id::ReplicaId;
 use crate::roles::QUEUE_PREFIX;
 use crate::time::Stamp;
 use crate::values::ValueUsage;
+use crate::values::codec::dropped_fields::DroppedFields;
 use crate::values::codec::lost_values::find_dropped_fields;
-use crate::values::codec::message::MessageEncoding::Names;
-use crate::values::codec::message::{DecodeCause, DecodeError};
+use crate::values::codec::message::{DecodeCause, DecodeError, decode_by_name};
 use crate::values::codec::message_encoder::MessageEncoder;
 use crate::values::entity_state::pending_effects::OutboxEntry;
 use crate::wire;
@@ -104,7 +104,7 @@ impl<E: SavedEntity> TurnRunner<E> {
     fn decode_call(&self, bytes: &[u8], from: ReplicaId, is_awaited: bool) -> Result<E::Call, Answer> {
         let entity = &*self.context.entity;
         let decode = |dropped: &mut _| {
-            let call = Names.decode_unmarked(bytes)?;
+            let call = decode_by_name(bytes, &mut DroppedFields::default())?;
             let lost = if entity.starts_with(QUEUE_PREFIX) { None } else { find_dropped_fields(bytes, &call, dropped) };
             lost.filter(|_| is_awaited)
                 .map_or(Ok(call), |field| Err(DecodeError::of::<E::Call>(DecodeCause::UnknownField(field))))

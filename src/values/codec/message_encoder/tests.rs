@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::values::codec::dropped_fields::DroppedFields;
 use crate::values::codec::lost_values::find_dropped_fields;
-use crate::values::codec::message::{MessageParts, decode_message};
+use crate::values::codec::message::{MessageParts, decode_by_name, decode_message};
 
 const LIMIT: usize = 4_096;
 
@@ -162,7 +162,7 @@ fn the_forms_of_the_extensions_stay() {
 fn receive<T: Serialize + DeserializeOwned>(sent: &Value) -> (String, Option<String>) {
     let bytes = rmp_serde::to_vec(sent).unwrap();
     let mut seen = DroppedFields::default();
-    let value: T = MessageEncoding::Names.decode_noting_drops(&bytes, &mut seen).unwrap();
+    let value: T = decode_by_name(&bytes, &mut seen).unwrap();
     (seen.to_string(), find_dropped_fields(&bytes, &value, &mut DroppedFields::default()))
 }
 
