@@ -13,6 +13,8 @@
 mod copy;
 mod disk_list;
 mod recovery;
+#[cfg(test)]
+mod test_file;
 mod totals;
 
 use std::iter::Peekable;

@@ -74,19 +74,12 @@ impl DataFile {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::persistence::{Directory, Owner};
-    use crate::store::{Restore, Store, StoreConfig};
-    use crate::time::{Instant, Now};
+    use crate::persistence::Owner;
+    use crate::persistence::data_file::test_file::TestFile;
 
     #[test]
     fn a_list_does_not_count_after_an_earlier_release_has_written_the_checkpoint() {
-        let path = std::env::temp_dir().join(format!("unisono-disk-list-{}", std::process::id()));
-        let directory = Directory::lock(&path, "shop").unwrap();
-        let mut file = DataFile::open(&directory).unwrap();
-        let now = Now::new(Instant::ZERO, 0);
-        let store = Store::new(StoreConfig::new(ReplicaId(1), 0));
-        assert!(store.restore(now, &mut Restore::default()));
-        store.open();
+        let TestFile { ref mut file, ref store, now, .. } = TestFile::new("disk-list");
         store.put(now, &TableName::new(DISK_LIST_TABLE).unwrap(), b"id", b"disk").unwrap();
         file.commit(&Owner::default(), [store.take_disk_changes(now), None]).unwrap();
         let count_rows = |file: &DataFile| {
@@ -94,13 +87,10 @@ mod tests {
             file.read_disk_list(&mut rows);
             rows.into_rows().count()
         };
-        let of_same_writer = count_rows(&file);
+        let of_same_writer = count_rows(file);
         file.state.checkpoints[0].as_mut().unwrap().replica = ReplicaId(2);
-        let of_other_writer = count_rows(&file);
+        let of_other_writer = count_rows(file);
         let has_other_rows = file.read_rows().unwrap().iter().any(|rows| !rows.is_empty());
-        drop(file);
-        drop(directory);
-        std::fs::remove_dir_all(path).unwrap();
         assert_eq!((of_same_writer, of_other_writer, has_other_rows), (1, 0, false));
     }
 }

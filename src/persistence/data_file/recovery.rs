@@ -73,19 +73,13 @@ impl DataFile {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::persistence::{Directory, Owner};
-    use crate::store::{Restore, Store, StoreConfig, TableName};
-    use crate::time::{Instant, Now};
+    use crate::persistence::Owner;
+    use crate::persistence::data_file::test_file::TestFile;
+    use crate::store::TableName;
 
     #[test]
     fn rows_from_the_log_take_their_places_among_those_of_the_file() {
-        let path = std::env::temp_dir().join(format!("unisono-recovered-order-{}", std::process::id()));
-        let directory = Directory::lock(&path, "shop").unwrap();
-        let mut file = DataFile::open(&directory).unwrap();
-        let now = Now::new(Instant::ZERO, 0);
-        let store = Store::new(StoreConfig::new(ReplicaId(1), 0));
-        assert!(store.restore(now, &mut Restore::default()));
-        store.open();
+        let TestFile { ref mut file, ref store, now, .. } = TestFile::new("recovered-order");
         let table = TableName::new("_tokens").unwrap();
         let changes_of = |keys: &[u8], value| {
             for key in keys {
@@ -96,8 +90,6 @@ mod tests {
         file.commit(&Owner::default(), changes_of(b"bdf", b'0')).unwrap();
         file.recovered = Commit(changes_of(b"gdca", b'1'));
         let [rows, _] = file.read_rows().unwrap();
-        drop((file, directory));
-        std::fs::remove_dir_all(path).unwrap();
         assert_eq!(rows.runs().filter(|(name, _)| **name == table).count(), 1);
         let rows = rows.into_rows().filter(|row| row.table == table);
         let keys_and_values: Vec<_> = rows.flat_map(|row| [row.key[0], row.entry.value.unwrap()[0]]).collect();
