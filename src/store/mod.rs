@@ -176,7 +176,7 @@ pub struct Store {
     /// The store for tables that are never sent; created on first use.
     local_store: OnceLock<Arc<Store>>,
     waker: Arc<Mutex<Option<EngineWaker>>>,
-    compactors: Mutex<Vec<collection::compaction::TableWithCompactor>>,
+    compactors: Mutex<collection::compaction::CompactorsByTable>,
     /// Set if the node records, and in a replay.
     journal: OnceLock<Arc<writes::journal::JournalHandle>>,
 }
@@ -392,7 +392,7 @@ impl Store {
         self.lock().context.contiguous_dot_count()
     }
 
-    /// A sum over the live rows of each table that has any, to find the table that differs.
+    /// A sum over the live rows of each table that has any, in order of names, to find the table that differs.
     pub fn table_digests(&self) -> Vec<(TableName, u64)> {
         // The lock makes all sums belong to one instant.
         let _core = self.lock();

@@ -298,7 +298,9 @@ impl Queries {
             return (last.digest.context != own.digest.context).then_some(MemberLag::OtherWrites);
         }
         let ours = cx.store.table_digests();
-        let differs = last.tables.iter().find(|theirs| ours.iter().any(|own| own.0 == theirs.0 && own.1 != theirs.1));
+        let differs = last.tables.iter().find(|(table, theirs)| {
+            ours.binary_search_by(|(own, _)| own.cmp(table)).is_ok_and(|at| ours[at].1 != *theirs)
+        });
         Some(match differs {
             Some((table, digest)) => MemberLag::Table { table: table.as_str().to_owned(), digest: *digest },
             None => MemberLag::OtherTables { digest: last.digest.root },

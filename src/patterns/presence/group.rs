@@ -100,6 +100,7 @@ impl Group {
     pub(super) fn shown_count(&self, is_visible: impl IsVisible) -> usize {
         let Some(counts) = &self.counts else { return self.shown(is_visible).count() };
         let ordinary = counts.iter().filter(|(owner, _)| is_visible(**owner)).map(|(_, count)| count);
-        ordinary.sum::<usize>() + usize::from(self.winner(is_visible).is_some())
+        let has_unique = counts.values().sum::<usize>() < self.entries.len();
+        ordinary.sum::<usize>() + usize::from(has_unique && self.winner(is_visible).is_some())
     }
 }

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use super::endpoint::SharedDistrServerState;
 use super::node_servers::DistrServerRegistry;
-use super::weak_map::WeakMap;
 use super::{DistrServer, ServerConfig, ServerLookupError, ServerState};
 use crate::cluster::Table;
 use crate::cluster::node::Node;
@@ -23,7 +22,8 @@ impl DistrServerRegistry {
         gone: WatchReceiver<bool>,
     ) -> Arc<SharedDistrServerState<S>> {
         let mut roles = self.roles.lock().ignore_poison();
-        if let Some(shared) = downcast_role_server::<S>(&roles, role).filter(|shared| *shared.config() == config) {
+        let last = roles.get(role).and_then(|server| server.downcast::<SharedDistrServerState<S>>().ok());
+        if let Some(shared) = last.filter(|shared| *shared.config() == config) {
             return shared;
         }
         let shared = SharedDistrServerState::new(config, table, Some(role.to_owned()), gone);
@@ -37,25 +37,15 @@ impl DistrServerRegistry {
         &self,
         role: &str,
     ) -> Result<Arc<SharedDistrServerState<S>>, ServerLookupError> {
-        let roles = self.roles.lock().ignore_poison();
-        if roles.get(role).is_none() {
-            return Err(ServerLookupError::NotHere { role: role.to_owned() });
-        }
-        let asked = std::any::type_name::<S>();
-        let other = || ServerLookupError::OtherServer { role: role.to_owned(), asked };
-        let shared = downcast_role_server::<S>(&roles, role).ok_or_else(other)?;
+        let not_here = || ServerLookupError::NotHere { role: role.to_owned() };
+        let server = self.roles.lock().ignore_poison().get(role).ok_or_else(not_here)?;
+        let other = |_| ServerLookupError::OtherServer { role: role.to_owned(), asked: std::any::type_name::<S>() };
+        let shared = server.downcast::<SharedDistrServerState<S>>().map_err(other)?;
         match shared.lifecycle_state() {
             ServerState::Starting | ServerState::Running => Ok(shared),
-            _ => Err(ServerLookupError::NotHere { role: role.to_owned() }),
+            _ => Err(not_here()),
         }
     }
-}
-
-fn downcast_role_server<S: DistrServer>(
-    roles: &WeakMap<dyn Any + Send + Sync>,
-    role: &str,
-) -> Option<Arc<SharedDistrServerState<S>>> {
-    roles.get(role)?.downcast().ok()
 }
 
 /// Counts a server that is not a role, until this is dropped.

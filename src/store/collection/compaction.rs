@@ -1,12 +1,12 @@
 //! Compaction: removes obsolete rows once every member knows that they are obsolete, and drops unused tables.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::id::ReplicaId;
 use crate::store::rows::table::StoredTable;
 use crate::store::writes::transaction::StoreTransaction;
-use crate::store::{Store, StoreWriteError};
+use crate::store::{Store, StoreWriteError, TableName};
 use crate::time::Now;
 use crate::util::sync::IgnorePoison as _;
 
@@ -44,10 +44,12 @@ pub trait Compactor: Send + Sync {
 /// A table and its compactor.
 pub(in crate::store) type TableWithCompactor = (Arc<StoredTable>, Arc<dyn Compactor>);
 
+pub(in crate::store) type CompactorsByTable = BTreeMap<TableName, Vec<TableWithCompactor>>;
+
 impl Store {
     /// Registers a compactor of a table.
     pub fn register_compactor(&self, table: Arc<StoredTable>, compactor: Arc<dyn Compactor>) {
-        self.compactors.lock().ignore_poison().push((table, compactor));
+        self.compactors.lock().ignore_poison().entry(table.name().clone()).or_default().push((table, compactor));
     }
 
     /// Removes rows that are no longer needed, and tables that are not in use.
@@ -72,9 +74,7 @@ impl Store {
     /// Drops the compactors, the change sinks and the declared schema of a table that the application no longer uses.
     pub fn release_table(&self, table: &Arc<StoredTable>, declared: &str) {
         let _core = self.lock();
-        let mut compactors = self.compactors.lock().ignore_poison();
-        compactors.retain(|(other, _)| !Arc::ptr_eq(other, table));
-        drop(compactors);
+        self.compactors.lock().ignore_poison().remove(table.name());
         table.clear_sinks();
         self.remove_schema(declared);
         self.remove_declared_types(declared);
@@ -91,16 +91,18 @@ impl Store {
 
     /// Whether obsolete rows wait for stable time to be removed.
     pub(in crate::store) fn needs_compaction(&self) -> bool {
-        self.journaled_read(|| self.compactors.lock().ignore_poison().iter().any(|(_, compactor)| compactor.has_work()))
+        self.journaled_read(|| {
+            self.compactors.lock().ignore_poison().values().flatten().any(|(_, compactor)| compactor.has_work())
+        })
     }
 
     pub(in crate::store) fn all_compactors(&self) -> Vec<TableWithCompactor> {
-        self.compactors.lock().ignore_poison().clone()
+        self.compactors.lock().ignore_poison().values().flatten().cloned().collect()
     }
 
     fn tables_needing_compaction(&self) -> Vec<TableWithCompactor> {
         let compactors = self.compactors.lock().ignore_poison();
-        compactors.iter().filter(|(_, compactor)| compactor.has_work()).cloned().collect()
+        compactors.values().flatten().filter(|(_, compactor)| compactor.has_work()).cloned().collect()
     }
 }
 

@@ -23,7 +23,7 @@ pub fn cases(suite: &mut Suite) {
 
 fn gauges(suite: &mut Suite) {
     // `signals!` declares its gauges at compile time. So these two cases use the board behind `Cluster::signals`.
-    suite.case("gauges: register one at a time", 20).run(async |_, n| {
+    suite.case("gauges: register one at a time", 20).documented("Cluster::signals").run(async |_, n| {
         let (board, specs) = (GaugeBoard::default(), signal_specs(n));
         each(n, |i| board.register(&[specs[i as usize]]).unwrap());
     });

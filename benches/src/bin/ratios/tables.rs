@@ -75,12 +75,13 @@ fn in_use(suite: &mut Suite) {
     });
 }
 
-/// Opens, writes, clears and drops tables, and lets the node collect their tombstones.
+/// Opens, writes, clears and drops tables, and lets the node collect their tombstones. It removes their shapes after a
+/// minute, and then collects the tombstones of those.
 async fn churn(lab: &Lab, count: u32, settings: fn(TableConfig) -> TableConfig) {
     for number in 0..count {
         let table = lab.table::<u32, Lww<u32>>(settings(TableConfig::new(name(number)))).unwrap();
         table.insert(&0, &0).unwrap();
         table.clear().unwrap();
     }
-    lab.cluster.advance(60 * SECOND).await;
+    lab.cluster.advance(120 * SECOND).await;
 }
