@@ -6,10 +6,12 @@ use super::Cluster;
 use super::save_batches::SaveBatches;
 use crate::engine::{Command, PendingReply, Quorum, Reply, Term, Verdict, WitnessGoal};
 use crate::persistence::DiskRound;
+use crate::roles::FencingToken;
 
 /// What a host asks the witnesses of its term.
-pub(crate) struct WitnessRequest {
-    pub(crate) term: Term,
+pub(crate) struct WitnessRequest<'a> {
+    pub(crate) role: &'a str,
+    pub(crate) token: FencingToken,
     pub(crate) goal: WitnessGoal,
     pub(crate) quorum: Quorum,
     /// The replies that may travel with the query.
@@ -29,10 +31,11 @@ impl Cluster {
     /// node is gone. Cancel safe.
     pub(crate) async fn ask_witnesses(
         &self,
-        WitnessRequest { term, goal, quorum, replies }: WitnessRequest,
+        WitnessRequest { role, token, goal, quorum, replies }: WitnessRequest<'_>,
         timing: QueryTiming<'_>,
     ) -> Option<(Verdict, Instant)> {
         let began = Instant::now();
+        let term = Term { role: role.to_owned(), token };
         let command = |request| Command::AskWitnesses { request, term, goal, quorum, replies };
         let (request, answer) = self.node.commander.prepare(command);
         let submitted_at = match timing {

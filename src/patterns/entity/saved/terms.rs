@@ -11,7 +11,7 @@ use super::saved_type::SavedType;
 use crate::cluster::handle::{QueryTiming, WitnessRequest};
 use crate::cluster::role::RoleContext;
 use crate::cluster::table::pending_effects_index::DELETED_ROW_RETENTION;
-use crate::engine::{Event, Liveness, PendingReply, Quorum, Status, Term, Verdict, WitnessGoal};
+use crate::engine::{Event, Liveness, PendingReply, Quorum, Status, Verdict, WitnessGoal};
 use crate::id::{MemberSetId, ReplicaId};
 use crate::patterns::entity::EntitySpec;
 use crate::patterns::entity::shard::RunningShard;
@@ -263,8 +263,7 @@ impl SavedShard {
         replies: Vec<PendingReply>,
         timing: QueryTiming<'_>,
     ) -> Option<Verdict> {
-        let term = Term { role: self.context().role().to_owned(), token };
-        let request = WitnessRequest { term, goal, quorum: self.quorum, replies };
+        let request = WitnessRequest { role: self.context().role(), token, goal, quorum: self.quorum, replies };
         let (verdict, asked) = self.context().cluster().ask_witnesses(request, timing).await?;
         if let Verdict::Granted(members) | Verdict::GrantedWithoutCopy(members) = verdict {
             *self.last_grant.lock().ignore_poison() = Some((members, asked));
