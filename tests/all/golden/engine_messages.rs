@@ -4,6 +4,7 @@
 //! fields, in the order of `src/engine/protocol/message.rs`. The engine has to decode the bytes and encode them again.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bytes::BytesMut;
 use serde::Serialize;
@@ -144,6 +145,8 @@ fn stream_messages() -> Vec<Sample> {
     let mut samples: Vec<Sample> = (0..).zip(purposes).map(hello).collect();
     let (have_context, have_buckets) = ((0_u32, context()), (1_u32, BucketHashes::default()));
     let audit = (2_u32, BucketHashes::default());
+    // The hash of a key, the rank below which its puts were replaced, and the seconds that are left.
+    let note = (78_u64, (Stamp(79), GARY, true), 80_u32);
     samples.extend([
         control("welcome", &(1_u32, gary(), Some(roster()), Some(records()), VERSIONS)),
         control("pull", &(3_u32, Some(roster()), Some(records()), 73_u64, have_context, vec![GARY])),
@@ -151,6 +154,7 @@ fn stream_messages() -> Vec<Sample> {
         control("pull.audit", &(3_u32, None::<Roster>, None::<Vec<MemberRecord>>, 73_u64, audit, vec![GARY])),
         control("roster", &(4_u32, roster())),
         control("end", &(5_u32, context(), Stamp(74))),
+        control("retained_tombstones", &(6_u32, 75_u64, Stamp(76), Duration::from_secs(77), vec![note])),
     ]);
     samples
 }

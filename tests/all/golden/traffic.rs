@@ -86,7 +86,7 @@ impl PinnedKinds {
 }
 
 fn message(what: WireMessageKind, pinned: &BTreeSet<u8>, body: &[u8]) {
-    assert!(pinned.contains(&body[0]), "add a sample to `spoken` for variant {} of {what:?}", body[0]);
+    assert!(pinned.contains(&body[0]), "add a sample to `engine_messages` for variant {} of {what:?}", body[0]);
     assert_eq!(decode_and_reencode(what, body), Ok((body.to_vec(), true)));
 }
 
