@@ -359,8 +359,10 @@ fn a_run_that_takes_its_name_back_comes_as_an_island() {
         for &node in &nodes {
             let rows = simulation.store(node).table(&TableName::new("lot").unwrap()).len();
             assert_eq!(rows, 10, "seed {seed}: {node:?}");
-            assert_eq!(simulation.engine(node).unwrap().stats().bucket_pulls.min(1), 1, "seed {seed}: {node:?}");
         }
+        // The first of the two that finds the removed rows sends its tombstones to the other one.
+        let has_compared = [0, 1, 2].map(|at| simulation.engine(nodes[at]).unwrap().stats().bucket_pulls > 0);
+        assert!(matches!(has_compared, [true, _, true] | [_, true, true]), "seed {seed}: {has_compared:?}");
         let has_returned = |event: &Event| matches!(event, Event::IslandsMerged { resurrected: 1.. });
         assert!(!simulation.events(nodes[0]).iter().any(has_returned), "seed {seed}");
     }
