@@ -2,7 +2,7 @@
 //!
 //! The guard follows the records by their digest, so a read or a write only compares two numbers.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, RwLock, Weak};
 
 use super::error::WriteError;
@@ -33,6 +33,7 @@ pub(crate) struct ShapeGuard {
     /// The digests of `records` at which reads, and writes, were last found to be safe.
     readable_at: AtomicU64,
     writable_at: AtomicU64,
+    has_written_record: AtomicBool,
     verdict: RwLock<ShapeVerdict>,
 }
 
@@ -66,6 +67,7 @@ impl ShapeGuard {
             rows,
             readable_at: AtomicU64::new(NO_DIGEST),
             writable_at: AtomicU64::new(NO_DIGEST),
+            has_written_record: AtomicBool::new(false),
             verdict: RwLock::default(),
         }
     }
@@ -208,7 +210,7 @@ impl ShapeGuard {
         self.check().map_err(RowError::from)?;
         // The record of initial rows is removed with them if their creation loses, so ordinary rows need their own.
         let own = self.own_record(store);
-        if own.as_ref().is_some_and(|own| own.meta().creation_time().is_none()) {
+        if own.as_ref().is_some_and(|own| own.meta().creation_time().is_none() && !self.must_repeat(own, store, now)) {
             self.writable_at.store(digest, Ordering::Relaxed);
             return Ok(());
         } else if own.is_some() && creation.is_some() {
@@ -227,6 +229,11 @@ impl ShapeGuard {
         })
     }
 
+    /// Whether a row of this node could overtake the record. A receiver looks only at the gaps of the row's author.
+    fn must_repeat(&self, record: &Record, store: &Store, now: Now) -> bool {
+        !self.has_written_record.load(Ordering::Acquire) && store.is_new_record_of_peer(record, now)
+    }
+
     fn check_recordable(&self, store: &Store) -> Result<(), Box<TypeMismatch>> {
         self.check_with_defaults()?;
         match self.appended_fields().fewest.filter(|_| !self.may_record(store)) {
@@ -236,7 +243,9 @@ impl ShapeGuard {
     }
 
     fn put_record(&self, writer: &mut StoreTransaction<'_>) -> Result<(), StoreWriteError> {
-        writer.put(&self.records, &self.row_key, &self.types.record.encode(), None)
+        writer.put(&self.records, &self.row_key, &self.types.record.encode(), None)?;
+        self.has_written_record.store(true, Ordering::Release);
+        Ok(())
     }
 
     fn upkeep(&self, store: &Store) -> Option<Upkeep> {

@@ -31,6 +31,7 @@ impl Store {
             }
         }
         core.retained_tombstones.clear();
+        core.authors_of_tables.clear();
         core.deferred_dots = DeferredDots::default();
         core.replace_context(CausalContext::new());
     }

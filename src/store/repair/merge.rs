@@ -63,17 +63,19 @@ impl Store {
     /// Merges deltas. Drops the rows of an author that does not belong to the cluster and of which
     /// nothing is known. That author may have been forgotten: then the row was delayed and replaced long ago, and the
     /// tombstones that would show this are collected. If the author is new, a session brings its rows. Also drops the
-    /// rows that are beyond the limits in `delta_limits.rs`.
-    pub fn merge_deltas(&self, now: Now, rows: Vec<Row>) -> MergeOutcome {
-        self.merge_unseen_rows(now, rows, |core, row, table_exists| {
+    /// rows that are beyond the limits in `delta_limits.rs`. A row that may overtake its shape waits for more deltas.
+    pub fn merge_deltas(&self, now: Now, mut rows: Vec<Row>) -> MergeOutcome {
+        rows.append(&mut self.take_early_rows());
+        self.merge_unseen_rows(now, rows, |core, row, continues_run| {
             if !core.is_known_author(row.entry.dot.replica) {
                 core.stats.forgotten += 1;
                 return false;
             }
-            if !table_exists && self.may_overtake_shape(core, row) {
+            if !continues_run && self.may_overtake_shape(core, row) {
+                core.early_rows.push(row.clone());
                 return false;
             }
-            if let Some(limit) = self.exceeded_delta_limit(now, core, row, table_exists) {
+            if let Some(limit) = self.exceeded_delta_limit(now, core, row, continues_run) {
                 core.stats.count_exceeded_limit(limit);
                 return false;
             }
@@ -141,7 +143,7 @@ impl Store {
     }
 
     /// Merges the rows that are valid and that `wants` selects. The table of any other row is not created: its name may
-    /// be invented. The flag of `wants` is set if the table is that of the row merged before, and so exists.
+    /// be invented. The flag of `wants` is set if table and author are those of the row merged before.
     /// `merge` returns whether a row is new. `prepare` gets each long run of rows of an existing table beforehand.
     fn merge_valid_rows(
         &self,
@@ -159,7 +161,7 @@ impl Store {
                 prepare(&table, run);
             }
         }
-        let mut last: Option<(TableName, Arc<StoredTable>)> = None;
+        let mut last: Option<(TableName, ReplicaId, Arc<StoredTable>)> = None;
         rows.retain(|row| {
             if !core.is_acceptable_row(row) {
                 merged.refused += 1;
@@ -176,11 +178,15 @@ impl Store {
                 merged.refused += 1;
                 return false;
             }
-            last.take_if(|(name, _)| !name.is_same(&row.table));
+            let author = row.entry.dot.replica;
+            last.take_if(|(name, last_author, _)| !name.is_same(&row.table) || *last_author != author);
             if !wants(&mut core, row, last.is_some()) {
                 return false;
             }
-            let (_, table) = last.get_or_insert_with(|| (row.table.clone(), self.table(&row.table)));
+            let (.., table) = last.get_or_insert_with(|| {
+                core.note_author_of(row);
+                (row.table.clone(), author, self.table(&row.table))
+            });
             merge(&mut core, HashedTableKey::new(table, &row.key), row, &mut merged)
         });
         self.update_earliest_expiry(&core);

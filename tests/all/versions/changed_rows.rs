@@ -188,6 +188,40 @@ fn no_read_returns_a_row_of_the_other_type_whatever_arrives_first() {
 }
 
 #[test]
+fn a_row_does_not_overtake_the_lost_record_of_a_concurrent_writer() {
+    TestCluster::run(1, async |cluster| {
+        let [a, b] = cluster.start_all(["a", "b"], |it| it).await.unwrap();
+        cluster.settle().await.unwrap();
+        let unsigned = open::<Lww<u32>>(&a);
+        let signed = open::<Lww<i64>>(&b);
+        let loss = cluster.network().add(NetworkRule::loss(1.0));
+        unsigned.insert(&0, &4).unwrap();
+        signed.insert(&1, &-4).unwrap();
+        cluster.advance(SECOND / 200).await;
+        loss.heal();
+        signed.insert(&2, &-4).unwrap();
+        cluster.advance(SECOND / 200).await;
+        assert_eq!(unsigned.get(&2), None);
+    });
+}
+
+#[test]
+fn a_row_does_not_overtake_the_lost_record_of_another_node() {
+    TestCluster::run(1, async |cluster| {
+        let [a, b, c] = cluster.start_all(["a", "b", "c"], |it| it).await.unwrap();
+        cluster.settle().await.unwrap();
+        let unsigned = open::<Lww<u32>>(&a);
+        let partition = cluster.partition(&[&["a"], &["b", "c"]]);
+        open::<Lww<i64>>(&b).insert(&1, &-4).unwrap();
+        cluster.advance(SECOND / 200).await;
+        partition.heal();
+        open::<Lww<i64>>(&c).insert(&2, &-4).unwrap();
+        cluster.advance(SECOND / 200).await;
+        assert_eq!(unsigned.get(&2), None);
+    });
+}
+
+#[test]
 fn rows_of_the_last_release_get_their_shape_once_it_has_left() {
     TestCluster::run(1, async |cluster| {
         as_last_release(&cluster, "old");
