@@ -9,15 +9,18 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use super::Store;
 use super::rows::row::{Row, TableName};
 use super::state::core::StoreState;
+use super::state::early_rows::{EarlyRows, follows_gap};
 use crate::crdt::Record;
-use crate::time::Now;
+use crate::id::ReplicaId;
+use crate::time::{Now, Stamp};
 use crate::util::sync::IgnorePoison as _;
 
-/// For how long a record may still be missing on a member that has lost its datagram, in milliseconds.
+/// For how long a record may still be missing on a member that has lost its datagram or was Down, in milliseconds.
 const RECORD_REPAIR_TIME_MS: u64 = 10_000;
 
-/// If more deltas wait for an earlier one, that was lost rather than overtaken. They are left to repair.
-const MAX_EARLY_ROWS: usize = 128;
+fn is_recent(event: Stamp, time: Stamp) -> bool {
+    time.as_millis() < event.as_millis() + RECORD_REPAIR_TIME_MS
+}
 
 impl Store {
     /// Whether every member, also each that is Down, runs release 0.2 or a later one. False until this node has joined.
@@ -39,38 +42,42 @@ impl Store {
         self.are_members_upgraded.store(are_upgraded, Ordering::Release);
     }
 
-    /// Whether a delta would be the first row of an open table, or the first there of its author, while an earlier
-    /// write of that author is missing. That write may be the record without which the row is misread.
-    pub(in crate::store) fn may_overtake_shape(&self, core: &StoreState, row: &Row) -> bool {
-        if !row.table.has_application_rows() || !self.are_members_upgraded() {
-            return false;
-        }
-        let first_seq = row.replaced_seqs.iter().copied().fold(row.entry.dot.seq, u64::min);
-        if first_seq <= core.context.contiguous_seq(row.entry.dot.replica) + 1 {
+    /// Whether a missing earlier write of a delta's author may be the record without which the row is misread. That
+    /// holds for the first row of an open table, and for an author's first row if a record is new or the author was
+    /// just Down: it may have recorded another shape before it saw that record.
+    pub(in crate::store) fn may_overtake_shape(&self, now: Now, core: &StoreState, row: &Row) -> bool {
+        if !row.table.has_application_rows() || !self.are_members_upgraded() || !follows_gap(row, &core.context) {
             return false;
         }
         let tables = self.tables.read().ignore_poison();
         let shapes = TableName::of_shapes(row.table.application_name()).and_then(|name| tables.get(&name));
-        let is_first_row = tables.get(&row.table).is_none_or(|table| table.is_empty())
-            && shapes.is_none_or(|shapes| shapes.is_empty());
-        let is_first_of_author = !core.authors_of_tables.contains(&(row.table.clone(), row.entry.dot.replica));
-        (is_first_row || is_first_of_author) && self.journaled_read(|| shapes.is_some())
+        let Some(records) = shapes.filter(|shapes| !shapes.is_empty()) else {
+            return tables.get(&row.table).is_none_or(|table| table.is_empty())
+                && self.journaled_read(|| shapes.is_some());
+        };
+        let author = row.entry.dot.replica;
+        if core.authors_of_tables.contains(&(row.table.clone(), author)) {
+            return false;
+        }
+        let time = core.clock.estimated_cluster_time(now);
+        core.last_seen_down.get(&author).is_some_and(|down| is_recent(*down, time))
+            || records
+                .snapshot()
+                .into_filter_map(|record| Some(record.meta().written_at()))
+                .any(|at| is_recent(at, time))
     }
 
-    /// The deltas that have waited for an earlier write, in the order of their writes.
-    pub(in crate::store) fn take_early_rows(&self) -> Vec<Row> {
-        let mut rows = std::mem::take(&mut self.lock().early_rows);
-        if rows.len() > MAX_EARLY_ROWS {
-            return Vec::new();
-        }
-        rows.sort_unstable_by_key(|row| row.entry.dot);
-        rows
+    /// Call this periodically.
+    pub(crate) fn note_down_members(&self, now: Now, down: impl Iterator<Item = ReplicaId>) {
+        let mut core = self.lock();
+        let time = core.clock.estimated_cluster_time(now);
+        core.last_seen_down.retain(|_, down| is_recent(*down, time));
+        core.last_seen_down.extend(down.map(|member| (member, time)));
     }
 
     /// Whether another replica has written this record so recently that a member may lack it. Takes no lock.
     pub(crate) fn is_new_record_of_peer(&self, record: &Record, now: Now) -> bool {
-        let repaired_at = record.meta().written_at().as_millis() + RECORD_REPAIR_TIME_MS;
-        record.author() != self.replica() && self.published_time.at(now).as_millis() < repaired_at
+        record.author() != self.replica() && is_recent(record.meta().written_at(), self.published_time.at(now))
     }
 
     /// Removes the records of the tables that are empty, and that no member has open. A durable table keeps them: a
@@ -80,8 +87,7 @@ impl Store {
         tables.retain(|table| !table.name().is_reserved() && !table.is_empty());
         let (shapes, others): (Vec<_>, Vec<_>) = tables.iter().partition(|table| table.name().is_shape_table());
         let with_rows: BTreeSet<_> = others.iter().map(|table| table.name().application_name()).collect();
-        self.lock().forget_authors_except(&with_rows);
-        drop(self.take_early_rows());
+        self.lock().sweep_shape_state(&with_rows);
         let mut open = None;
         for table in shapes {
             let name = table.name().application_name();
@@ -109,8 +115,14 @@ impl StoreState {
         }
     }
 
-    /// Keeps only the notes of members, for these tables.
-    fn forget_authors_except(&mut self, tables: &BTreeSet<&str>) {
+    /// See [`EarlyRows::take_unblocked_by`].
+    pub(in crate::store) fn take_early_rows_unblocked_by(&mut self, deltas: &[Row]) -> Vec<Row> {
+        self.early_rows.take_unblocked_by(deltas, &self.context)
+    }
+
+    /// Drops the early rows, which repair has brought by now. Keeps only the notes of members, for these tables.
+    fn sweep_shape_state(&mut self, tables: &BTreeSet<&str>) {
+        self.early_rows = EarlyRows::default();
         let Self { authors_of_tables, roster, .. } = self;
         authors_of_tables
             .retain(|(table, author)| roster.contains(author) && tables.contains(table.application_name()));

@@ -156,6 +156,7 @@ impl Engine {
         }
         if self.cx.has_joined_or_founded_cluster() {
             self.cx.store.confirm_present_members(self.absent_members());
+            self.cx.store.note_down_members(self.cx.now, self.members.silent_since.keys().copied());
             // This node's own report counts, too. If the node is alone, no other node asks for it.
             if self.cx.store.awaits_stable_time() {
                 self.cx.store.report(self.cx.now);

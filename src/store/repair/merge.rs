@@ -65,14 +65,15 @@ impl Store {
     /// tombstones that would show this are collected. If the author is new, a session brings its rows. Also drops the
     /// rows that are beyond the limits in `delta_limits.rs`. A row that may overtake its shape waits for more deltas.
     pub fn merge_deltas(&self, now: Now, mut rows: Vec<Row>) -> MergeOutcome {
-        rows.append(&mut self.take_early_rows());
+        let mut unblocked = self.lock().take_early_rows_unblocked_by(&rows);
+        rows.append(&mut unblocked);
         self.merge_unseen_rows(now, rows, |core, row, continues_run| {
             if !core.is_known_author(row.entry.dot.replica) {
                 core.stats.forgotten += 1;
                 return false;
             }
-            if !continues_run && self.may_overtake_shape(core, row) {
-                core.early_rows.push(row.clone());
+            if !continues_run && self.may_overtake_shape(now, core, row) {
+                core.early_rows.push(row);
                 return false;
             }
             if let Some(limit) = self.exceeded_delta_limit(now, core, row, continues_run) {

@@ -11,6 +11,7 @@ use super::confirmations::Confirmations;
 use super::creations::Creations;
 use super::disk_log::DiskLog;
 use super::durable::Durability;
+use super::early_rows::EarlyRows;
 use super::ended::FoldSchedule;
 use super::journal_edit::JournalEdit;
 use super::outbox::OutboxQueue;
@@ -21,7 +22,7 @@ use super::stability::StableTimeTracker;
 use crate::crdt::{CausalContext, Dot, Entry, EntryMeta, RowKey};
 use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};
-use crate::store::rows::row::{Row, TableName};
+use crate::store::rows::row::TableName;
 use crate::store::rows::table::StoredTable;
 use crate::store::{StoreConfig, StoreStats, StoreWriteError};
 use crate::time::{HybridClock, Now, Stamp, Timeline};
@@ -116,8 +117,9 @@ pub(in crate::store) struct StoreState {
     pub(in crate::store) retained_tombstones: RetainedTombstones,
     /// The tables of the application, each with every author of a merged row. Their shapes have arrived.
     pub(in crate::store) authors_of_tables: BTreeSet<(TableName, ReplicaId)>,
-    /// Deltas that may have overtaken the record of their shape.
-    pub(in crate::store) early_rows: Vec<Row>,
+    pub(in crate::store) early_rows: EarlyRows,
+    /// The members that are Down, or were so recently that records of shapes may not have reached them.
+    pub(in crate::store) last_seen_down: BTreeMap<ReplicaId, Stamp>,
     pub(in crate::store) published_time: Arc<PublishedTime>,
     /// The authors that gave one dot to two writes: see `reused_dots`.
     pub(in crate::store) authors_with_reused_dots: BTreeSet<ReplicaId>,
@@ -185,7 +187,8 @@ impl StoreState {
             creations: Creations::default(),
             retained_tombstones: RetainedTombstones::new(config.hash_seed),
             authors_of_tables: BTreeSet::new(),
-            early_rows: Vec::new(),
+            early_rows: EarlyRows::default(),
+            last_seen_down: BTreeMap::new(),
             published_time: Arc::default(),
             authors_with_reused_dots: BTreeSet::new(),
             held_dots: None,

@@ -8,6 +8,7 @@ pub(super) mod core;
 pub(super) mod creations;
 pub(super) mod disk_log;
 pub(super) mod durable;
+pub(super) mod early_rows;
 pub(super) mod ended;
 pub(super) mod journal_edit;
 pub(super) mod outbox;

@@ -222,6 +222,56 @@ fn a_row_does_not_overtake_the_lost_record_of_another_node() {
 }
 
 #[test]
+fn a_row_does_not_overtake_its_record_after_a_long_partition() {
+    TestCluster::run_seeds(sample(0..20), async |cluster| {
+        let [a, b] = cluster.start_all(["a", "b"], |it| it).await.unwrap();
+        cluster.settle().await.unwrap();
+        let unsigned = open::<Lww<u32>>(&a);
+        let signed = open::<Lww<i64>>(&b);
+        let partition = cluster.partition(&[&["a"], &["b"]]);
+        unsigned.insert(&0, &4).unwrap();
+        signed.insert(&1, &-4).unwrap();
+        cluster.advance(30 * SECOND).await;
+        partition.heal();
+        while signed.insert(&2, &-4).is_ok() {
+            cluster.advance(SECOND / 1_000).await;
+            assert_eq!(unsigned.get(&2), None);
+        }
+    });
+}
+
+#[test]
+fn a_lost_write_does_not_delay_the_first_row_of_an_author_in_an_old_table() {
+    TestCluster::run(1, async |cluster| {
+        let [a, b] = cluster.start_all(["a", "b"], |it| it).await.unwrap();
+        cluster.settle().await.unwrap();
+        let table = open::<Lww<u32>>(&a);
+        table.insert(&0, &4).unwrap();
+        cluster.advance(15 * SECOND).await;
+        let loss = cluster.network().add(NetworkRule::loss(1.0));
+        b.table::<u32, Lww<u32>>("other").unwrap().insert(&0, &0).unwrap();
+        cluster.advance(SECOND / 200).await;
+        loss.heal();
+        open::<Lww<u32>>(&b).insert(&1, &5).unwrap();
+        cluster.advance(SECOND / 200).await;
+        assert_eq!(table.get(&1), Some(5));
+    });
+}
+
+/// The simulated network reorders the datagrams.
+#[test]
+fn the_first_rows_of_a_new_table_need_no_repair() {
+    TestCluster::run_seeds(0..4, async |cluster| {
+        let [a, b] = cluster.start_all(["a", "b"], |it| it).await.unwrap();
+        cluster.settle().await.unwrap();
+        let table = open::<Lww<u32>>(&a);
+        open::<Lww<u32>>(&b).insert_many((0..600).map(|key| (key, 4))).unwrap();
+        cluster.advance(SECOND / 100).await;
+        assert_eq!(table.len(), 600);
+    });
+}
+
+#[test]
 fn rows_of_the_last_release_get_their_shape_once_it_has_left() {
     TestCluster::run(1, async |cluster| {
         as_last_release(&cluster, "old");
