@@ -250,7 +250,9 @@ async fn a_drain_and_the_leave_after_it_report_a_failed_disk() {
         Cluster::builder().name("test-drained-disk").port(0).data_dir(scratch.join("data")).start().await.unwrap();
     larry.wait_ready(TIMEOUT).await.unwrap();
     let server = serve(Inspector::new(&larry).token(TOKEN).allow_changes());
-    std::fs::remove_dir_all(scratch.join("data")).unwrap();
+    // The writer may be creating its log, which would make a removal in place fail.
+    std::fs::rename(scratch.join("data"), scratch.join("removed")).unwrap();
+    std::fs::remove_dir_all(scratch.join("removed")).unwrap();
     let cars = larry.table::<u32, unisono::Lww<u32>>(unisono::TableConfig::new("cars").durable()).unwrap();
     cars.insert_many((0..2_000).map(|car| (car, car))).unwrap();
     let headers = [TOKEN_HEADER, "Content-Type: application/json", "Connection: close"];
