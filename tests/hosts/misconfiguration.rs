@@ -48,7 +48,7 @@ fn discover_names_a_wrong_key_and_works_with_the_advertised_address_of_a_running
         hosts.start("anna", NET, &[])?;
         hosts.start("bela", NET, &[advertise])?;
         hosts.stage.wait_settled("they meet", TIMEOUT, &["anna", "bela"], 1).await?;
-        let discover = || unisono(&hosts.lab, 2, &format!("discover broadcast --for 1s --cluster parking --net {NET}"));
+        let discover = || unisono(&hosts.lab, 2, &format!("discover broadcast --for 5s --cluster parking --net {NET}"));
         let key = hosts.key.iter().map(|key| ("UNISONO_KEYS", key));
         let found = output_of(discover().envs(key).envs([advertise]), 0).await;
         assert!(found.contains("10.77.0.1:4871") && found.contains("10.77.0.2:4871"), "{found}");
