@@ -84,7 +84,8 @@ fn a_joiner_that_changes_between_contact_nodes_loses_no_dot_of_its_own() {
 
 #[test]
 fn the_notes_of_a_lost_contact_node_remove_no_row() {
-    let (contact_node, joiner) = (store(1), joiner());
+    let contact_node = store(1);
+    let joiner = joiner();
     put(&contact_node, 1_000, "car", "in");
     let replaced = all_rows(&contact_node);
     contact_node.note_removals_for(at_ms(1_000), std::time::Duration::from_secs(60));
