@@ -9,18 +9,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use super::Store;
 use super::rows::row::{Row, TableName};
 use super::state::core::StoreState;
-use super::state::early_rows::{EarlyRows, follows_gap};
+use super::state::shape_wait::{follows_gap, is_within_repair_time};
 use crate::crdt::Record;
 use crate::id::ReplicaId;
-use crate::time::{Now, Stamp};
+use crate::time::Now;
 use crate::util::sync::IgnorePoison as _;
-
-/// For how long a record may still be missing on a member that has lost its datagram or was Down, in milliseconds.
-const RECORD_REPAIR_TIME_MS: u64 = 10_000;
-
-fn is_recent(event: Stamp, time: Stamp) -> bool {
-    time.as_millis() < event.as_millis() + RECORD_REPAIR_TIME_MS
-}
 
 impl Store {
     /// Whether every member, also each that is Down, runs release 0.2 or a later one. False until this node has joined.
@@ -55,29 +48,28 @@ impl Store {
             return tables.get(&row.table).is_none_or(|table| table.is_empty())
                 && self.journaled_read(|| shapes.is_some());
         };
-        let author = row.entry.dot.replica;
-        if core.authors_of_tables.contains(&(row.table.clone(), author)) {
+        if core.shape_wait.knows_author_of(row) {
             return false;
         }
         let time = core.clock.estimated_cluster_time(now);
-        core.last_seen_down.get(&author).is_some_and(|down| is_recent(*down, time))
+        core.shape_wait.was_just_down(row.entry.dot.replica, time)
             || records
                 .snapshot()
                 .into_filter_map(|record| Some(record.meta().written_at()))
-                .any(|at| is_recent(at, time))
+                .any(|at| is_within_repair_time(at, time))
     }
 
     /// Call this periodically.
     pub(crate) fn note_down_members(&self, now: Now, down: impl Iterator<Item = ReplicaId>) {
         let mut core = self.lock();
         let time = core.clock.estimated_cluster_time(now);
-        core.last_seen_down.retain(|_, down| is_recent(*down, time));
-        core.last_seen_down.extend(down.map(|member| (member, time)));
+        core.shape_wait.note_down_members(time, down);
     }
 
     /// Whether another replica has written this record so recently that a member may lack it. Takes no lock.
     pub(crate) fn is_new_record_of_peer(&self, record: &Record, now: Now) -> bool {
-        record.author() != self.replica() && is_recent(record.meta().written_at(), self.published_time.at(now))
+        record.author() != self.replica()
+            && is_within_repair_time(record.meta().written_at(), self.published_time.at(now))
     }
 
     /// Removes the records of the tables that are empty, and that no member has open. A durable table keeps them: a
@@ -87,7 +79,7 @@ impl Store {
         tables.retain(|table| !table.name().is_reserved() && !table.is_empty());
         let (shapes, others): (Vec<_>, Vec<_>) = tables.iter().partition(|table| table.name().is_shape_table());
         let with_rows: BTreeSet<_> = others.iter().map(|table| table.name().application_name()).collect();
-        self.lock().sweep_shape_state(&with_rows);
+        self.lock().sweep_shape_wait(&with_rows);
         let mut open = None;
         for table in shapes {
             let name = table.name().application_name();
@@ -108,23 +100,14 @@ impl Store {
 }
 
 impl StoreState {
-    /// Notes that a row is merged, and so all records that its author wrote before.
-    pub(in crate::store) fn note_author_of(&mut self, row: &Row) {
-        if row.table.has_application_rows() {
-            self.authors_of_tables.insert((row.table.clone(), row.entry.dot.replica));
-        }
-    }
-
-    /// See [`EarlyRows::take_unblocked_by`].
+    /// See [`ShapeWait::take_unblocked_by`](super::state::shape_wait::ShapeWait::take_unblocked_by).
     pub(in crate::store) fn take_early_rows_unblocked_by(&mut self, deltas: &[Row]) -> Vec<Row> {
-        self.early_rows.take_unblocked_by(deltas, &self.context)
+        self.shape_wait.take_unblocked_by(deltas, &self.context)
     }
 
-    /// Drops the early rows, which repair has brought by now. Keeps only the notes of members, for these tables.
-    fn sweep_shape_state(&mut self, tables: &BTreeSet<&str>) {
-        self.early_rows = EarlyRows::default();
-        let Self { authors_of_tables, roster, .. } = self;
-        authors_of_tables
-            .retain(|(table, author)| roster.contains(author) && tables.contains(table.application_name()));
+    /// Keeps only the notes of members, for these tables.
+    fn sweep_shape_wait(&mut self, tables: &BTreeSet<&str>) {
+        self.shape_wait
+            .sweep(|table, author| self.roster.contains(&author) && tables.contains(table.application_name()));
     }
 }

@@ -58,20 +58,21 @@ impl Store {
         })
     }
 
-    /// The limit that a delta would exceed, if there is one. `table_exists` saves a lookup.
+    /// The limit that a delta would exceed, if there is one. If it continues a run of merged rows, its
+    /// table exists, which saves a lookup.
     pub(in crate::store) fn exceeded_delta_limit(
         &self,
         now: Now,
         core: &StoreState,
         row: &Row,
-        table_exists: bool,
+        continues_run: bool,
     ) -> Option<ExceededDeltaLimit> {
         // The limit rises with the clock. So a write over the highest accepted row is itself accepted a moment later.
         let beyond = row.entry.rank_time.0.saturating_sub(Row::MAX_STAMP.0);
         if beyond > 0 && beyond > core.clock.estimated_cluster_time(now).0 {
             return Some(ExceededDeltaLimit::Rank);
         }
-        if !table_exists && !self.has_capacity_for_table(&row.table) {
+        if !continues_run && !self.has_capacity_for_table(&row.table) {
             return Some(ExceededDeltaLimit::Table);
         }
         if core.stats.live >= MAX_SYSTEM_TABLE_ROWS as u64 && row.table.is_system() {

@@ -31,7 +31,7 @@ impl Store {
             }
         }
         core.retained_tombstones.clear();
-        core.authors_of_tables.clear();
+        core.shape_wait.forget_authors();
         core.deferred_dots = DeferredDots::default();
         core.replace_context(CausalContext::new());
     }

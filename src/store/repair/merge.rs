@@ -73,7 +73,7 @@ impl Store {
                 return false;
             }
             if !continues_run && self.may_overtake_shape(now, core, row) {
-                core.early_rows.push(row);
+                core.shape_wait.hold_back(row);
                 return false;
             }
             if let Some(limit) = self.exceeded_delta_limit(now, core, row, continues_run) {
@@ -185,7 +185,7 @@ impl Store {
                 return false;
             }
             let (.., table) = last.get_or_insert_with(|| {
-                core.note_author_of(row);
+                core.shape_wait.note_author_of(row);
                 (row.table.clone(), author, self.table(&row.table))
             });
             merge(&mut core, HashedTableKey::new(table, &row.key), row, &mut merged)

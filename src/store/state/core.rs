@@ -11,13 +11,13 @@ use super::confirmations::Confirmations;
 use super::creations::Creations;
 use super::disk_log::DiskLog;
 use super::durable::Durability;
-use super::early_rows::EarlyRows;
 use super::ended::FoldSchedule;
 use super::journal_edit::JournalEdit;
 use super::outbox::OutboxQueue;
 use super::pending_changes::PendingChangeNotifications;
 use super::published_time::PublishedTime;
 use super::retained_tombstones::RetainedTombstones;
+use super::shape_wait::ShapeWait;
 use super::stability::StableTimeTracker;
 use crate::crdt::{CausalContext, Dot, Entry, EntryMeta, RowKey};
 use crate::id::ReplicaId;
@@ -115,11 +115,7 @@ pub(in crate::store) struct StoreState {
     pub(in crate::store) durability: Durability,
     pub(in crate::store) creations: Creations,
     pub(in crate::store) retained_tombstones: RetainedTombstones,
-    /// The tables of the application, each with every author of a merged row. Their shapes have arrived.
-    pub(in crate::store) authors_of_tables: BTreeSet<(TableName, ReplicaId)>,
-    pub(in crate::store) early_rows: EarlyRows,
-    /// The members that are Down, or were so recently that records of shapes may not have reached them.
-    pub(in crate::store) last_seen_down: BTreeMap<ReplicaId, Stamp>,
+    pub(in crate::store) shape_wait: ShapeWait,
     pub(in crate::store) published_time: Arc<PublishedTime>,
     /// The authors that gave one dot to two writes: see `reused_dots`.
     pub(in crate::store) authors_with_reused_dots: BTreeSet<ReplicaId>,
@@ -186,9 +182,7 @@ impl StoreState {
             durability: Durability::default(),
             creations: Creations::default(),
             retained_tombstones: RetainedTombstones::new(config.hash_seed),
-            authors_of_tables: BTreeSet::new(),
-            early_rows: EarlyRows::default(),
-            last_seen_down: BTreeMap::new(),
+            shape_wait: ShapeWait::default(),
             published_time: Arc::default(),
             authors_with_reused_dots: BTreeSet::new(),
             held_dots: None,
