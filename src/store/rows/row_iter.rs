@@ -81,7 +81,8 @@ impl<P: ChunkedRows, F> RowIter<P, F> {
     }
 
     fn prefetch(&self, part: usize, first: usize) {
-        prefetch_rows((first..first + ROW_PREFETCH_BATCH).filter_map(|place| self.chunks.row_at(part, place)));
+        let end = self.chunks.slot_count(part).min(first + ROW_PREFETCH_BATCH);
+        prefetch_rows((first..end).filter_map(|place| self.chunks.row_at(part, place)));
     }
 }
 
