@@ -376,7 +376,9 @@ impl FaultLog {
             });
         }
         if is_split && !self.needs_majority {
-            self.open_risk(known_anomalies::SPLIT, Harm::Conflict, began);
+            // A node that was paused during the calm may be cut off before it has the saves from that time.
+            let apart_since = if has_return { self.last_calm_of_all } else { began };
+            self.open_risk(known_anomalies::SPLIT, Harm::Conflict, apart_since);
         } else if is_split && has_new_member {
             self.open_risk(known_anomalies::TWO_MAJORITIES, Harm::Conflict, began);
         } else if is_split {
