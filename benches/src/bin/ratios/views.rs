@@ -41,7 +41,7 @@ fn ordered(suite: &mut Suite) {
 }
 
 fn indexes(suite: &mut Suite) {
-    suite.case("Table::index", 600).run(async |lab, n| {
+    suite.case("Table::index", 600).documented("Table::index").run(async |lab, n| {
         let table = lab.rows(n);
         once(|| table.index(|_, value| *value));
     });
