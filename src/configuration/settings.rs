@@ -1,5 +1,6 @@
 //! [`Settings`]: a [`Config`], and the settings that do not fit into it.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -50,9 +51,19 @@ pub struct Settings {
     pub founding: FoundingConfig,
     /// Where the node stores its durable tables.
     pub storage: StorageConfig,
-    /// A message for each unknown `UNISONO_*` variable that `with_env` has seen.
     #[serde(skip)]
-    pub(crate) ignored_variables: Vec<String>,
+    pub(crate) ignored_variables: IgnoredVariables,
+}
+
+/// A message for each unknown `UNISONO_*` variable that `with_env` has seen.
+#[derive(Clone, Default, Debug)]
+pub(crate) struct IgnoredVariables(pub(crate) BTreeSet<String>);
+
+/// Such a variable sets nothing, so it makes no two [`Settings`] differ.
+impl PartialEq for IgnoredVariables {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
 }
 
 impl Settings {
@@ -84,7 +95,7 @@ impl From<Config> for Settings {
             cordoned: false,
             founding: FoundingConfig::default(),
             storage: StorageConfig::default(),
-            ignored_variables: Vec::new(),
+            ignored_variables: IgnoredVariables::default(),
         }
     }
 }

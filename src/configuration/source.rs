@@ -189,7 +189,7 @@ impl Settings {
             applied => applied,
         })?;
         let warnings = warn_of_unknown_variables(&unknown, &self.config);
-        self.ignored_variables.extend(warnings);
+        self.ignored_variables.0.extend(warnings);
         if !without_unit.is_empty() {
             return Err(ConfigError::MissingUnits { problems: without_unit });
         }

@@ -215,3 +215,11 @@ fn a_wrong_founding_setting_is_named() {
         assert!(error.field() == field && error.to_string().contains(says), "{error}");
     }
 }
+
+#[test]
+fn an_unknown_variable_leaves_the_settings_equal_and_is_noted_once() {
+    let variables = [("UNISONO_COLOUR", "red")];
+    let settings = Settings::default().with_env(variables).unwrap().with_env(variables).unwrap();
+    assert_eq!(settings, Settings::default());
+    assert_eq!(settings.ignored_variables.0.len(), 1);
+}

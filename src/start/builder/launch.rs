@@ -235,7 +235,7 @@ async fn refuse_startup_problems(
     if problems.is_empty() {
         return Ok(());
     }
-    Err(StartupProblems { problems, ignored_variables: settings.ignored_variables })
+    Err(StartupProblems { problems, ignored_variables: Vec::from_iter(settings.ignored_variables.0) })
 }
 
 /// The progress of these strategies before any of them has run.
