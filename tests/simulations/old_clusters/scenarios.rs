@@ -179,6 +179,28 @@ fn a_short_meeting_with_one_node_of_the_majority_makes_no_second_majority() {
     });
 }
 
+/// `d` is cut off before it has inherited the long timers, so the answer to its query comes after the heal.
+#[test]
+fn a_node_that_was_cut_off_since_its_start_still_counts_a_voter_that_has_just_failed() {
+    TestCluster::run_seeds(0..8, |cluster| async move {
+        let setup =
+            |builder| with_roles(builder).timing(TimingConfig { evict_after: Some(MINUTE), ..TimingConfig::default() });
+        let names = ["a", "b", "c", "d"];
+        let [.., minority] = cluster.start_all(names, setup).await.unwrap();
+        cluster.settle().await.unwrap();
+        let [a, b, c, d] = names.map(|name| cluster.index(name));
+        let split = cluster.network().cut(&[a, b, c], &[d]);
+        cluster.advance(90 * SECOND).await;
+        let _failure = cluster.network().cut(&[b], &[a, c, d]);
+        split.heal();
+        minority.wait_until(|_| minority.active_nodes().len() == 3, LONG).await.unwrap();
+        cluster.advance(5 * SECOND).await;
+        let _halves = cluster.network().cut(&[a], &[c, d]);
+        cluster.advance(30 * SECOND).await;
+        assert_eq!(cluster.running("desk").len(), 0);
+    });
+}
+
 #[test]
 fn a_frozen_process_whose_name_was_taken_brings_no_removed_row_back() {
     TestCluster::run_seeds(0..6, |cluster| async move {

@@ -41,6 +41,8 @@ pub(super) struct EvictedNodesInQuorum {
     had_all_disks: bool,
     /// Whether this node has seen a disk go missing. Another member may notice that a second later.
     has_seen_disk_loss: bool,
+    /// Whether this node has evicted a voter without a majority. The other side may have heard from that voter since.
+    has_evicted_as_minority: bool,
 }
 
 impl EvictedNodesInQuorum {
@@ -131,7 +133,7 @@ impl Voters {
     /// Lets a Down member count after its eviction, if this side has no majority. Call this before the eviction.
     /// Returns whether it will count.
     pub(in crate::engine) fn keep_evictee_in_quorum_if_minority(
-        &self,
+        &mut self,
         cx: &mut Context,
         members: &Members,
         system: &mut SystemTables,
@@ -152,6 +154,7 @@ impl Voters {
         let exists = system.member_info(replica).is_some() && !members.unverified.contains(&replica);
         let Some(admission) = members.roster.get(replica).filter(|_| exists) else { return false };
         write_absent_node_row(cx, system, &admission.node, Some(ABSENT_ROW_VALUE));
+        self.absent.has_evicted_as_minority = true;
         true
     }
 
@@ -200,7 +203,8 @@ impl Voters {
 
     /// It counts only if this node has a majority at the next check.
     pub(in crate::engine) fn inherit_majority_age(&mut self, now: Instant, age: Duration) {
-        if self.majority_age(now) < Some(age) && !self.absent.has_seen_disk_loss {
+        let needs_own_age = self.absent.has_seen_disk_loss || self.absent.has_evicted_as_minority;
+        if self.majority_age(now) < Some(age) && !needs_own_age {
             self.absent.majority = Some(Stopwatch::resume(now, age));
         }
     }
