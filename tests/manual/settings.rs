@@ -53,7 +53,7 @@ fn rows(
     for field in fields {
         let name = field.ident.as_ref().unwrap().to_string();
         let setting = if table.is_empty() { name.clone() } else { format!("{table}.{name}") };
-        if setting == "config" {
+        if setting == "config" || matches!(field.vis, syn::Visibility::Restricted(_)) {
             continue;
         }
         let variable = variables.remove(&setting).map(|variable| format!("<br>`{variable}`")).unwrap_or_default();
