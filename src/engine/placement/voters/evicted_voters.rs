@@ -39,10 +39,9 @@ pub(super) struct EvictedNodesInQuorum {
     /// The last check with a majority.
     majority_seen_at: Option<Instant>,
     had_all_disks: bool,
-    /// Whether this node has seen a disk go missing. Another member may notice that a second later.
-    has_seen_disk_loss: bool,
-    /// Whether this node has evicted a voter without a majority. The other side may have heard from that voter since.
-    has_evicted_as_minority: bool,
+    /// Whether this node inherits no age of a majority. It has seen a disk go missing, which another member may notice
+    /// a second later. Or it has evicted a voter without a majority, and the other side may have heard that one since.
+    needs_own_age: bool,
 }
 
 impl EvictedNodesInQuorum {
@@ -53,7 +52,7 @@ impl EvictedNodesInQuorum {
         let is_gap_short =
             self.majority_seen_at.is_some_and(|at| now.since(at) < MAX_MAJORITY_GAP.min(evict_after / 2));
         let has_lost_disk = std::mem::replace(&mut self.had_all_disks, has_all_disks) && !has_all_disks;
-        self.has_seen_disk_loss |= has_lost_disk;
+        self.needs_own_age |= has_lost_disk;
         if has_lost_disk || !(has_majority || is_gap_short) {
             self.majority = None;
         }
@@ -154,7 +153,7 @@ impl Voters {
         let exists = system.member_info(replica).is_some() && !members.unverified.contains(&replica);
         let Some(admission) = members.roster.get(replica).filter(|_| exists) else { return false };
         write_absent_node_row(cx, system, &admission.node, Some(ABSENT_ROW_VALUE));
-        self.absent.has_evicted_as_minority = true;
+        self.absent.needs_own_age = true;
         true
     }
 
@@ -203,8 +202,7 @@ impl Voters {
 
     /// It counts only if this node has a majority at the next check.
     pub(in crate::engine) fn inherit_majority_age(&mut self, now: Instant, age: Duration) {
-        let needs_own_age = self.absent.has_seen_disk_loss || self.absent.has_evicted_as_minority;
-        if self.majority_age(now) < Some(age) && !needs_own_age {
+        if self.majority_age(now) < Some(age) && !self.absent.needs_own_age {
             self.absent.majority = Some(Stopwatch::resume(now, age));
         }
     }
