@@ -47,10 +47,14 @@ async fn write_limit(builder: Builder, limit: u32) {
     cluster.leave().await.unwrap();
 }
 
-/// The content of each file of a directory, by its name.
+/// The content of each file of a directory, by its name. Leaves out a file that a running node renames or deletes
+/// between the listing and the read, such as a new label.
 fn files(directory: &Path) -> BTreeMap<String, Vec<u8>> {
-    let entries = directory.read_dir().unwrap().map(Result::unwrap);
-    entries.map(|entry| (entry.file_name().into_string().unwrap(), fs::read(entry.path()).unwrap())).collect()
+    let read = |entry: fs::DirEntry| match fs::read(entry.path()) {
+        Err(why) if why.kind() == std::io::ErrorKind::NotFound => None,
+        bytes => Some((entry.file_name().into_string().unwrap(), bytes.unwrap())),
+    };
+    directory.read_dir().unwrap().map(Result::unwrap).filter_map(read).collect()
 }
 
 #[tokio::test]

@@ -25,6 +25,7 @@ async fn commit_limits(larry: &Cluster, path: &Path, last: u32) {
 fn copy_as_crashed(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     while files(to) != files(from) {
+        files(to).keys().for_each(|name| fs::remove_file(to.join(name)).unwrap());
         files(from).iter().for_each(|(name, bytes)| fs::write(to.join(name), bytes).unwrap());
     }
 }
