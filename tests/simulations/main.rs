@@ -37,6 +37,7 @@ mod hostile_links;
 mod job_soak;
 mod joins;
 mod known_anomalies;
+mod late_counter_shares;
 mod long_partitions;
 mod majority_starts;
 mod moved_directories;

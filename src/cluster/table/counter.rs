@@ -103,8 +103,9 @@ impl<K: Serialize + DeserializeOwned> Table<K, Counter> {
     /// remove a counter concurrently, both return what they saw, and that is subtracted once.
     ///
     /// In a [durable](crate::TableConfig::durable) table, the removal leaves a small marker row for ten days, so that
-    /// an outdated disk cannot restore the count. Other removals leave one for a few seconds. Markers
-    /// count towards a [quota](crate::TableConfig::quota) only beyond its size.
+    /// an outdated disk cannot restore the count; for a year, if a node that has added to the counter is Down or
+    /// evicted. Other removals leave one for a few seconds. Markers count towards a
+    /// [quota](crate::TableConfig::quota) only beyond its size.
     ///
     /// # Errors
     ///

@@ -13,15 +13,29 @@ pub const GRACE: Duration = Duration::from_secs(GRACE_SECONDS);
 
 const GRACE_SECONDS: u64 = 10 * 86_400;
 
+/// For how long the removal of a durable counter is remembered if one of its authors was absent. A stale disk is not
+/// quarantined if it founds an island, so that author's last share can arrive after the grace.
+const ABSENT_AUTHOR_GRACE: Duration = Duration::from_secs(365 * 86_400);
+
 impl StoreState {
     /// The stamp since which the cluster has run for [`GRACE`] at `time`.
     pub(in crate::store) fn start_of_grace(&self, time: Stamp) -> Stamp {
         Stamp::from_millis(self.gaps.timeline.before_running_for(time.as_millis(), GRACE_SECONDS * 1_000))
     }
 
-    /// The expiry of a row that lasts until the cluster has run for [`GRACE`]. Its counter tells it from that of a ttl.
+    /// The expiry of a row that lasts until the cluster has run for [`GRACE`].
     pub(in crate::store) fn end_of_grace(&self, now: Now) -> Stamp {
-        self.expiry_for_ttl(now, GRACE).next().min(Row::MAX_STAMP)
+        self.after_running_for(now, GRACE)
+    }
+
+    /// The same for [`ABSENT_AUTHOR_GRACE`].
+    pub(in crate::store) fn end_of_absent_author_grace(&self, now: Now) -> Stamp {
+        self.after_running_for(now, ABSENT_AUTHOR_GRACE)
+    }
+
+    /// The counter of the stamp tells this expiry from that of a ttl.
+    fn after_running_for(&self, now: Now, span: Duration) -> Stamp {
+        self.expiry_for_ttl(now, span).next().min(Row::MAX_STAMP)
     }
 
     /// Whether this cluster comes from disks that were off for longer than the grace, less than a grace ago. Another

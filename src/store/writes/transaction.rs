@@ -130,6 +130,11 @@ impl StoreTransaction<'_> {
         self.core.end_of_grace(self.now)
     }
 
+    /// The expiry of a removal record that is put now, and that an absent author has not seen.
+    pub(crate) fn end_of_absent_author_grace(&self) -> Stamp {
+        self.core.end_of_absent_author_grace(self.now)
+    }
+
     /// The stamp since which the cluster has run for the grace at `time`.
     pub(crate) fn start_of_grace(&self, time: Stamp) -> Stamp {
         self.core.start_of_grace(time)
@@ -252,6 +257,16 @@ impl StoreTransaction<'_> {
 
     pub(crate) fn is_member(&self, replica: ReplicaId) -> bool {
         self.core.roster.contains(&replica)
+    }
+
+    /// Whether a replica was evicted, and is not known to have ended.
+    pub(crate) fn may_return(&self, replica: ReplicaId) -> bool {
+        !self.is_member(replica) && !self.has_ended(replica)
+    }
+
+    /// Whether a replica has been Down for some seconds, or [may return](Self::may_return).
+    pub(crate) fn is_absent(&self, replica: ReplicaId) -> bool {
+        self.core.stability.absent().contains(&replica) || self.may_return(replica)
     }
 
     /// Whether an entry is held for a key: a value or a tombstone.

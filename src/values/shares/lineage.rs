@@ -443,7 +443,7 @@ pub(super) fn decode_seen_shares(row: &[u8], record: &[u8]) -> SeenShares {
 pub(super) fn without_seen(row: &[u8], value: &[u8], author: ReplicaId, seen: SeenShare) -> Option<Value> {
     let share = share::decode_replica_share(row, value).ok().filter(|share| share.author.replica == author)?;
     let (mut lineage, amount) = ReplicaShareLineage::split_from_payload(share.payload).ok()?;
-    let amount = decode_value(amount).ok().filter(|_| run_of(row, value) == Some(seen.run))?;
+    let amount = decode_value(amount).ok().filter(|_| run_of(row, value).is_some_and(|run| seen.is_of_run(run)))?;
     let (left, removed) = seen.subtract_from(lineage.version, amount, lineage.removed)?;
     lineage.removed = removed;
     let payload = lineage.encode_with_payload(&encode_value(&left).ok()?).ok()?;

@@ -5,14 +5,15 @@
 //! - It has the totals that readers subtract from a [concurrent addition](super::runs).
 //! - In a durable table it stays for the [grace](crate::store::GRACE). An old disk that runs apart may fold shares that
 //!   were removed meanwhile. That fold is a new write, so no causal context shows that its content was removed.
+//!   It stays for a year if an author is absent, whose disk may hold a later share.
 
 use std::cmp::Reverse;
 
-use super::fold::MAX_FOLDED_AUTHORS;
+use super::fold::{Absorbed, MAX_FOLDED_AUTHORS};
 use super::lineage::{
     ReplicaShareLineage, ReplicaSharesOfKey, decode_replica_share_lineage, decode_seen_shares, without_seen,
 };
-use super::runs::{Removed, RunStart, SeenShare, SeenShares, run_of};
+use super::runs::{FOLDED_RUN, Removed, RunStart, SeenShare, SeenShares, run_of};
 use super::share::{
     REMOVAL_RECORD_NODE_HASH, ReplicaShareAuthor, decode_replica_share, replica_share_row_key, replica_share_row_value,
 };
@@ -55,8 +56,9 @@ impl ReplicaSharesOfKey {
         for (row, value) in self.live.iter().filter(|(row, _)| !self.folds.contains(row)) {
             let Some((author, lineage)) = decode_replica_share_lineage(row, value) else { continue };
             let end = writer.expiry_of(table, row);
-            let is_final = author == writer.replica()
-                || (!writer.is_member(author) && writer.has_ended(author) && writer.has_departed(author));
+            let is_gone = !writer.is_member(author) && writer.has_ended(author) && writer.has_departed(author);
+            // The disk of an ended author may hold a later share.
+            let is_final = author == writer.replica() || (is_gone && !is_durable);
             let total = seen_share(row, value, end.is_some()).filter(|_| writer.are_members_upgraded() && !is_final);
             if total.is_some() || (is_durable && end.is_none()) {
                 removed.push((author, lineage.version()));
@@ -67,10 +69,17 @@ impl ReplicaSharesOfKey {
         for row in self.folds.rows().filter(|_| is_durable) {
             removed.push((row.author, row.version));
             removed.extend(row.fold.absorbed.iter().map(|(author, absorbed)| (*author, absorbed.version)));
+            for (author, absorbed) in row.fold.absorbed.iter().filter(|_| writer.are_members_upgraded()) {
+                let latest = seen_in_fold(absorbed).max(seen.get(author).copied());
+                seen.extend(latest.map(|latest| (*author, latest)));
+            }
             expires = expires.max(Some(writer.end_of_grace()));
         }
         if removed.is_empty() {
             return Ok(());
+        }
+        if is_durable && has_absent_author(&seen, writer) {
+            expires = expires.max(Some(writer.end_of_absent_author_grace()));
         }
         let replica = ReplicaId(writer.replica().0 ^ RECORD_AUTHOR_BIT);
         let (row, version) = (replica_share_row_key(key, &[], replica)?, writer.next_stamp());
@@ -80,7 +89,10 @@ impl ReplicaSharesOfKey {
             seen = decode_seen_shares(&row, former).into_iter().chain(seen).collect();
             expires = expires.max(writer.expiry_of(table, &row));
         }
-        replaced.retain(|(.., since)| *since > writer.start_of_grace(version));
+        let outlasts_grace = expires > Some(writer.end_of_grace());
+        replaced.retain(|(author, _, since)| {
+            *since > writer.start_of_grace(version) || (outlasts_grace && seen.contains_key(author))
+        });
         let value = encode_record(replica, version, replaced, &seen)?;
         Ok(writer.put_beyond_quota(table, &row, &value, expires).map(drop)?)
     }
@@ -137,7 +149,11 @@ impl ReplicaSharesOfKey {
         for (row, record) in &self.removal_records {
             let Some((author, lineage)) = decode_replica_share_lineage(row, record) else { continue };
             let remover = ReplicaId(author.0 ^ RECORD_AUTHOR_BIT);
-            let upkeep = self.record_upkeep(key, (row, record), (table, writer), lineage.version <= settled);
+            let is_settled = lineage.version <= settled;
+            let mut upkeep = self.record_upkeep(key, (row, record), (table, writer), is_settled);
+            if upkeep == RecordUpkeep::Nothing && remover == writer.replica() && !is_settled {
+                upkeep = unsettled_record_upkeep((row, record), (table, writer));
+            }
             is_waiting |= upkeep != RecordUpkeep::Nothing;
             match upkeep {
                 _ if remover != writer.replica() && !writer.has_departed(remover) => {}
@@ -169,7 +185,7 @@ impl ReplicaSharesOfKey {
                 is_needed_for_ever |= writer.expiry_of(table, &row).is_none();
             }
         }
-        let may_return = |author: &ReplicaId| !writer.is_member(*author) && !writer.has_ended(*author);
+        let may_return = |author: &ReplicaId| writer.may_return(*author);
         let is_foldable = |author| seen.get(&author).is_none_or(|seen| !seen.expires);
         let names_foldable =
             decode_replica_share_lineage(row, record).is_some_and(|(_, it)| it.replaced_authors().any(is_foldable));
@@ -183,6 +199,32 @@ impl ReplicaSharesOfKey {
             _ => RecordUpkeep::Wait,
         }
     }
+}
+
+/// An author that failed just before the removal is found absent only afterwards.
+fn unsettled_record_upkeep(
+    (row, record): (&[u8], &[u8]),
+    (table, writer): (&StoredTable, &StoreTransaction<'_>),
+) -> RecordUpkeep {
+    let seen = decode_seen_shares(row, record);
+    let ends_with_grace = writer.expiry_of(table, row).is_some_and(|end| end <= writer.end_of_grace());
+    if !ends_with_grace || seen.is_empty() || !writer.is_durable_and_replicated(table) {
+        RecordUpkeep::Nothing
+    } else if has_absent_author(&seen, writer) {
+        RecordUpkeep::SetExpiry(Some(writer.end_of_absent_author_grace()))
+    } else {
+        RecordUpkeep::Wait
+    }
+}
+
+/// Whether the author of a share without a ttl is absent. A folded author has ended.
+fn has_absent_author(seen: &SeenShares, writer: &StoreTransaction<'_>) -> bool {
+    seen.iter().any(|(author, seen)| !seen.expires && seen.run != FOLDED_RUN && writer.is_absent(*author))
+}
+
+fn seen_in_fold(absorbed: &Absorbed) -> Option<SeenShare> {
+    let total = absorbed.amount?.wrapping_add(absorbed.removed.amount);
+    Some(SeenShare { version: absorbed.version, run: FOLDED_RUN, total, expires: false })
 }
 
 fn seen_share(row: &[u8], value: &[u8], expires: bool) -> Option<SeenShare> {

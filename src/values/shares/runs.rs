@@ -34,6 +34,9 @@ pub(super) struct SeenShare {
     pub(super) expires: bool,
 }
 
+/// The run of a share that was seen in a fold, which drops the id.
+pub(super) const FOLDED_RUN: u64 = 0;
+
 pub(super) type SeenShares = BTreeMap<ReplicaId, SeenShare>;
 
 /// How a new share relates to the earlier ones of its author.
@@ -55,6 +58,11 @@ impl Removed {
 }
 
 impl SeenShare {
+    /// Whether a later share of this run continues the seen one. The id of a run is the version of its first share.
+    pub(super) fn is_of_run(self, run: u64) -> bool {
+        run == self.run || (self.run == FOLDED_RUN && run <= self.version.0)
+    }
+
     /// The amount and the removed part of a later share; `None` if this removal does not change it.
     pub(super) fn subtract_from(self, version: Stamp, amount: i64, removed: Removed) -> Option<(i64, Removed)> {
         let applies = removed.up_to < self.version && self.version < version;

@@ -1,0 +1,136 @@
+//! A disk returns with a share of a durable counter that no member has seen. The counter was removed meanwhile.
+
+use std::time::Duration;
+
+use unisono::config::Preset;
+use unisono::testkit::TestCluster;
+use unisono::{Cluster, Counter, Table, TableConfig};
+
+use crate::workloads::durable::{forget_disk, start, with_disk_alone};
+use crate::workloads::folds::{UNTIL_FOLDED, rows};
+use crate::workloads::returning_disks::run_on;
+use crate::workloads::wrong_clocks::DAY;
+use crate::workloads::{LONG, SECOND};
+
+const SEEN: i64 = 7;
+const UNSEEN: i64 = 30;
+
+fn passages(node: &Cluster) -> Table<u32, Counter> {
+    node.table(TableConfig::new("passages").durable()).unwrap()
+}
+
+/// Leaves `new` running. `old` has made two additions, and `stop` has ended it before the second one was sent.
+async fn leave_a_share_behind(cluster: &TestCluster, stop: fn(&TestCluster, &str)) -> Cluster {
+    let (new, old) = (start(cluster, "new").await, start(cluster, "old").await);
+    passages(&new);
+    passages(&old).add(&0, SEEN).unwrap();
+    cluster.advance(3 * SECOND).await;
+    let split = cluster.partition(&[&["old"], &["new"]]);
+    passages(&old).add(&0, UNSEEN).unwrap();
+    old.wait_durable(LONG).await.unwrap();
+    stop(cluster, "old");
+    // The addition is not sent again.
+    cluster.advance(SECOND / 10).await;
+    split.heal();
+    new
+}
+
+/// `old` founds an island, so that its disk is not quarantined. Returns the count after the merge.
+async fn merge_as_island(cluster: &TestCluster) -> Option<i64> {
+    let split = cluster.partition(&[&["old"], &["new"]]);
+    let old = cluster.start("old", |builder| with_disk_alone(builder).preset(Preset::Wan)).await.unwrap();
+    old.wait_ready(LONG).await.unwrap();
+    assert_eq!(passages(&old).get(&0), Some(SEEN + UNSEEN));
+    split.heal();
+    cluster.advance(LONG).await;
+    cluster.assert_converged().await;
+    assert_eq!(passages(&old).get(&0), passages(&cluster.node("new")).get(&0));
+    passages(&old).get(&0)
+}
+
+async fn remove_and_forget(cluster: &TestCluster, new: &Cluster) {
+    assert_eq!(passages(new).remove(&0), Ok(Some(SEEN)));
+    cluster.advance(20 * SECOND).await;
+    forget_disk(new, "old").await;
+    cluster.advance(20 * SECOND).await;
+}
+
+#[test]
+fn a_stale_island_brings_no_removed_amount_back() {
+    for stop in [TestCluster::unplug, TestCluster::crash] {
+        for until_removal in [Duration::ZERO, 10 * SECOND] {
+            TestCluster::run(1, move |cluster| async move {
+                let new = leave_a_share_behind(&cluster, stop).await;
+                cluster.advance(until_removal).await;
+                remove_and_forget(&cluster, &new).await;
+                run_on(&cluster, "new", 11 * DAY).await;
+                assert_eq!(merge_as_island(&cluster).await, Some(UNSEEN), "removed after {until_removal:?}");
+            });
+        }
+    }
+}
+
+#[test]
+fn a_removal_after_the_eviction_outlasts_the_grace_and_its_remover() {
+    TestCluster::run(1, |cluster| async move {
+        let new = leave_a_share_behind(&cluster, TestCluster::unplug).await;
+        cluster.advance(10 * SECOND).await;
+        forget_disk(&new, "old").await;
+        assert_eq!(passages(&new).remove(&0), Ok(Some(SEEN)));
+        new.wait_durable(LONG).await.unwrap();
+        cluster.crash("new");
+        passages(&start(&cluster, "new").await);
+        run_on(&cluster, "new", 11 * DAY).await;
+        assert_eq!(merge_as_island(&cluster).await, Some(UNSEEN));
+    });
+}
+
+#[test]
+fn a_later_removal_keeps_what_the_first_one_saw() {
+    TestCluster::run(1, |cluster| async move {
+        let new = leave_a_share_behind(&cluster, TestCluster::unplug).await;
+        remove_and_forget(&cluster, &new).await;
+        run_on(&cluster, "new", 11 * DAY).await;
+        passages(&new).add(&0, 100).unwrap();
+        assert_eq!(passages(&new).remove(&0), Ok(Some(100)));
+        assert_eq!(merge_as_island(&cluster).await, Some(UNSEEN));
+    });
+}
+
+#[test]
+fn the_disk_of_an_ended_author_brings_no_removed_amount_back() {
+    for until_removal in [10 * SECOND, 2 * UNTIL_FOLDED] {
+        TestCluster::run(1, move |cluster| async move {
+            let new = leave_a_share_behind(&cluster, TestCluster::crash).await;
+            cluster.advance(10 * SECOND).await;
+            forget_disk(&new, "old").await;
+            cluster.advance(until_removal).await;
+            assert_eq!(passages(&new).remove(&0), Ok(Some(SEEN)));
+            cluster.advance(20 * SECOND).await;
+            let old = start(&cluster, "old").await;
+            cluster.assert_converged().await;
+            assert_eq!([&new, &old].map(|node| passages(node).get(&0)), [Some(UNSEEN); 2], "{until_removal:?}");
+            cluster.advance(2 * UNTIL_FOLDED).await;
+            assert_eq!([&new, &old].map(|node| passages(node).get(&0)), [Some(UNSEEN); 2], "after the next fold");
+        });
+    }
+}
+
+#[test]
+fn only_a_record_of_an_absent_author_outlasts_the_grace_and_it_ends_after_a_year() {
+    TestCluster::run(1, |cluster| async move {
+        let new = leave_a_share_behind(&cluster, TestCluster::unplug).await;
+        let present = start(&cluster, "present").await;
+        passages(&present).add(&1, 1).unwrap();
+        cluster.advance(10 * SECOND).await;
+        assert_eq!(passages(&new).remove(&1), Ok(Some(1)));
+        remove_and_forget(&cluster, &new).await;
+        present.leave().await.unwrap();
+        cluster.advance(20 * SECOND).await;
+        assert_eq!(rows(&new), 2);
+        run_on(&cluster, "new", 11 * DAY).await;
+        assert_eq!(rows(&new), 1);
+        run_on(&cluster, "new", 355 * DAY).await;
+        assert_eq!(rows(&new), 0);
+    });
+}
