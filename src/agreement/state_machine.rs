@@ -174,14 +174,12 @@ fn find_lagging_member(
     if let Some(silent) = view.iter().find(|member| !reports.contains_key(member)) {
         return Some((*silent, AgreementLagReason::NoReport));
     }
-    let mut votes: BTreeMap<Fingerprint, usize> = BTreeMap::new();
-    for member in view {
-        *votes.entry(reports[member]).or_default() += 1;
-    }
+    let mut votes: Vec<Fingerprint> = view.iter().map(|member| reports[member]).collect();
+    votes.sort_unstable();
     // In a tie the own fingerprint counts as the most common one, so that two nodes that disagree each report the other
     // as lagging.
-    let common = votes.iter().max_by_key(|(fingerprint, count)| (**count, **fingerprint == own))?.0;
-    let laggard = view.iter().find(|member| reports[member] != *common)?;
+    let common = votes.chunk_by(PartialEq::eq).max_by_key(|equal| (equal.len(), equal[0] == own))?[0];
+    let laggard = view.iter().find(|member| reports[member] != common)?;
     Some((*laggard, AgreementLagReason::Differs(reports[laggard])))
 }
 

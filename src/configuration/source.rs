@@ -14,17 +14,14 @@ mod variables;
 use std::ffi::OsStr;
 use std::path::Path;
 
-use toml::Spanned;
-use toml::de::DeTable;
-
 use super::error::{ConfigError, MAX_TOML_BYTES};
 use super::settings::Settings;
 use crate::util::text::{InvalidText, read_text_file};
-use document::{deserialize_toml_table, parse_toml_table, refuse_missing_units};
+use document::{deserialize_toml_table, parse_toml_table, refuse_missing_units, take_toml_value};
 use loaded_texts::check_loaded_texts;
 use substitution::substitute_variables;
 use unknown_variables::warn_of_unknown_variables;
-use variable_table::{apply_to_settings, toml_keys_only_of_settings};
+use variable_table::apply_to_settings;
 use variables::read_env_variables;
 
 impl Settings {
@@ -69,14 +66,18 @@ impl Settings {
     /// # Ok::<(), unisono::error::ConfigError>(())
     /// ```
     pub fn from_toml_str(text: &str) -> Result<Self, ConfigError> {
-        // An error in a flattened field would not name its line, so `Config` is read apart.
-        let mut of_config = parse_toml_table(text)?;
-        let mut of_settings = Spanned::new(of_config.span(), DeTable::new());
-        for key in toml_keys_only_of_settings() {
-            of_settings.get_mut().extend(of_config.get_mut().remove_entry(key));
-        }
-        let mut settings: Self = deserialize_toml_table(text, of_settings)?;
-        settings.config = deserialize_toml_table(text, of_config)?;
+        // An error in a flattened field would not name its line, so each field is read apart.
+        let mut table = parse_toml_table(text)?;
+        let default = Self::default();
+        let settings = Self {
+            cordoned: take_toml_value(text, &mut table, "cordoned")?.unwrap_or(default.cordoned),
+            declarative_roles: take_toml_value(text, &mut table, "declarative_roles")?
+                .unwrap_or(default.declarative_roles),
+            founding: take_toml_value(text, &mut table, "founding")?.unwrap_or(default.founding),
+            storage: take_toml_value(text, &mut table, "storage")?.unwrap_or(default.storage),
+            config: deserialize_toml_table(text, table)?,
+            ignored_variables: default.ignored_variables,
+        };
         refuse_missing_units(text, &settings)?;
         check_loaded_texts(&Self::default(), &settings)?;
         Ok(settings)

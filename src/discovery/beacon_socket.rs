@@ -1,7 +1,6 @@
 //! The socket for beacons, on a port that all nodes of a host share. It receives
 //! broadcasts, and groups on each interface.
 
-use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6};
 use std::time::Duration;
@@ -30,7 +29,7 @@ pub(crate) struct BeaconSocket {
     address: SocketAddr,
     socket: Option<UdpSocket>,
     /// The groups that were joined, each with the index of its interface.
-    joined: BTreeSet<(IpAddr, u32)>,
+    joined: Vec<(IpAddr, u32)>,
     retry_at: Instant,
     warned: bool,
 }
@@ -44,7 +43,7 @@ impl BeaconSocket {
         let any: IpAddr =
             if own.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { IpAddr::from(Ipv6Addr::UNSPECIFIED) };
         let address = SocketAddr::new(any, port);
-        Self { address, socket: None, joined: BTreeSet::new(), retry_at: Instant::now(), warned: false }
+        Self { address, socket: None, joined: Vec::new(), retry_at: Instant::now(), warned: false }
     }
 
     /// Joins a group on an interface, unless the port cannot be bound. If that fails, the next call tries again.
@@ -66,7 +65,7 @@ impl BeaconSocket {
                 on.name
             )),
             _ => {
-                self.joined.insert((group, on.index));
+                self.joined.push((group, on.index));
                 Ok(())
             }
         }

@@ -169,7 +169,7 @@ impl MulticastBeaconTransport {
         let is_own = |link: &InterfaceAddress| link.ip == own || (link.ip.is_loopback() && own.is_loopback());
         links.sort_by_cached_key(|link| (!is_own(link), link.rank(&routes)));
         let mut seen = BTreeSet::new();
-        links.retain(|link| seen.insert(link.index));
+        links.retain(|link| seen.insert(u64::from(link.index)));
         links
     }
 }

@@ -17,6 +17,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
@@ -134,8 +135,9 @@ impl AppRuntimeWatchdog {
         if let Some(AppRuntime { runtime, timeout }) = application {
             let listening = Arc::downgrade(&beats.listening);
             let heart = AppRuntimeHeartbeatSender { beats: Arc::default(), end: end.clone(), listening };
-            tasks.spawn(monitor_app_runtime_heartbeats(Arc::clone(&heart.beats), ticker.subscribe(), *timeout, told));
-            tasks.spawn_on(send_app_runtime_heartbeats(heart), runtime);
+            let monitor = monitor_app_runtime_heartbeats(Arc::clone(&heart.beats), ticker.subscribe(), *timeout, told);
+            tasks.spawn(monitor.boxed());
+            tasks.spawn_on(send_app_runtime_heartbeats(heart).boxed(), runtime);
         }
         beats
     }

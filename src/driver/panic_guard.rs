@@ -53,9 +53,13 @@ impl<F> Drop for CatchPanic<F> {
 pub(crate) fn drop_catching_panics<T>(values: impl IntoIterator<Item = T>) {
     for value in values {
         if let Err(why) = catch_panic(|| drop(value)) {
-            log!(error, why, "an application value panicked while being dropped");
+            log_panic_in_drop(&why);
         }
     }
+}
+
+fn log_panic_in_drop(why: &str) {
+    log!(error, why, "an application value panicked while being dropped");
 }
 
 /// Calls a function; a panic in it becomes an error with the panic's message.

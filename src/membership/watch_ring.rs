@@ -41,18 +41,13 @@ impl LivenessWatchRing {
         self.neighbours(of, |position, step, len| (position + len - step) % len)
     }
 
-    fn neighbours(
-        &self,
-        of: ReplicaId,
-        walk: impl Fn(usize, usize, usize) -> usize,
-    ) -> impl Iterator<Item = &Identity> {
+    fn neighbours(&self, of: ReplicaId, walk: fn(usize, usize, usize) -> usize) -> std::vec::IntoIter<&Identity> {
         let len = self.0.len();
-        let position = self.0.iter().position(|(_, identity)| identity.replica == of);
+        let Some(position) = self.0.iter().position(|(_, identity)| identity.replica == of) else {
+            return Vec::new().into_iter();
+        };
         let steps = 1..=LIVENESS_WATCHERS_PER_MEMBER.min(len.saturating_sub(1));
-        position.into_iter().flat_map(move |position| {
-            let places: Vec<usize> = steps.clone().map(|step| walk(position, step, len)).collect();
-            places.into_iter().map(|place| &self.0[place].1)
-        })
+        steps.map(|step| &self.0[walk(position, step, len)].1).collect::<Vec<_>>().into_iter()
     }
 }
 

@@ -132,19 +132,21 @@ impl TcpLivenessWatcher {
     /// Sets the members that are alive or suspect, including this node, in any order. Call this after every change.
     pub fn set_members(&mut self, now: Instant, live: &[Identity]) {
         self.ring = LivenessWatchRing::new(live);
-        let wanted: BTreeMap<ReplicaId, Identity> =
-            self.ring.successors(self.own).map(|identity| (identity.replica, identity.clone())).collect();
+        let mut wanted: Vec<Identity> = self.ring.successors(self.own).cloned().collect();
+        wanted.sort_unstable_by_key(|identity| identity.replica);
+        let address_of = |replica| wanted.iter().rfind(|new| new.replica == replica).map(|new| new.address);
         let gone: Vec<ReplicaId> = self
             .watches
             .iter()
-            .filter(|(replica, watch)| wanted.get(replica).is_none_or(|new| new.address != watch.identity.address))
+            .filter(|(replica, watch)| address_of(**replica) != Some(watch.identity.address))
             .map(|(replica, _)| *replica)
             .collect();
         for replica in gone {
             self.watches.remove(&replica);
             self.outputs.push_back(LivenessWatchOutput::Close(replica));
         }
-        for (replica, identity) in wanted {
+        for identity in wanted {
+            let replica = identity.replica;
             if let Some(watch) = self.watches.get_mut(&replica) {
                 watch.identity = identity;
             } else {

@@ -1,6 +1,7 @@
 //! [`Recorder`]: stands between the driver and an engine. It passes the engine's inputs, and the writes to its store,
 //! to a [`RecordingWriter`].
 
+use std::collections::vec_deque;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,7 +41,12 @@ impl Recorder {
             let (now, config, subnets) = engine.construction_parameters();
             let hash_seed = engine.store().hash_seed();
             let steps = Arc::new(RecorderState { writer: recording_writer, salt: hash_seed });
-            steps.record_step(now, RecordedStep::Boot { config: Box::new(config), subnets, hash_seed }, 0, []);
+            steps.record_step(
+                now,
+                RecordedStep::Boot { config: Box::new(config), subnets, hash_seed },
+                0,
+                vec_deque::Iter::default(),
+            );
             engine.store().set_journal(Some(Arc::clone(&steps) as _));
             steps
         }))
@@ -72,13 +78,7 @@ impl Drop for Recorder {
 }
 
 impl RecorderState {
-    fn record_step<'a>(
-        &self,
-        now: Now,
-        step: RecordedStep,
-        outcome: u64,
-        outputs: impl IntoIterator<Item = &'a Output>,
-    ) {
+    fn record_step(&self, now: Now, step: RecordedStep, outcome: u64, outputs: vec_deque::Iter<'_, Output>) {
         if !self.writer.hash_values {
             return self.writer.append_step(now, step, outcome);
         }
@@ -89,11 +89,7 @@ impl RecorderState {
         });
         let event = |output: &Output| if let Output::Event(event) = output { Some(event.to_string()) } else { None };
         // The outcome is left out: it is a hash of values without a salt.
-        self.writer.append_step(
-            now,
-            RecordedStep::Hashed { what, events: outputs.into_iter().filter_map(event).collect() },
-            0,
-        );
+        self.writer.append_step(now, RecordedStep::Hashed { what, events: outputs.filter_map(event).collect() }, 0);
     }
 }
 
@@ -103,6 +99,6 @@ impl Journal for RecorderState {
     }
 
     fn on_write(&self, now: Now, written: JournalWrite, after: Digest) {
-        self.record_step(now, RecordedStep::Written(written), hash_store_digest(after), []);
+        self.record_step(now, RecordedStep::Written(written), hash_store_digest(after), vec_deque::Iter::default());
     }
 }

@@ -57,10 +57,10 @@ impl AffectedRoles {
 
     /// Removes the entries of the affected roles from a map, and returns them.
     pub(crate) fn remove_matching<V>(&self, map: &mut BTreeMap<String, V>) -> BTreeMap<String, V> {
-        match self {
-            Self::All => std::mem::take(map),
-            Self::Roles(roles) => roles.iter().filter_map(|role| map.remove_entry(role)).collect(),
-        }
+        let Self::Roles(roles) = self else { return std::mem::take(map) };
+        let mut removed = BTreeMap::new();
+        removed.extend(roles.iter().filter_map(|role| map.remove_entry(role)));
+        removed
     }
 
     /// The entries of the affected roles in a list that is sorted by name.

@@ -291,8 +291,8 @@ impl OwnedPlacementInput {
 
     /// A replica id that is not in use.
     fn unused_replica_id(&self) -> ReplicaId {
-        let taken: BTreeSet<u64> = self.candidates.iter().map(|c| c.replica.0).collect();
-        ReplicaId((0..).find(|id| !taken.contains(id)).unwrap_or_default())
+        let taken: BTreeSet<_> = self.candidates.iter().map(|c| c.replica).collect();
+        ReplicaId((0..).find(|id| !taken.contains(&ReplicaId(*id))).unwrap_or_default())
     }
 
     /// Changes the claims as if all nodes had carried out the assignment and all pins but those of tasks were over.

@@ -4,9 +4,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
+
 use crate::cluster::Cluster;
 use crate::configuration::read_key_file;
 use crate::engine::Event;
+use crate::util::tasks::spawn_blocking;
 
 /// The pause between two reads. Kubernetes replaces a secret by renaming a directory, which notifications often miss.
 const KEY_FILE_POLL_INTERVAL: Duration = Duration::from_secs(10);
@@ -17,23 +20,26 @@ pub(super) fn spawn_key_file_reloader(cluster: &Cluster, path: PathBuf) {
     let (node, gone) = (Arc::downgrade(&cluster.node), cluster.node.context.node_gone_signal());
     let mut applied = cluster.node.keys.borrow().keys().to_vec();
     let mut told = None;
-    tokio::spawn(async move {
-        while tokio::time::timeout(KEY_FILE_POLL_INTERVAL, gone.wait_for(|gone| *gone)).await.is_err() {
-            let path = path.clone();
-            let read = tokio::task::spawn_blocking(move || read_key_file(&path)).await;
-            let (Ok(read), Some(node)) = (read, node.upgrade()) else { return };
-            let before = std::mem::replace(&mut told, read.clone().err());
-            if read.is_ok() {
-                node.event_log.end_problem(|event| matches!(event, Event::KeyFileIgnored { .. }));
-            }
-            match read {
-                Ok(keys) if keys != applied => {
-                    applied.clone_from(&keys);
-                    node.keys.send_if_modified(|set| set.with_keys(keys).map(|new| *set = new).is_ok());
+    tokio::spawn(
+        async move {
+            while tokio::time::timeout(KEY_FILE_POLL_INTERVAL, gone.wait_for(|gone| *gone)).await.is_err() {
+                let path = path.clone();
+                let read = spawn_blocking(move || read_key_file(&path)).await;
+                let (Ok(read), Some(node)) = (read, node.upgrade()) else { return };
+                let before = std::mem::replace(&mut told, read.clone().err());
+                if read.is_ok() {
+                    node.event_log.end_problem(|event| matches!(event, Event::KeyFileIgnored { .. }));
                 }
-                Err(why) if told != before => node.emit_event(Event::KeyFileIgnored { why: why.to_string() }),
-                _ => {}
+                match read {
+                    Ok(keys) if keys != applied => {
+                        applied.clone_from(&keys);
+                        node.keys.send_if_modified(|set| set.with_keys(keys).map(|new| *set = new).is_ok());
+                    }
+                    Err(why) if told != before => node.emit_event(Event::KeyFileIgnored { why: why.to_string() }),
+                    _ => {}
+                }
             }
         }
-    });
+        .boxed(),
+    );
 }

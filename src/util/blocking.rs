@@ -10,6 +10,8 @@ use std::sync::LazyLock;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinSet;
 
+use super::tasks::{downcast_result, erase_call};
+
 /// Maximum number of calls that run at once in this process. Further ones wait.
 const MAX_DETACHED_THREADS: usize = 512;
 
@@ -25,8 +27,8 @@ pub(crate) async fn run_detached<T: Send + 'static>(call: impl FnOnce() -> T + S
     let pool = DETACHED_POOL.as_ref().map_err(io::Error::other)?;
     // Unlike a `JoinHandle`, a set aborts its task when it is dropped.
     let mut task = JoinSet::new();
-    task.spawn_blocking_on(call, pool.handle());
-    Ok(task.join_next().await.ok_or(io::ErrorKind::Interrupted)??)
+    task.spawn_blocking_on(erase_call(call), pool.handle());
+    Ok(downcast_result(task.join_next().await.ok_or(io::ErrorKind::Interrupted)??))
 }
 
 /// The addresses of a host, from the system's resolver. Use it instead of giving a name to tokio. Cancel safe.

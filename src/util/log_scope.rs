@@ -50,7 +50,7 @@ impl LogScope {
     }
 }
 
-/// A future in a [`LogScope`]. It hides the future's type, since tokio compiles 170 functions for each type of task.
+/// A future in a [`LogScope`]. It also [erases](super::tasks) the future's type.
 pub(crate) struct ScopedFuture<T> {
     scope: LogScope,
     future: BoxFuture<'static, T>,

@@ -12,5 +12,6 @@ pub(crate) mod poll_when_woken;
 pub(crate) mod shutdown;
 pub(crate) mod suggest;
 pub(crate) mod sync;
+pub(crate) mod tasks;
 pub(crate) mod text;
 pub(crate) mod trace_context;

@@ -8,6 +8,10 @@ const SUFFIX_SIMILARITY: f64 = 0.7;
 
 /// The name that is spelt most like `text`, if any is similar enough. Case does not count, and `-` equals `_`.
 pub(crate) fn closest_name<'a>(text: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+    closest_among(text, &mut names.into_iter())
+}
+
+fn closest_among<'a>(text: &str, names: &mut dyn Iterator<Item = &'a str>) -> Option<&'a str> {
     let normalize = |name: &str| name.to_ascii_lowercase().replace('-', "_");
     let text = normalize(text);
     let letters = text.chars().count();
@@ -19,7 +23,7 @@ pub(crate) fn closest_name<'a>(text: &str, names: impl IntoIterator<Item = &'a s
             if letters > 2 * name.len() { 0.0 } else { strsim::normalized_damerau_levenshtein(&text, &name) };
         if is_last { spelling.max(SUFFIX_SIMILARITY) } else { spelling }
     };
-    let found = names.into_iter().map(|name| (alike(name), name)).max_by(|one, other| one.0.total_cmp(&other.0))?;
+    let found = names.map(|name| (alike(name), name)).max_by(|one, other| one.0.total_cmp(&other.0))?;
     (found.0 >= MIN_SUGGESTION_SIMILARITY).then_some(found.1)
 }
 

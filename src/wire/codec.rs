@@ -61,10 +61,14 @@ pub fn decode_and_advance<T: Serialize + DeserializeOwned>(buffer: &mut impl Buf
 /// Whether no number in these bytes, which decode to `value`, is longer than necessary. A number that is too long ends
 /// with a zero after a byte with the highest bit. Few messages contain such a pair, and only these are measured.
 fn has_only_minimal_varints<T: Serialize>(value: &T, bytes: &[u8]) -> bool {
+    !may_have_padded_varint(bytes) || encoded_len(value) == bytes.len()
+}
+
+#[inline]
+fn may_have_padded_varint(bytes: &[u8]) -> bool {
     let pairs = bytes.iter().zip(bytes.get(1..).unwrap_or_default());
     // Without an early end, the compiler checks many pairs at once.
-    let is_suspicious = pairs.fold(false, |found, (one, next)| found | ((*one >= 0x80) & (*next == 0)));
-    !is_suspicious || encoded_len(value) == bytes.len()
+    pairs.fold(false, |found, (one, next)| found | ((*one >= 0x80) & (*next == 0)))
 }
 
 #[cfg(test)]

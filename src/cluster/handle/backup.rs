@@ -14,6 +14,7 @@ use crate::driver::Ended;
 use crate::engine::{Command, Denial, ImportBatch, Reply};
 use crate::roles::QUEUE_PREFIX;
 use crate::store::{ImportCounts, Record, Row, TableCreationRecord, TableName};
+use crate::util::tasks::spawn_blocking;
 use crate::values::entity_state::kept_row::{KeptKey, kept_table_name};
 use crate::values::shares::backup_shares::SkippedState;
 use crate::values::{Encoding as _, Named, TypeMismatch, encode_key};
@@ -309,7 +310,7 @@ impl Cluster {
         if self.node.is_simulated.load(Ordering::Relaxed) {
             return step();
         }
-        tokio::task::spawn_blocking(step).await.map_err(|why| BackupError::Io(why.into()))?
+        spawn_blocking(step).await.map_err(|why| BackupError::Io(why.into()))?
     }
 
     pub(super) async fn import_batch(&self, batch: Vec<Row>) -> Result<ImportCounts, ImportError> {
@@ -354,5 +355,5 @@ pub(super) async fn open_backup_file(path: PathBuf) -> Result<File, BackupError>
 async fn run_blocking<T: Send + 'static, E: From<io::Error> + Send + 'static>(
     call: impl FnOnce() -> Result<T, E> + Send + 'static,
 ) -> Result<T, E> {
-    tokio::task::spawn_blocking(call).await.map_err(io::Error::from)?
+    spawn_blocking(call).await.map_err(io::Error::from)?
 }

@@ -8,6 +8,7 @@ use crate::driver::Ended;
 use crate::driver::clock::is_tokio_clock_paused;
 use crate::engine::{Command, Reply};
 use crate::roles::{self, Explanation, Move, WhatIf, WhatIfError};
+use crate::util::tasks::spawn_blocking;
 
 /// The error returned by [`Cluster::explain`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -137,5 +138,5 @@ pub(crate) async fn run_prediction(
         // With another thread, a simulated run could not be repeated.
         return predict();
     }
-    tokio::task::spawn_blocking(predict).await.unwrap_or(Err(WhatIfError::Gone))
+    spawn_blocking(predict).await.unwrap_or(Err(WhatIfError::Gone))
 }

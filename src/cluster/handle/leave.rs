@@ -9,6 +9,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use tokio::runtime::Handle;
 use tokio::task::coop::unconstrained;
 use tokio::time::timeout;
@@ -233,12 +234,12 @@ impl Cluster {
             let writer = Arc::clone(disk);
             let limit = task.rest().unwrap_or(self.node.timeouts.leave);
             // The timers of the caller's runtime may be gone, or blocked by the caller.
-            let in_time =
-                Handle::try_current().map(|it| it.spawn(async move { timeout(limit, writer.closed()).await }));
+            let wait = async move { _ = timeout(limit, writer.closed()).await }.boxed();
+            let in_time = Handle::try_current().map(|it| it.spawn(wait));
             tokio::select! {
                 biased;
                 _ = disk.closed() => {}
-                Some(Ok(_)) = async { Some(in_time.ok()?.await) } => {}
+                Some(Ok(())) = async { Some(in_time.ok()?.await) } => {}
             }
         }
         result

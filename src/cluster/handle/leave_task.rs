@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use tokio::runtime::Handle;
@@ -83,7 +84,7 @@ impl LeaveTask {
         node.is_leaving.set(true);
         if let Ok(runtime) = Handle::try_current() {
             let max_silence = node.timeouts.leave + node.max_role_stop_grace() + SILENCE_MARGIN;
-            runtime.spawn(Arc::clone(self).report_stuck_thread(max_silence));
+            runtime.spawn(Arc::clone(self).report_stuck_thread(max_silence).boxed());
         }
         let task = GoneOnDrop(Arc::clone(self));
         // The event loop ends before the disk is closed, and would end the thread.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::cluster::Cluster;
 use crate::recording::{Recording, RecordingEnd, Story};
+use crate::util::tasks::spawn_blocking;
 
 /// How long [`Cluster::stop_recording`] waits for the disk.
 const STOP_RECORDING_TIMEOUT: Duration = Duration::from_secs(10);
@@ -71,9 +72,7 @@ impl Cluster {
         let recording_writer = self.node.recording_writer.clone()?;
         recording_writer.stop(RecordingEnd::Stopped, Duration::ZERO);
         // An error means that the runtime shuts down.
-        let _ =
-            tokio::task::spawn_blocking(move || recording_writer.stop(RecordingEnd::Stopped, STOP_RECORDING_TIMEOUT))
-                .await;
+        let _ = spawn_blocking(move || recording_writer.stop(RecordingEnd::Stopped, STOP_RECORDING_TIMEOUT)).await;
         self.recording()
     }
 }

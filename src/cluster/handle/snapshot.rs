@@ -239,12 +239,12 @@ impl TableSummary {
 
     fn from_store(store: &Store, name: &TableName, digest: u64, with_rows: bool) -> Self {
         let table = store.table(name);
-        let content: Option<BTreeMap<_, _>> = with_rows.then(|| {
-            store
-                .consistent_snapshot(&table)
-                .iter()
-                .map(|(key, value)| (format_bytes_as_hex(&key), format_bytes_as_hex(&value)))
-                .collect()
+        let content = with_rows.then(|| {
+            let mut rows = BTreeMap::new();
+            for (key, value) in store.consistent_snapshot(&table).iter() {
+                rows.insert(format_bytes_as_hex(&key), format_bytes_as_hex(&value));
+            }
+            rows
         });
         let rows = content.as_ref().map_or_else(|| table.len(), BTreeMap::len);
         let (name, form) = split_table_name_and_crdt_suffix(name.as_str());
@@ -373,15 +373,19 @@ fn write_aligned_columns<const N: usize>(
     heading: [&str; N],
     rows: impl Iterator<Item = [String; N]>,
 ) -> fmt::Result {
-    let mut lines = vec![heading.map(str::to_owned)];
-    lines.extend(rows.map(|cells| cells.map(|cell| Escaped(cell).to_string())));
+    write_aligned_lines(f, &heading, rows.map(Vec::from).collect())
+}
+
+fn write_aligned_lines(f: &mut fmt::Formatter<'_>, heading: &[&str], rows: Vec<Vec<String>>) -> fmt::Result {
+    let mut lines: Vec<Vec<String>> = vec![heading.iter().map(ToString::to_string).collect()];
+    lines.extend(rows.into_iter().map(|cells| cells.iter().map(|cell| Escaped(cell).to_string()).collect()));
     if lines.len() == 1 {
         return Ok(());
     }
     let width = |column: usize| lines.iter().map(|line| line[column].chars().count()).max().unwrap_or(0);
-    let widths: [usize; N] = std::array::from_fn(width);
+    let widths: Vec<usize> = (0..heading.len()).map(width).collect();
     for line in &lines {
-        let cells = line.iter().zip(widths).map(|(cell, width)| format!("{cell:<width$}")).collect::<Vec<_>>();
+        let cells = line.iter().zip(&widths).map(|(cell, width)| format!("{cell:<width$}")).collect::<Vec<_>>();
         writeln!(f, "  {}", cells.join("  ").trim_end())?;
     }
     Ok(())

@@ -87,14 +87,14 @@ fn rank_by_load(status: &Status, store: &Store, table: &TableName) -> Allocation
         let index = rows.binary_search_by(|(owner, name, _)| (*owner, name.as_slice()).cmp(&(replica, &[]))).ok()?;
         Some(&*rows[index].2)
     };
-    let mut roles = BTreeMap::<ReplicaId, u32>::new();
+    let mut roles = BTreeMap::<ReplicaId, usize>::new();
     for host in status.roles.iter().flat_map(|role| &role.hosts) {
         let runs = !matches!(host.state, ClaimState::Stopped { .. } | ClaimState::Failed { .. });
-        *roles.entry(host.replica).or_default() += u32::from(runs);
+        *roles.entry(host.replica).or_default() += usize::from(runs);
     }
     let members = status.members.iter().filter(|member| member.in_view);
     AllocationList::new(members.map(|member| {
-        let roles = roles.get(&member.replica).copied().unwrap_or_default();
+        let roles = roles.get(&member.replica).map_or(0, |roles| u32::try_from(*roles).unwrap_or(u32::MAX));
         let load = NodeLoad::new(member.node.clone(), member.replica, member.address, row_of(member.replica), roles);
         let is_impaired = member.stalled || member.leaving;
         let is_only_cordoned = member.is_cordoned() && !is_impaired;

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::FutureExt as _;
 use tokio::runtime::Handle as Runtime;
 use tokio::time::Instant;
 
@@ -43,7 +44,7 @@ impl MessageRouter {
         };
         let pushed = self.pending_casts.lock().ignore_poison().push(role, cast);
         match pushed {
-            Some(true) => drop(runtime.spawn(Arc::clone(self).hand_over_casts(role.to_owned()))),
+            Some(true) => drop(runtime.spawn(Arc::clone(self).hand_over_casts(role.to_owned()).boxed())),
             Some(false) => {}
             None => self.count_dropped_casts(role, CastDropReason::Full, 1),
         }

@@ -4,6 +4,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::FutureExt as _;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::runtime::Handle as Runtime;
@@ -117,7 +118,7 @@ pub(crate) fn spawn_handler(
     // seldom help them.
     inbox.ignore_outer_timeouts();
     let handler = NamedHandler { router: Arc::clone(router), name, function: handler };
-    runtime.spawn(run_handler_loop(inbox, Arc::new(handler), concurrency));
+    runtime.spawn(run_handler_loop(inbox, Arc::new(handler), concurrency).boxed());
     Ok(())
 }
 

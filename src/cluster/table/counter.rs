@@ -154,7 +154,7 @@ impl<K: Serialize + DeserializeOwned> Table<K, Counter> {
             } else {
                 live.keys().filter_map(|row| writer.expiry_of(table, row)).min()
             };
-            let lineage = all.lineage_for_new_share(key, (table, &mut *writer), |_| false);
+            let lineage = all.lineage_for_new_share(key, (table, &mut *writer), &|_| false);
             let start = if live.contains_key(&row) {
                 RunStart::Continued
             } else if expires.is_none()

@@ -128,7 +128,7 @@ where
         let mut former = decode_replica_shares::<Merge<C>>(&all.live)?;
         former.retain(|share| share.author.node == own.node || !writer.is_member(share.author.replica));
         let replaces = |author| former.iter().any(|share| share.author.replica == author);
-        let lineage = all.lineage_for_new_share(key, (self.stored_table(), &mut *writer), replaces);
+        let lineage = all.lineage_for_new_share(key, (self.stored_table(), &mut *writer), &replaces);
         self.put_replica_share(writer, key, &[], &lineage.encode_with_payload(payload)?)?;
         if let (Some(groups), Some(actor)) = (&self.shared.groups, actor) {
             groups.set_actor(key, own.replica, &lineage, actor);

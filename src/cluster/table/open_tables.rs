@@ -193,7 +193,7 @@ impl OpenTables {
         self.open_in_free_slot(&mut slots, closed, guard).ok()
     }
 
-    /// The tables in use.
+    /// The tables in use, ordered by name.
     pub(super) fn all(&self) -> Vec<Arc<OpenTable>> {
         self.slots.lock().ignore_poison().open.values().cloned().collect()
     }

@@ -2,6 +2,7 @@
 
 use super::row_reader::RowReader;
 use crate::store::{Record, StoredTable};
+use crate::values::ReplicaShareRows;
 use crate::values::{ElementIndex, ReplicaShareIndex, RowError, TableValue, merge_replica_shares};
 
 /// Decodes a key.
@@ -23,10 +24,7 @@ pub(super) fn check_rows<T: TableValue>(
     check_key: KeyCheck,
 ) -> RowChecks {
     if let Some(groups) = groups {
-        let entries = groups.snapshot().live_entries();
-        return Box::new(
-            entries.map(move |(key, shares)| merge_replica_shares::<T>(&shares.live).and(check_key(&key))),
-        );
+        return check_shares(groups, |shares| merge_replica_shares::<T>(shares).map(drop), check_key);
     }
     if let Some(elements) = elements {
         let entries = elements.snapshot().entries();
@@ -34,4 +32,12 @@ pub(super) fn check_rows<T: TableValue>(
     }
     let check = move |row: &Record| Some(reader.read_row::<T>(row.value()?).and(check_key(row.key())));
     Box::new(stored.snapshot().into_filter_map(check))
+}
+
+fn check_shares(
+    groups: &ReplicaShareIndex,
+    check_value: fn(&ReplicaShareRows) -> Result<(), RowError>,
+    check_key: KeyCheck,
+) -> RowChecks {
+    Box::new(groups.snapshot().live_entries().map(move |(key, shares)| check_value(&shares.live).and(check_key(&key))))
 }

@@ -160,7 +160,7 @@ impl SavedTable {
         let payload = version.encode()?;
         self.write_if_unchanged(key, read, EngineWake::LeftToCaller, |writer, shares| {
             let stored = self.0.stored_table();
-            let lineage = shares.lineage_for_new_share(key, (stored, &mut *writer), |_| true);
+            let lineage = shares.lineage_for_new_share(key, (stored, &mut *writer), &|_| true);
             let author = self.0.context.replica_share_author(writer);
             let row_key = replica_share_row_key(key, &[], author.replica)?;
             let row_value = replica_share_row_value(author, &lineage.encode_with_payload(&payload)?);

@@ -135,7 +135,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
             if T::SHARES == Counter::SHARES {
                 shares.record_removal::<WriteError>(key, (self.stored_table(), &mut *writer))?;
             }
-            let lineage = shares.lineage_for_new_share(key, (self.stored_table(), &mut *writer), |_| true);
+            let lineage = shares.lineage_for_new_share(key, (self.stored_table(), &mut *writer), &|_| true);
             let of = |author| replica_share_row_key(key, &[], author).is_ok_and(|row| shares.live.contains_key(&row));
             // A concurrent fold would bring back a share of another replica that only a tombstone removes.
             let may_be_folded = T::SHARES == Counter::SHARES && !of(writer.replica());
@@ -203,7 +203,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
         replaces: impl Fn(ReplicaId) -> bool,
         payload: &[u8],
     ) -> Result<(), WriteError> {
-        let lineage = shares.lineage_for_new_share(key, (self.stored_table(), &mut *writer), replaces);
+        let lineage = shares.lineage_for_new_share(key, (self.stored_table(), &mut *writer), &replaces);
         self.put_replica_share(writer, key, &[], &lineage.encode_with_payload(payload)?)
     }
 }

@@ -1,6 +1,5 @@
 //! For the doctor: whether the rows of tables and saved entities fit the types that the application uses.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -40,12 +39,13 @@ pub(crate) struct HiddenRows {
 
 impl OpenTables {
     pub(crate) fn hidden_rows(&self) -> Vec<HiddenRows> {
-        let open: BTreeMap<_, _> = self.all().into_iter().map(|table| (Arc::clone(&table.name), table)).collect();
+        let open = self.all();
         let mut hidden = Vec::new();
         for store in [&self.store, self.store.unsent()] {
             for stored in store.all_tables() {
                 let (name, stored_as) = split_table_name_and_crdt_suffix(stored.name().as_str());
-                let Some(table) = open.get(name).filter(|table| Arc::ptr_eq(&table.store, store)) else { continue };
+                let found = open.binary_search_by_key(&name, |table| &table.name).ok().map(|index| &open[index]);
+                let Some(table) = found.filter(|table| Arc::ptr_eq(&table.store, store)) else { continue };
                 let (_, opened_as) = split_table_name_and_crdt_suffix(table.stored.name().as_str());
                 if stored_as != opened_as && stored.name().has_application_rows() && !stored.is_empty() {
                     hidden.push(HiddenRows {

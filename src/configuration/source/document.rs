@@ -76,6 +76,16 @@ pub(super) fn deserialize_toml_table<T: DeserializeOwned>(
     T::deserialize(toml::Deserializer::from(table)).map_err(|error| toml_error(text, error))
 }
 
+/// Removes a key from a table of this text, and reads its value.
+pub(super) fn take_toml_value<T: DeserializeOwned>(
+    text: &str,
+    table: &mut Spanned<DeTable<'_>>,
+    key: &str,
+) -> Result<Option<T>, ConfigError> {
+    let read = table.get_mut().remove(key).map(|value| T::deserialize(toml::de::ValueDeserializer::from(value)));
+    read.transpose().map_err(|error| toml_error(text, error))
+}
+
 pub(super) fn toml_error(text: &str, mut error: toml::de::Error) -> ConfigError {
     error.set_input(Some(text));
     let line = error.span().map_or("", |span| line_at_offset(text, span.start));

@@ -123,12 +123,6 @@ pub(super) fn apply_to_settings(
     Ok(())
 }
 
-/// The top-level TOML keys that [`Config`] does not have. A key may repeat.
-pub(super) fn toml_keys_only_of_settings() -> impl Iterator<Item = &'static str> + Clone {
-    let of_settings = VARIABLES.iter().filter(|variable| matches!(variable.apply, Apply::ToSettings(_)));
-    of_settings.filter_map(|variable| variable.toml_key.split('.').next())
-}
-
 /// Each TOML key that has a variable, and the name of that variable without its prefix.
 pub fn variables_by_toml_key() -> impl Iterator<Item = (&'static str, &'static str)> {
     VARIABLES.iter().map(|variable| (variable.toml_key, variable.name))
@@ -140,12 +134,13 @@ mod tests {
 
     use super::*;
 
-    /// Without a variable, `Settings::from_toml_str` would refuse the key.
     #[test]
     fn each_field_of_the_settings_has_a_variable() {
         let config = serde_json::to_value(Config::default()).unwrap();
         let settings = serde_json::to_value(Settings::default()).unwrap();
         let fields = settings.as_object().unwrap().keys().filter(|key| config.get(key).is_none()).cloned().collect();
-        assert_eq!(toml_keys_only_of_settings().map(str::to_owned).collect::<BTreeSet<_>>(), fields);
+        let of_settings = VARIABLES.iter().filter(|variable| matches!(variable.apply, Apply::ToSettings(_)));
+        let keys = of_settings.filter_map(|variable| variable.toml_key.split('.').next());
+        assert_eq!(keys.map(str::to_owned).collect::<BTreeSet<_>>(), fields);
     }
 }

@@ -8,9 +8,7 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::document::{
-    ENV_PREFIX, describe_missing_unit, deserialize_toml_table, parse_toml_table, refuse_missing_units,
-};
+use super::document::{ENV_PREFIX, describe_missing_unit, parse_toml_table, refuse_missing_units, take_toml_value};
 use crate::configuration::error::ConfigError;
 use crate::configuration::node_config::Preset;
 use crate::configuration::security::redact_secret_keys;
@@ -132,17 +130,18 @@ impl EnvVariable<'_> {
     pub(super) fn toml<T: Serialize + DeserializeOwned>(&self) -> Result<T, ConfigError> {
         let text = format!("{} = {}", self.name, self.value);
         let wrong = |message| ConfigError::Toml { key: self.name.to_owned(), message };
-        let read = parse_toml_table(&text).and_then(|table| deserialize_toml_table(&text, table));
-        let read: BTreeMap<String, T> = read.map_err(|error| match error {
+        let name_variable = |error| match error {
             ConfigError::Toml { message, .. } => wrong(message),
             other => other,
-        })?;
-        refuse_missing_units(&text, &read)?;
-        let mut values = read.into_values();
-        values
-            .next()
-            .filter(|_| values.len() == 0)
-            .ok_or_else(|| wrong(format!("{} has more than one value", self.name)))
+        };
+        let mut table = parse_toml_table(&text).map_err(name_variable)?;
+        let read: Option<T> = take_toml_value(&text, &mut table, self.name).map_err(name_variable)?;
+        let read = read.filter(|_| table.get_ref().is_empty());
+        let read = read.ok_or_else(|| wrong(format!("{} has more than one value", self.name)))?;
+        let mut document = serde_json::Value::Null;
+        document[self.name] = serde_json::to_value(&read).unwrap_or_default();
+        refuse_missing_units(&text, &document)?;
+        Ok(read)
     }
 
     fn error(&self, wanted: &'static str) -> ConfigError {

@@ -20,6 +20,7 @@ use crate::discovery::{InterfaceAddress, InterfaceRoutes, LocalAddress, Nets, li
 use crate::driver::BoundSockets;
 use crate::driver::ticks::TickReceiver;
 use crate::util::log::log;
+use crate::util::tasks::spawn_blocking;
 
 /// An address counts as lost when it was missing this many times in a row.
 const MISSED_CHECKS_UNTIL_ADDRESS_LOST: u32 = 2;
@@ -99,7 +100,7 @@ impl OwnAddressWatcher {
         // Learns the first interface at once.
         ticks.mark_changed();
         while self.watched_address().is_some() && ticks.changed().await.is_ok() {
-            let Ok(links) = tokio::task::spawn_blocking(list_interface_addresses).await else { continue };
+            let Ok(links) = spawn_blocking(list_interface_addresses).await else { continue };
             let news = match self.check_address(&links) {
                 AddressCheckResult::Present if is_lost && self.missing == 0 => OwnAddressChange::Back,
                 AddressCheckResult::Present => continue,

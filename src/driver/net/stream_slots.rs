@@ -104,7 +104,7 @@ impl InboundStreamSlots {
         let welcome = self.others.values().filter(|other| other.is_welcome).count();
         let kind = welcome > MAX_NON_MEMBER_STREAMS / 2;
         let of_kind = || self.others.iter().filter(|(_, other)| other.is_welcome == kind);
-        let mut from = BTreeMap::<IpAddr, usize>::new();
+        let mut from = BTreeMap::<IpAddr, u32>::new();
         of_kind().for_each(|(_, other)| *from.entry(other.from).or_default() += 1);
         of_kind().max_by_key(|(_, other)| (from.get(&other.from), Reverse(other.since))).map(|(stream, _)| *stream)
     }

@@ -200,7 +200,7 @@ impl Engine {
         let left = members.leavers.keys().filter(|leaver| members.down_since.contains_key(leaver));
         let superseded = members.roster.iter().filter_map(|(_, entry)| entry.name_right.supersedes).map(|it| it.run);
         let superseded = superseded.filter(|replica| !members.roster.is_admitted(*replica));
-        cx.store.record_ended(cx.now, left.chain(&members.known_dead).copied().chain(superseded));
+        cx.store.record_ended(cx.now, &mut left.chain(&members.known_dead).copied().chain(superseded));
         if members.roster.members().all(|member| system.has_features_row(member)) {
             cx.store.fold_shares(cx.now);
         }

@@ -111,7 +111,7 @@ impl Engine {
             // A node that has come meanwhile stays.
             let _ = self.evict_node_on_operator_request(&node);
         }
-        self.cx.store.record_ended(self.cx.now, predecessor.into_iter());
+        self.cx.store.record_ended(self.cx.now, &mut predecessor.into_iter());
     }
 
     /// Ends this node if the sender of a digest has its data directory. No row of the disk has been merged yet.

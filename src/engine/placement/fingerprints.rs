@@ -36,7 +36,8 @@ impl OrderIndependentRoleHash {
     ) {
         match affected {
             AffectedRoles::All => {
-                self.roles = all().into_iter().filter_map(|role| print(&role).map(|print| (role, print))).collect();
+                self.roles.clear();
+                self.roles.extend(all().into_iter().filter_map(|role| print(&role).map(|print| (role, print))));
                 self.sum = self.roles.values().fold(0, |sum, print| sum.wrapping_add(*print));
             }
             AffectedRoles::Roles(roles) => {

@@ -110,13 +110,13 @@ impl Queries {
 /// As many declarations as fit into a row.
 fn truncate_schemas_to_row_size(declared: &DeclaredTableSchemas) -> DeclaredTableSchemas {
     let mut room = MAX_VALUE - 16;
-    let fits = |(name, schema): &(&String, &String)| {
-        let bytes = name.len() + schema.len() + 4;
-        let fits = bytes <= room;
-        room = room.saturating_sub(bytes);
-        fits
-    };
-    declared.iter().take_while(fits).map(|(name, schema)| (name.clone(), schema.clone())).collect()
+    let mut fitting = DeclaredTableSchemas::new();
+    for (name, schema) in declared {
+        let Some(rest) = room.checked_sub(name.len() + schema.len() + 4) else { break };
+        room = rest;
+        fitting.insert(name.clone(), schema.clone());
+    }
+    fitting
 }
 
 #[cfg(test)]

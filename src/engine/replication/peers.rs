@@ -177,7 +177,8 @@ impl PeerSyncStates {
     /// Keeps only the clock offsets of the members in `live`.
     pub(in crate::engine) fn retain_live_clock_offsets(&mut self, live: &BTreeSet<ReplicaId>) {
         let counting = self.known.iter().filter(|(replica, _)| live.contains(replica));
-        self.offsets = counting.filter_map(|(replica, peer)| Some((*replica, peer.clock.offset_ms()?))).collect();
+        self.offsets.clear();
+        self.offsets.extend(counting.filter_map(|(replica, peer)| Some((*replica, peer.clock.offset_ms()?))));
         self.live_count = live.len();
     }
 

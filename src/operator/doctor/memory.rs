@@ -6,6 +6,7 @@ use super::finding::{Check, Finding, Severity};
 use crate::backup::memory_of_rows;
 use crate::cluster::handle::Cluster;
 use crate::cluster::load::free_cgroup_memory_bytes;
+use crate::util::tasks::spawn_blocking;
 
 const MIB: u64 = 1 << 20;
 
@@ -16,7 +17,7 @@ pub(crate) async fn diagnose_memory(cluster: &Cluster) -> Option<Finding> {
     }
     let store = &cluster.node.context.store;
     let rows = memory_of_rows(store) + memory_of_rows(store.unsent());
-    let free = tokio::task::spawn_blocking(free_cgroup_memory_bytes).await.ok()??;
+    let free = spawn_blocking(free_cgroup_memory_bytes).await.ok()??;
     memory_finding(rows, free)
 }
 

@@ -78,15 +78,21 @@ fn diagnose_duplicate_names(
     answered: &[ObservedPath<'_>],
     probe_report: &ProbeReport,
 ) -> Vec<Finding> {
-    let mut holders = BTreeMap::from([(&own.node, (Some(own.replica), own.address))]);
+    let mut first_answers = BTreeMap::<&str, usize>::new();
     let (mut findings, mut told) = (Vec::new(), BTreeSet::new());
-    for (NetworkPathEndpoint(node, address), seen) in answered {
+    for (index, (NetworkPathEndpoint(node, address), seen)) in answered.iter().enumerate() {
         let Some(node) = node else { continue };
-        let (replica, first) = *holders.entry(node).or_insert((seen.replica, *address));
+        let (replica, first) = if **node == own.node {
+            (Some(own.replica), own.address)
+        } else {
+            let (NetworkPathEndpoint(_, address), seen) =
+                &answered[*first_answers.entry(node.as_str()).or_insert(index)];
+            (seen.replica, *address)
+        };
         if replica != seen.replica {
             findings.push(duplicate_name_finding(node, first, *address));
         }
-        told.insert(address);
+        told.insert(*address);
     }
     for event in &probe_report.refusals {
         if let Event::NameTaken { node, address, .. } = event

@@ -22,10 +22,19 @@ pub(super) fn blocking_roles<'a>(input: &PlacementInput<'a>, spec: &RoleSpec) ->
 pub(super) fn diagnose_zones<'a>(input: &PlacementInput<'a>, spec: &RoleSpec) -> Option<Finding> {
     let label = spec.spread_over.as_ref()?;
     // A node without the label is a zone of its own.
-    let zone = |candidate: &'a Candidate| candidate.labels.get(label).ok_or(&candidate.node);
-    let suited = input.candidates.iter().filter(|candidate| candidate.can_host(spec));
-    let possible = suited.map(zone).collect::<BTreeSet<_>>().len().min(hosts_of(input, spec).count());
-    let used = hosts_of(input, spec).map(zone).collect::<BTreeSet<_>>().len();
+    let count_zones = |candidates: &mut dyn Iterator<Item = &'a Candidate>| {
+        let (mut zones, mut unlabelled) = (BTreeSet::new(), BTreeSet::new());
+        for candidate in candidates {
+            match candidate.labels.get(label) {
+                Some(zone) => zones.insert(zone.as_str()),
+                None => unlabelled.insert(&candidate.node),
+            };
+        }
+        zones.len() + unlabelled.len()
+    };
+    let mut suited = input.candidates.iter().filter(|candidate| candidate.can_host(spec));
+    let possible = count_zones(&mut suited).min(hosts_of(input, spec).count());
+    let used = count_zones(&mut hosts_of(input, spec));
     (used < possible).then(|| {
         let name = &spec.name;
         let problem = format!("role {name} is spread over {label}, but uses {used} of {possible} possible zones");

@@ -120,7 +120,11 @@ fn merge_shards<'a>(all: impl Iterator<Item = (&'a str, Finding)>) -> Vec<Findin
     let (mut findings, mut of_shards) = (Vec::new(), BTreeMap::new());
     for (role, finding) in all {
         if let Some(ShardName { entity, index, .. }) = ShardName::parse(role) {
-            of_shards.entry((entity, finding.check)).or_insert_with(|| (finding, BTreeSet::new())).1.insert(index);
+            of_shards
+                .entry((entity, finding.check))
+                .or_insert_with(|| (finding, BTreeSet::new()))
+                .1
+                .insert(u64::from(index));
         } else {
             findings.push(finding);
         }

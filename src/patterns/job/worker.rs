@@ -62,10 +62,10 @@ async fn work_until_leave(worker: &Arc<Worker>, mut direct_starts: mpsc::Unbound
                 if rest.is_zero() {
                     worker.taken.lock().ignore_poison().remove(&key);
                 } else {
-                    resting.spawn(async move { sleep(rest).await; key });
+                    resting.spawn(node.spawner.log_scope().attach(async move { sleep(rest).await; (key, rest) }));
                 }
             }
-            Some(Ok(key)) = resting.join_next() => {
+            Some(Ok((key, _))) = resting.join_next() => {
                 worker.taken.lock().ignore_poison().remove(&key);
             }
             _ = stray_checks.tick() => {

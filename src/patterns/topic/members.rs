@@ -20,8 +20,8 @@ impl TopicHubState {
     /// Suspends the links to members that are Down or gone, and resumes the links to those that are back.
     pub(super) fn on_status(&mut self, status: &Status) {
         let others = status.members.iter().filter(|member| member.replica != status.replica);
-        let members: BTreeMap<_, _> =
-            others.map(|member| (member.replica, member.liveness != Liveness::Down)).collect();
+        let mut members = BTreeMap::new();
+        members.extend(others.map(|member| (member.replica, member.liveness != Liveness::Down)));
         if members == self.links.members {
             return;
         }
@@ -35,10 +35,10 @@ impl TopicHubState {
             self.reset_link(peer, !is_live);
         }
         if before.keys().any(|peer| !members.contains_key(peer)) {
-            self.for_each_log(|log| log.retain_publisher_nodes(|peer| members.contains_key(&peer)));
+            self.for_each_log(&|log| log.retain_publisher_nodes(|peer| members.contains_key(&peer)));
         }
         if is_loss {
-            self.for_each_log(|log| log.push(Err(Missed::Unknown)));
+            self.for_each_log(&|log| log.push(Err(Missed::Unknown)));
         }
         if self.links.by_peer.len() > members.len() + MAX_LINKS_TO_FORMER_MEMBERS {
             self.links.by_peer.retain(|peer, _| members.contains_key(peer));
@@ -52,13 +52,13 @@ impl TopicHubState {
             self.reset_link(peer, true);
             self.reset_link(peer, false);
         }
-        self.for_each_log(|log| log.push(Err(Missed::Unknown)));
+        self.for_each_log(&|log| log.push(Err(Missed::Unknown)));
     }
 
-    fn for_each_log(&mut self, act: impl Fn(&mut TopicLog)) {
+    fn for_each_log(&mut self, act: &dyn Fn(&mut TopicLog)) {
         let subscribed = self.topics.iter().filter(|(_, entry)| entry.local.is_some());
         for topic in subscribed.map(|(topic, _)| Arc::clone(topic)).collect::<Vec<_>>() {
-            self.deliver(&topic, &act);
+            self.deliver(&topic, act);
         }
     }
 
@@ -66,11 +66,12 @@ impl TopicHubState {
     fn reset_link(&mut self, peer: ReplicaId, suspends: bool) {
         let Some(link) = self.links.by_peer.get_mut(&peer).filter(|link| link.is_suspended != suspends) else { return };
         (link.is_suspended, link.probes_as_stranger) = (suspends, 0);
-        let unacked: BTreeSet<_> = if suspends { link.reset().collect() } else { BTreeSet::new() };
+        let unacked_topics: Vec<_> = if suspends { link.reset().collect() } else { Vec::new() };
+        let unacked: BTreeSet<&str> = unacked_topics.iter().map(|topic| &**topic).collect();
         for (topic, entry) in &mut self.topics {
             let Some(flow) = entry.flows.get_mut(&peer) else { continue };
             (flow.is_suspended, flow.has_turn, flow.used_credit) = (suspends, false, 0);
-            if suspends && (flow.has_records() || unacked.contains(topic)) {
+            if suspends && (flow.has_records() || unacked.contains(&**topic)) {
                 flow.mark_lost(&mut self.counters.backlog_bytes);
             }
             self.links.give_turn(peer, topic, flow);

@@ -128,7 +128,8 @@ impl RoleAssignmentCache {
             let by_age = !one_run_each || input.roles.iter().any(|spec| !spec.apart_from.is_empty());
             if std::mem::replace(&mut self.depends_on_age, by_age) != by_age || *affected == AffectedRoles::All {
                 let bearing = |role: &str| (role.to_owned(), hash_relevant_claims(input, role, by_age));
-                self.claim_hashes = input.role_names().into_iter().map(bearing).collect();
+                self.claim_hashes.clear();
+                self.claim_hashes.extend(input.role_names().into_iter().map(bearing));
                 return true;
             }
         }

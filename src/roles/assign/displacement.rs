@@ -172,10 +172,10 @@ impl DisplacementSearch {
         if self.steps_left == 0 {
             return None;
         }
-        let mut blockers_by_node: BTreeMap<usize, Vec<(Slot, Mobility)>> = BTreeMap::new();
+        let mut blockers_by_node = vec![Vec::new(); planner.instance_counts.len()];
         for &other in conflicts {
             for (node, &(candidate, mobility)) in &self.slots[other] {
-                blockers_by_node.entry(*node).or_default().push((Slot { row: other, candidate }, mobility));
+                blockers_by_node[*node].push((Slot { row: other, candidate }, mobility));
             }
         }
         let only = goal.only.filter(|_| self.path.placed.is_empty());
@@ -193,7 +193,7 @@ impl DisplacementSearch {
         let mut choices = Vec::new();
         for &candidate in candidates.iter().filter(|candidate| only.is_none_or(|only| only == **candidate)) {
             let node = planner.node_of[candidate];
-            let blockers = blockers_by_node.get(&node).map_or(&[][..], Vec::as_slice);
+            let blockers = blockers_by_node[node].as_slice();
             let count = |kind| blockers.iter().filter(|(_, mobility)| *mobility == kind).count();
             let pins = count(Mobility::Pinned);
             if self.slots[row].contains_key(&node)

@@ -197,18 +197,26 @@ pub(crate) fn assign_roles_with_info(input: &PlacementInput<'_>) -> (Assignment,
 /// reasons for it.
 fn run_placement_planner<R>(input: &PlacementInput<'_>, make: impl FnOnce(PlacementPlanner<'_>) -> R) -> R {
     let mut candidates: Vec<&Candidate> = input.candidates.iter().collect();
-    candidates.sort_by_key(|candidate| (&candidate.node, candidate.replica));
+    sort_candidates(&mut candidates);
     let mut roles: Vec<&RoleSpec> = input.roles.iter().collect();
     roles.sort();
     roles.dedup_by_key(|spec| &spec.name);
     let mut holdings = Cow::Borrowed(input.holdings);
     if !holdings.is_sorted_by_key(|holding| (&holding.role, holding.holder)) {
-        holdings.to_mut().sort_by(|a, b| (&a.role, a.holder).cmp(&(&b.role, b.holder)));
+        sort_claims(holdings.to_mut());
     }
     let sorted = PlacementInput { holdings: &holdings, ..*input };
     let mut board = PlacementPlanner::new(&candidates, &roles, &sorted);
     run_placement_steps(&mut board, &sorted);
     make(board)
+}
+
+fn sort_candidates(candidates: &mut [&Candidate]) {
+    candidates.sort_by_key(|candidate| (&candidate.node, candidate.replica));
+}
+
+fn sort_claims(claims: &mut [ClaimWithHolder]) {
+    claims.sort_by(|one, other| (&one.role, one.holder).cmp(&(&other.role, other.holder)));
 }
 
 fn run_placement_steps(board: &mut PlacementPlanner<'_>, input: &PlacementInput<'_>) {

@@ -301,7 +301,8 @@ fn zone_index_per_candidate(label: &str, candidates: &[&Candidate], node_of: &[u
         Some(value) => (Some(value), 0),
         None => (None, node_of[candidate_index]),
     };
-    let all: BTreeSet<_> = (0..candidates.len()).map(zone).collect();
-    let all: Vec<_> = all.into_iter().collect();
+    let mut all: Vec<_> = (0..candidates.len()).map(zone).collect();
+    all.sort_unstable();
+    all.dedup();
     (0..candidates.len()).map(|candidate_index| all.partition_point(|other| *other < zone(candidate_index))).collect()
 }

@@ -2,7 +2,6 @@
 //! above the cap.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
 
 use super::eligibility::CandidateIndex;
 use super::planner::PlacementPlanner;
@@ -109,7 +108,9 @@ impl PlacementPlanner<'_> {
         if nodes.first().is_none_or(|node| self.instance_counts[*node] < least + 2) {
             return None;
         }
-        let bases: BTreeSet<u8> = self.pools.iter().map(|pool| pool.lowest_load(self.candidates)).collect();
+        let mut bases: Vec<u8> = self.pools.iter().map(|pool| pool.lowest_load(self.candidates)).collect();
+        bases.sort_unstable();
+        bases.dedup();
         for from in nodes.iter().copied().take_while(|node| self.instance_counts[*node] >= least + 2) {
             for to in nodes
                 .iter()
@@ -217,7 +218,7 @@ impl PlacementPlanner<'_> {
         let mut ever = false;
         loop {
             let mut moved = false;
-            for (node, mut instances) in self.movable_instances_above_cap() {
+            for (node, mut instances) in self.movable_instances_above_cap().into_iter().enumerate() {
                 instances.sort_unstable();
                 for (_, row, candidate_index) in instances {
                     if self.instance_counts[node] <= self.cap {
@@ -243,22 +244,18 @@ impl PlacementPlanner<'_> {
         }
     }
 
-    /// The instances that can be moved away from each node above the cap.
-    fn movable_instances_above_cap(&self) -> BTreeMap<usize, Vec<(RoleSheddingSortKey, usize, CandidateIndex)>> {
-        let mut hosted: BTreeMap<usize, Vec<_>> = BTreeMap::new();
+    /// The instances that can be moved away from each node, if it is above the cap.
+    fn movable_instances_above_cap(&self) -> Vec<Vec<(RoleSheddingSortKey, usize, CandidateIndex)>> {
         if self.instance_counts.iter().all(|count| *count <= self.cap) {
-            return hosted;
+            return Vec::new();
         }
+        let mut hosted = vec![Vec::new(); self.instance_counts.len()];
         self.has_searched_for_move.set(true);
         for (row, of) in self.rows.iter().enumerate() {
             for (candidate_index, host) in &of.hosts {
                 let node = self.node_of[*candidate_index];
                 if self.instance_counts[node] > self.cap && self.is_movable(*candidate_index, host) {
-                    hosted.entry(node).or_default().push((
-                        Reverse(self.rendezvous_rank(row, *candidate_index)),
-                        row,
-                        *candidate_index,
-                    ));
+                    hosted[node].push((Reverse(self.rendezvous_rank(row, *candidate_index)), row, *candidate_index));
                 }
             }
         }

@@ -1,6 +1,6 @@
 //! Removes surplus instances, and roles that exclude each other on one node.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::eligibility::CandidateIndex;
 use super::planner::PlacementPlanner;
@@ -44,7 +44,7 @@ impl PlacementPlanner<'_> {
     }
 
     fn instances_to_keep(&self, row: usize) -> BTreeSet<CandidateIndex> {
-        let mut open: BTreeMap<CandidateIndex, _> = BTreeMap::new();
+        let mut open = Vec::new();
         let mut by_age: Vec<_> = self.rows[row].hosts.iter().collect();
         by_age.sort_by_key(|(_, host)| host.started);
         for (older, (candidate_index, host)) in by_age.into_iter().enumerate() {
@@ -59,16 +59,16 @@ impl PlacementPlanner<'_> {
             };
             let first = (!host.is_incumbent(), self.older_conflicting_role(row, *candidate_index).is_some(), rank);
             let rest = (self.instance_counts[node] > self.cap, host.started, self.candidates[*candidate_index].replica);
-            open.insert(*candidate_index, (first, rest));
+            open.push((*candidate_index, first, rest));
         }
         let mut in_zone = vec![0_usize; self.instances_per_zone(row).len()];
         let (mut kept, mut nodes) = (BTreeSet::new(), BTreeSet::new());
         while kept.len() < self.rows[row].wanted {
-            let next = open.iter().min_by_key(|(candidate_index, (first, rest))| {
-                (first, self.instances_in_zone(row, &in_zone, **candidate_index), rest)
+            let next = open.iter().enumerate().min_by_key(|(_, (candidate_index, first, rest))| {
+                (first, self.instances_in_zone(row, &in_zone, *candidate_index), rest, candidate_index)
             });
-            let Some(candidate_index) = next.map(|(candidate_index, _)| *candidate_index) else { break };
-            open.remove(&candidate_index);
+            let Some((place, _)) = next else { break };
+            let (candidate_index, ..) = open.swap_remove(place);
             if nodes.insert(self.node_of[candidate_index]) {
                 kept.insert(candidate_index);
                 if let Some(zones) = self.candidate_zones(row) {
@@ -95,12 +95,16 @@ impl PlacementPlanner<'_> {
         }
         hosts.sort_unstable();
         // The oldest first.
-        let mut stay: BTreeSet<(usize, usize)> = BTreeSet::new();
+        let mut staying_roles = vec![BTreeSet::new(); self.instance_counts.len()];
         for ((late, _, row), candidate_index) in hosts {
             let node = self.node_of[candidate_index];
             let running = if late { self.anti_affinity.conflicting_roles_running_on(row, node).next() } else { None };
-            let older =
-                self.anti_affinity.conflicting_roles(row).iter().copied().find(|other| stay.contains(&(*other, node)));
+            let older = self
+                .anti_affinity
+                .conflicting_roles(row)
+                .iter()
+                .copied()
+                .find(|other| staying_roles[node].contains(other));
             if let Some(other) = older.or(running) {
                 let role = self.role_name(other);
                 self.remove_instance(row, candidate_index, RemovalReason::Beside { role });
@@ -108,7 +112,7 @@ impl PlacementPlanner<'_> {
                     self.rows[row].blocked_successors.push(candidate_index);
                 }
             } else {
-                stay.insert((row, node));
+                staying_roles[node].insert(row);
             }
         }
     }

@@ -477,7 +477,7 @@ impl RoleSpec {
         let mut names = std::collections::BTreeSet::new();
         for spec in specs {
             spec.validate()?;
-            if !names.insert(&spec.name) {
+            if !names.insert(spec.name.as_str()) {
                 return Err(RoleSpecError::Duplicate { role: spec.name.clone() });
             }
         }

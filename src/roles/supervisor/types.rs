@@ -24,6 +24,11 @@ pub enum AllowedRoleActions {
     Move,
 }
 
+impl AllowedRoleActions {
+    /// In the order of their discriminants.
+    pub(crate) const ALL: [Self; 3] = [Self::Wait, Self::Start, Self::Move];
+}
+
 /// The input of a decision.
 #[derive(Clone, Copy, Debug)]
 pub struct SupervisorInput<'a> {

@@ -62,8 +62,8 @@ fn lost_in<'a>(
         let [default, now] = [&default, &now].map(|root| keys.iter().fold(root, |table, key| &table[key]));
         match (value, now) {
             (Value::Array(earlier), Value::Array(kept)) if *keys == ["roles"] => {
-                let kept: BTreeSet<_> = kept.iter().map(|role| role["name"].as_str()).collect();
-                earlier.iter().any(|role| !kept.contains(&role["name"].as_str()))
+                let kept: BTreeSet<_> = kept.iter().filter_map(|role| role["name"].as_str()).collect();
+                earlier.iter().filter_map(|role| role["name"].as_str()).any(|name| !kept.contains(name))
             }
             _ => now == default && now != value,
         }

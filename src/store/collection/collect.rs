@@ -201,7 +201,7 @@ impl Store {
         if !core.change_roster(come, gone, fingerprint) {
             return Vec::new();
         }
-        self.delete_rows_of_owners(core, |core, owner| owner != core.replica && !core.roster.contains(&owner))
+        self.delete_rows_of_owners(core, &|core, owner| owner != core.replica && !core.roster.contains(&owner))
     }
 
     /// Whether the roster consists of exactly these members.
@@ -212,7 +212,7 @@ impl Store {
     pub(in crate::store) fn delete_rows_of_owners(
         &self,
         core: &mut StoreState,
-        is_gone: impl Fn(&StoreState, ReplicaId) -> bool,
+        is_gone: &dyn Fn(&StoreState, ReplicaId) -> bool,
     ) -> Vec<(TableName, RowKey)> {
         let mut deleted = Vec::new();
         for table in self.all_tables().into_iter().filter(|table| table.name().is_owner()) {

@@ -1,6 +1,6 @@
 //! Takes [confirmations](crate::store::state::confirmations) of members, and derives the confirmed time from them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::id::ReplicaId;
@@ -53,8 +53,9 @@ impl StoreState {
     fn record_confirmations(&mut self) {
         let Some(up_to) = self.stable_time_of_present() else { return };
         let compared = self.departed_authors().filter(|author| !self.authors_being_forgotten.contains(author));
-        let departed = Arc::new(compared.map(|author| (author, self.context.replica_hash(author))).collect());
-        let confirmation = Confirmation { up_to, departed: Some(departed) };
+        let mut departed = BTreeMap::new();
+        departed.extend(compared.map(|author| (author, self.context.replica_hash(author))));
+        let confirmation = Confirmation { up_to, departed: Some(Arc::new(departed)) };
         let present = self.roster.difference(self.stability.absent());
         self.confirmations.members.extend(present.map(|member| (*member, confirmation.clone())));
         self.confirmations.highest = self.confirmations.highest.max(up_to);

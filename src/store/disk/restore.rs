@@ -102,7 +102,8 @@ impl Restore {
     /// The writes that the context of the disk knows.
     fn known_authors(&self, context: &CausalContext) -> RestoredAuthors {
         let listed = context.replicas().take(MAX_RESTORED_AUTHORS);
-        let last_seqs = listed.map(|author| (author, context.last_seq(author))).collect();
+        let mut last_seqs = BTreeMap::new();
+        last_seqs.extend(listed.map(|author| (author, context.last_seq(author))));
         let has_forgotten = self.first_rows.iter().any(|row| row.table.as_str() == FORGOTTEN_AUTHORS);
         RestoredAuthors { last_seqs, is_complete: !has_forgotten && context.replicas().count() <= MAX_RESTORED_AUTHORS }
     }

@@ -98,9 +98,9 @@ impl Store {
         let named = |name| tables.iter().filter(move |table| table.name().as_str() == name);
         let of_application = tables.iter().filter(|table| table.name().has_application_rows());
         let with_rows = of_application.clone().filter(|table| !table.is_empty());
-        let shape_names: BTreeSet<_> =
-            with_rows.filter_map(|table| TableName::of_shapes(table.name().application_name())).collect();
-        let shapes = tables.iter().filter(|table| shape_names.contains(table.name()));
+        let shape_names = with_rows.filter_map(|table| TableName::of_shapes(table.name().application_name()));
+        let shape_names: BTreeSet<String> = shape_names.map(|name| name.as_str().to_owned()).collect();
+        let shapes = tables.iter().filter(|table| shape_names.contains(table.name().as_str()));
         let ordered = named(DURABLE_TABLES).chain(shapes).chain(of_application).chain(named(CREATION_RECORDS));
         ordered.map(|table| (table.name().clone(), table.snapshot())).collect()
     }

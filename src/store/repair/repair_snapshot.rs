@@ -154,11 +154,7 @@ impl Store {
         let core = self.lock();
         // Counted under the lock, under which `collect` checks it.
         let hold = TombstoneGcGuard::new(&self.gc_guards);
-        let mut tables = self.all_tables();
-        tables.sort_by_key(|table| !table.name().is_shape_table());
-        if let Some(gaps) = tables.iter().position(|table| table.name().as_str() == TIME_GAPS) {
-            tables[..=gaps].rotate_right(1);
-        }
+        let tables = self.tables_in_order_of_repair();
         let filter = lacking(&core.sums.buckets);
         let mut shards = VecDeque::new();
         for table in tables {
@@ -169,6 +165,16 @@ impl Store {
             }
         }
         RepairSnapshot { context: core.context.clone(), filter, shards, rows: Vec::new(), table: None, _gc_guard: hold }
+    }
+
+    /// The tables that say how other rows are read come first.
+    fn tables_in_order_of_repair(&self) -> Vec<Arc<crate::store::StoredTable>> {
+        let mut tables = self.all_tables();
+        tables.sort_by_key(|table| !table.name().is_shape_table());
+        if let Some(gaps) = tables.iter().position(|table| table.name().as_str() == TIME_GAPS) {
+            tables[..=gaps].rotate_right(1);
+        }
+        tables
     }
 }
 

@@ -71,7 +71,7 @@ impl Store {
     pub fn forget_own_rows(&self) {
         let mut core = self.lock();
         let own = core.replica;
-        self.delete_rows_of_owners(&mut core, |_, owner| owner == own);
+        self.delete_rows_of_owners(&mut core, &|_, owner| owner == own);
     }
 }
 

@@ -79,11 +79,11 @@ impl<P: ChunkedRows, F> RowIter<P, F> {
         let to = (parts.chunk_count(), 0);
         Self::range(parts, (0, 0), to, take)
     }
+}
 
-    fn prefetch(&self, part: usize, first: usize) {
-        let end = self.chunks.slot_count(part).min(first + ROW_PREFETCH_BATCH);
-        prefetch_rows((first..end).filter_map(|place| self.chunks.row_at(part, place)));
-    }
+fn prefetch_batch(chunks: &impl ChunkedRows, part: usize, first: usize) {
+    let end = chunks.slot_count(part).min(first + ROW_PREFETCH_BATCH);
+    prefetch_rows((first..end).filter_map(|place| chunks.row_at(part, place)));
 }
 
 impl<R, P: ChunkedRows, F: Fn(&P::Row) -> Option<R>> Iterator for RowIter<P, F> {
@@ -97,7 +97,7 @@ impl<R, P: ChunkedRows, F: Fn(&P::Row) -> Option<R>> Iterator for RowIter<P, F> 
                 continue;
             }
             if place.is_multiple_of(ROW_PREFETCH_BATCH) {
-                self.prefetch(part, place);
+                prefetch_batch(&self.chunks, part, place);
             }
             self.from.1 += 1;
             let row = self.chunks.row_at(part, place).and_then(&self.map);
@@ -119,7 +119,7 @@ impl<R, P: ChunkedRows, F: Fn(&P::Row) -> Option<R>> DoubleEndedIterator for Row
                 continue;
             };
             if end.is_multiple_of(ROW_PREFETCH_BATCH) {
-                self.prefetch(part, end - ROW_PREFETCH_BATCH);
+                prefetch_batch(&self.chunks, part, end - ROW_PREFETCH_BATCH);
             }
             self.to.1 = place;
             let row = self.chunks.row_at(part, place).and_then(&self.map);

@@ -47,7 +47,7 @@ impl Store {
     }
 
     /// Notes that these replicas have ended, unless the store has no counters.
-    pub fn record_ended(&self, now: Now, replicas: impl Iterator<Item = ReplicaId>) {
+    pub fn record_ended(&self, now: Now, replicas: &mut dyn Iterator<Item = ReplicaId>) {
         let mut replicas = replicas.filter(|replica| *replica != self.replica()).peekable();
         if replicas.peek().is_none() || !self.holds_counters() {
             return;

@@ -28,7 +28,9 @@ impl RowGroups {
 
     /// Takes out the groups that begin with one of these rows.
     pub(in crate::store) fn extract(&mut self, rows: &[Row]) -> Self {
-        Self(rows.iter().filter_map(|row| self.0.remove_entry(&row.entry.dot)).collect())
+        let mut groups = BTreeMap::new();
+        groups.extend(rows.iter().filter_map(|row| self.0.remove_entry(&row.entry.dot)));
+        Self(groups)
     }
 
     /// Divides a list into its groups and its single rows, in order.

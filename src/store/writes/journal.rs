@@ -124,15 +124,18 @@ impl Store {
         if self.journal.get().is_none() {
             return read();
         }
-        let repeated = JOURNAL_READS.with_borrow_mut(|observed| {
-            let Some(RecordedEngineReads::Replaying(bytes)) = observed else { return None };
-            let (value, rest) = postcard::take_from_bytes(bytes).ok()?;
-            bytes.advance(bytes.len() - rest.len());
-            Some(value)
+        let mut repeated = None;
+        with_recorded_reads(&mut |observed| {
+            if let RecordedEngineReads::Replaying(bytes) = observed
+                && let Ok((value, rest)) = postcard::take_from_bytes(bytes)
+            {
+                bytes.advance(bytes.len() - rest.len());
+                repeated = Some(value);
+            }
         });
         let value = repeated.unwrap_or_else(read);
-        JOURNAL_READS.with_borrow_mut(|observed| {
-            if let Some(RecordedEngineReads::Recording(bytes)) = observed {
+        with_recorded_reads(&mut |observed| {
+            if let RecordedEngineReads::Recording(bytes) = observed {
                 *bytes = postcard::to_extend(&value, std::mem::take(bytes)).unwrap_or_default();
             }
         });
@@ -205,4 +208,9 @@ impl Store {
             }
         }
     }
+}
+
+/// Calls `access` if this thread records or replays reads.
+fn with_recorded_reads(access: &mut dyn FnMut(&mut RecordedEngineReads)) {
+    JOURNAL_READS.with_borrow_mut(|observed| observed.as_mut().map(access));
 }

@@ -214,6 +214,10 @@ impl io::Read for CountingReader<'_> {
 /// Whether a type consists only of standard types that can always be decoded. A name that is not known here gives
 /// `false`, so a compiler that names types differently only causes checks that are not needed.
 pub(crate) fn is_always_decodable<K>() -> bool {
+    names_only_decodable_types(std::any::type_name::<K>())
+}
+
+fn names_only_decodable_types(name: &str) -> bool {
     const PRIMITIVE_TYPE_NAMES: &str = "bool char str u8 u16 u32 u64 u128 usize i8 i16 i32 i64 i128 isize f32 f64";
     const STD_TYPE_NAMES: [&str; 4] =
         ["alloc::string::String", "alloc::vec::Vec", "alloc::boxed::Box", "core::option::Option"];
@@ -221,7 +225,6 @@ pub(crate) fn is_always_decodable<K>() -> bool {
     let is_known = |word: &str| {
         is_length(word) || STD_TYPE_NAMES.contains(&word) || PRIMITIVE_TYPE_NAMES.split(' ').any(|known| known == word)
     };
-    let name = std::any::type_name::<K>();
     // The decoder limits the depth, and the number of parts that take no bytes.
     let is_bounded = name.matches(['<', '(', '[']).count() < MAX_DECODE_NESTING_DEPTH / 2
         && !name.contains("()")

@@ -34,13 +34,18 @@ fn parse_as_string<T: DeserializeOwned>(text: &str, json_error: String) -> Resul
     T::deserialize(serde_json::Value::from(text)).map_err(|why| if is_json() { json_error } else { why.to_string() })
 }
 
-/// The error begins with the path of the wrong part, unless that is the whole.
 fn parse_json<T: Serialize + DeserializeOwned>(text: &str) -> Result<T, String> {
     let text = &with_json_escapes(text);
+    let value = deserialize_json(text)?;
+    check_nothing_is_lost(text, &value)?;
+    Ok(value)
+}
+
+/// The error begins with the path of the wrong part, unless that is the whole.
+pub(super) fn deserialize_json<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     let mut json = serde_json::Deserializer::from_str(text);
     let value = serde_path_to_error::deserialize(&mut json).map_err(|why| why.to_string())?;
     json.end().map_err(|why| why.to_string())?;
-    check_nothing_is_lost(text, &value)?;
     Ok(value)
 }
 

@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
 use super::field_names::{Step, field_names_at};
+use super::from_json::deserialize_json;
 use super::to_json::{LEFT_OUT, MAX_JSON_DEPTH, to_json};
 use crate::util::suggest::closest_name;
 use crate::util::text::excerpt;
@@ -28,7 +29,7 @@ pub(super) fn check_nothing_is_lost<T: Serialize + DeserializeOwned>(text: &str,
     let (Ok(given), Ok(read)) = (serde_json::from_str::<Value>(text), to_json(value)) else { return Ok(()) };
     let mut comparison = Comparison {
         given: &given,
-        read_again: |json| to_json(&serde_json::from_str::<T>(&json.to_string()).ok()?).ok(),
+        read_again: |json| to_json(&deserialize_json::<T>(&json.to_string()).ok()?).ok(),
         field_names: field_names_at::<T>,
         path: Vec::new(),
         known: BTreeSet::new(),

@@ -53,7 +53,7 @@ fn search(
     // Those with data come first, so that the others cannot use up the probes.
     search.candidates.sort_by_key(|candidate| !candidate.has_data);
     let mut probed = BTreeSet::new();
-    let distinct = search.candidates.iter().filter(|candidate| probed.insert(&candidate.path));
+    let distinct = search.candidates.iter().filter(|candidate| probed.insert(candidate.path.as_str()));
     for candidate in distinct.take(MAX_PROBES).filter(|candidate| search.is_ignored(&candidate.place)) {
         dropped.add(&candidate.path);
         if candidate.has_data {

@@ -80,11 +80,7 @@ impl ElementsVersion {
     /// # Errors
     /// [`RowError::Decode`] if a row holds no element of such a value.
     pub(crate) fn decode<T: TableValue>(&self) -> Result<T::Value, RowError> {
-        let rows = self.rows();
-        let mut shares = rows.iter().map(ElementRow::share).collect::<Result<Vec<_>, _>>()?;
-        // The order of the log differs between nodes, and the value must not.
-        shares.sort_unstable_by_key(|share| share.part);
-        T::fold(&shares)
+        T::fold(&sorted_shares(&self.rows())?)
     }
 
     /// One row for each of the `most` elements that are last in the log, and how many other elements there are.
@@ -147,4 +143,11 @@ impl CpuPrefetch for ElementsVersion {
     fn read_one_byte(&self) -> u8 {
         u8::from(Arc::strong_count(&self.log) == 1)
     }
+}
+
+/// The order of the log differs between nodes, and a value must not.
+fn sorted_shares(rows: &[ElementRow]) -> Result<Vec<DecodedReplicaShare<'_>>, RowError> {
+    let mut shares = rows.iter().map(ElementRow::share).collect::<Result<Vec<_>, _>>()?;
+    shares.sort_unstable_by_key(|share| share.part);
+    Ok(shares)
 }

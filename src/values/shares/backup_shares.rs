@@ -49,7 +49,10 @@ fn written_at(row: &Row) -> Stamp {
 
 /// The shares that these rows of one key merge to.
 pub(super) fn merged<'a>(rows: impl IntoIterator<Item = &'a Row>) -> ReplicaSharesOfKey {
-    let mut rows: Vec<_> = rows.into_iter().collect();
+    merge_in_order_of_writing(rows.into_iter().collect())
+}
+
+fn merge_in_order_of_writing(mut rows: Vec<&Row>) -> ReplicaSharesOfKey {
     rows.sort_by_key(|row| written_at(row));
     let mut shares = ReplicaSharesOfKey::default();
     for row in rows {

@@ -302,7 +302,7 @@ impl ReplicaSharesOfKey {
         &self,
         key: &[u8],
         (table, writer): (&StoredTable, &mut StoreTransaction<'_>),
-        replaces: impl Fn(ReplicaId) -> bool,
+        replaces: &dyn Fn(ReplicaId) -> bool,
     ) -> ReplicaShareLineage {
         let (own, version) = (writer.replica(), writer.next_stamp());
         let mut replaced = BTreeMap::new();

@@ -28,6 +28,12 @@ const RECORD_AUTHOR_BIT: u64 = 1 << 62;
 /// So many authors' totals fit into a row, beside the lineage.
 const MAX_SEEN_SHARES: usize = 400;
 
+struct NewRecord {
+    row: Vec<u8>,
+    value: Vec<u8>,
+    expires: Option<Stamp>,
+}
+
 /// What must still happen to a record.
 #[derive(PartialEq, Eq)]
 enum RecordUpkeep {
@@ -49,6 +55,17 @@ impl ReplicaSharesOfKey {
         key: &[u8],
         (table, writer): (&StoredTable, &mut StoreTransaction<'_>),
     ) -> Result<(), E> {
+        if let Some(NewRecord { row, value, expires }) = self.next_removal_record(key, (table, &mut *writer))? {
+            writer.put_beyond_quota(table, &row, &value, expires)?;
+        }
+        Ok(())
+    }
+
+    fn next_removal_record(
+        &self,
+        key: &[u8],
+        (table, writer): (&StoredTable, &mut StoreTransaction<'_>),
+    ) -> Result<Option<NewRecord>, RowError> {
         let is_durable = writer.is_durable_and_replicated(table);
         let mut removed = Vec::new();
         let mut seen = SeenShares::new();
@@ -76,7 +93,7 @@ impl ReplicaSharesOfKey {
             expires = expires.max(Some(writer.end_of_grace()));
         }
         if removed.is_empty() {
-            return Ok(());
+            return Ok(None);
         }
         if is_durable && has_absent_author(&seen, writer) {
             expires = expires.max(Some(writer.end_of_absent_author_grace()));
@@ -86,7 +103,9 @@ impl ReplicaSharesOfKey {
         let mut replaced: Vec<_> = removed.into_iter().map(|(author, up_to)| (author, up_to, version)).collect();
         if let Some(former) = self.removal_records.get(&row) {
             replaced.extend(decode_replica_share_lineage(&row, former).iter().flat_map(|(_, it)| it.replacements()));
-            seen = decode_seen_shares(&row, former).into_iter().chain(seen).collect();
+            for (author, total) in decode_seen_shares(&row, former) {
+                seen.entry(author).or_insert(total);
+            }
             expires = expires.max(writer.expiry_of(table, &row));
         }
         let outlasts_grace = expires > Some(writer.end_of_grace());
@@ -94,7 +113,7 @@ impl ReplicaSharesOfKey {
             *since > writer.start_of_grace(version) || (outlasts_grace && seen.contains_key(author))
         });
         let value = encode_record(replica, version, replaced, &seen)?;
-        Ok(writer.put_beyond_quota(table, &row, &value, expires).map(drop)?)
+        Ok(Some(NewRecord { row, value, expires }))
     }
 
     /// The value of the next share of this replica in a counter, at `row`.
@@ -243,8 +262,8 @@ fn encode_record(
 ) -> Result<Vec<u8>, RowError> {
     replaced.sort_by_key(|(.., since)| Reverse(*since));
     replaced.truncate(MAX_FOLDED_AUTHORS);
-    let totals = replaced.iter().filter_map(|(author, ..)| Some((*author, *seen.get(author)?)));
-    let totals: SeenShares = totals.take(MAX_SEEN_SHARES).collect();
+    let mut totals = SeenShares::new();
+    totals.extend(replaced.iter().filter_map(|(author, ..)| Some((*author, *seen.get(author)?))).take(MAX_SEEN_SHARES));
     let payload = if totals.is_empty() { Vec::new() } else { encode_value(&totals)? };
     let lineage =
         ReplicaShareLineage::replacing(version, replaced).into_removal_marker().encode_with_payload(&payload)?;

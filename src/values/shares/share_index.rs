@@ -388,10 +388,17 @@ pub fn merge_replica_shares<T: TableValue>(group: &ReplicaShareRows) -> Result<O
 ///
 /// # Errors
 /// [`RowError::Decode`] if a row is not a share.
-pub fn decode_replica_shares<'a, T: TableValue>(
+pub fn decode_replica_shares<T: TableValue>(
+    group: &ReplicaShareRows,
+) -> Result<Vec<DecodedReplicaShare<'_>>, RowError> {
+    decode_shares_of_layout(group, T::SHARES)
+}
+
+fn decode_shares_of_layout<'a>(
     group: &'a ReplicaShareRows,
+    layout: Option<ReplicaShareLayout>,
 ) -> Result<Vec<DecodedReplicaShare<'a>>, RowError> {
-    let has_lineage = T::SHARES.is_some_and(|form| form.has_lineage);
+    let has_lineage = layout.is_some_and(|layout| layout.has_lineage);
     let read = |(key, value): (&'a RowKey, &'a Value)| {
         let share = share::decode_replica_share(key, value)?;
         if has_lineage { ReplicaShareLineage::strip_from(share) } else { Ok(share) }

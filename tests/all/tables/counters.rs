@@ -41,11 +41,11 @@ fn a_fold_forgets_its_authors_after_the_grace() {
     store.open();
     let (table, index) = open_counters(&store);
     let at = |span: Duration| Now::new(Instant::ZERO + span, span.as_millis().try_into().unwrap());
-    let ended = (100..200).map(ReplicaId);
+    let mut ended = (100..200).map(ReplicaId);
     for (key, value) in ended.clone().map(share_of) {
         store.put(at(SECOND), table.name(), &key, &value).unwrap();
     }
-    store.record_ended(at(SECOND), ended);
+    store.record_ended(at(SECOND), &mut ended);
     let bytes = [1, 10, 12].map(|day| {
         for now in (60..64).map(|second| at(day * DAY + second * SECOND)) {
             store.report(now);

@@ -8,6 +8,7 @@ use crate::driver::{Clock, WatchReceiver};
 use crate::signals::GaugeBoard;
 use crate::util::log::log;
 use crate::util::log_scope::LogScope;
+use crate::util::tasks::spawn_blocking;
 
 /// The parts of a node that the monitor uses.
 #[cfg_attr(not(feature = "monitor"), allow(dead_code, reason = "nothing is measured"))]
@@ -107,11 +108,11 @@ pub(super) mod measuring {
         let sink = Arc::new(MonitorSink { monitor, gauges, clock });
         let interval = config.interval;
         let measure = async move {
-            let mut measure = tokio::task::spawn_blocking(make).await?;
+            let mut measure = spawn_blocking(make).await?;
             let mut pause = FIRST_SAMPLE_DELAY.min(interval);
             loop {
                 let sink = Arc::clone(&sink);
-                let measured = tokio::task::spawn_blocking(move || {
+                let measured = spawn_blocking(move || {
                     sink.take_sample(&mut measure);
                     measure
                 });

@@ -9,7 +9,7 @@
 //! | none, to start | it needs a majority, and this node is unconfirmed: an older cluster may run it |
 //! | none, to stop | it needs a majority, and joiners in their initial sync would complete it |
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crate::engine::context::Context;
 use crate::engine::members::Members;
@@ -74,7 +74,7 @@ impl PlacementController {
         let mut due =
             self.pending.take_due(common, || asked.chain(self.supervisor.hosted_role_names()).cloned().collect());
         due.extend(approved.keys().cloned());
-        let mut groups: BTreeMap<AllowedRoleActions, BTreeSet<String>> = BTreeMap::new();
+        let mut groups = AllowedRoleActions::ALL.map(|permit| (permit, BTreeSet::new()));
         for role in due {
             self.await_absent_host(cx, parts.system, parts.view, &role);
             let must_wait = if self.supervisor.has_instance(&role) {
@@ -89,9 +89,9 @@ impl PlacementController {
             } else {
                 approved.get(&role).map_or(common, |approved| common.max(*approved))
             };
-            groups.entry(permit).or_default().insert(role);
+            groups[permit as usize].1.insert(role);
         }
-        for (permit, roles) in groups {
+        for (permit, roles) in groups.into_iter().filter(|(_, roles)| !roles.is_empty()) {
             let affected = AffectedRoles::Roles(roles);
             self.observe_read_tokens(parts.system);
             let placement = self.input.placement_input();

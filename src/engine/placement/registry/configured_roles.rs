@@ -56,7 +56,8 @@ struct Undeclared {
 impl ConfiguredRoles {
     pub(super) fn new(config: &EngineConfig) -> Self {
         let specs = config.configured_roles().map(|spec| spec.clone().truncate_durations_to_millis());
-        let own = specs.map(|spec| (spec.name.clone(), spec)).collect();
+        let mut own = BTreeMap::new();
+        own.extend(specs.map(|spec| (spec.name.clone(), spec)));
         Self { own, undeclared: BTreeMap::new(), is_stale: true }
     }
 
@@ -232,7 +233,7 @@ impl RoleRegistry {
         }
         // Most members have the same configuration.
         let lists: BTreeSet<&[u8]> = rows.iter().map(|(_, hashes)| &hashes[..]).collect();
-        let declared: BTreeSet<&SpecHash> = lists.iter().flat_map(|hashes| hashes.as_chunks().0).collect();
+        let declared: BTreeSet<&[u8]> = lists.iter().flat_map(|hashes| hashes.chunks(size_of::<SpecHash>())).collect();
         let is_live = |member| view.contains(member) || view.live_outside().contains(&member);
         let is_declared_by_live_member =
             |hash| rows.iter().any(|(owner, hashes)| is_live(*owner) && hashes.as_chunks().0.contains(&hash));
@@ -241,7 +242,7 @@ impl RoleRegistry {
         for RoleSpec { name, .. } in system.role_rows().effective_specs() {
             let Some(spec) = configured_spec_in_force(system, name) else { continue };
             let hash = hash_of(spec);
-            if !declared.contains(&hash)
+            if !declared.contains(&hash[..])
                 || (ends
                     && self.can_run_only_own_spec(system, view, voters, input, spec)
                     && !is_declared_by_live_member(hash))

@@ -83,12 +83,13 @@ impl<'a> WorkScheduler<'a> {
                 () = self.shard.context().stopped() => break,
                 Some(Ok((key, is_unchanged))) = workers.join_next() => {
                     if is_unchanged {
-                        resting.spawn(async move { sleep(REST).await; key });
+                        let log = self.shard.context().cluster().node.spawner.log_scope();
+                        resting.spawn(log.attach(async move { sleep(REST).await; (key, is_unchanged) }));
                     } else {
                         self.taken.remove(&key);
                     }
                 }
-                Some(Ok(key)) = resting.join_next() => {
+                Some(Ok((key, _))) = resting.join_next() => {
                     self.taken.remove(&key);
                 }
                 (key, due) = self.next_key(), if resting.len() < MAX_RESTING_KEYS => {
