@@ -20,26 +20,24 @@ pub(super) fn spawn_key_file_reloader(cluster: &Cluster, path: PathBuf) {
     let (node, gone) = (Arc::downgrade(&cluster.node), cluster.node.context.node_gone_signal());
     let mut applied = cluster.node.keys.borrow().keys().to_vec();
     let mut told = None;
-    tokio::spawn(
-        async move {
-            while tokio::time::timeout(KEY_FILE_POLL_INTERVAL, gone.wait_for(|gone| *gone)).await.is_err() {
-                let path = path.clone();
-                let read = spawn_blocking(move || read_key_file(&path)).await;
-                let (Ok(read), Some(node)) = (read, node.upgrade()) else { return };
-                let before = std::mem::replace(&mut told, read.clone().err());
-                if read.is_ok() {
-                    node.event_log.end_problem(|event| matches!(event, Event::KeyFileIgnored { .. }));
+    let reload = async move {
+        while tokio::time::timeout(KEY_FILE_POLL_INTERVAL, gone.wait_for(|gone| *gone)).await.is_err() {
+            let path = path.clone();
+            let read = spawn_blocking(move || read_key_file(&path)).await;
+            let (Ok(read), Some(node)) = (read, node.upgrade()) else { return };
+            let before = std::mem::replace(&mut told, read.clone().err());
+            if read.is_ok() {
+                node.event_log.end_problem(|event| matches!(event, Event::KeyFileIgnored { .. }));
+            }
+            match read {
+                Ok(keys) if keys != applied => {
+                    applied.clone_from(&keys);
+                    node.keys.send_if_modified(|set| set.with_keys(keys).map(|new| *set = new).is_ok());
                 }
-                match read {
-                    Ok(keys) if keys != applied => {
-                        applied.clone_from(&keys);
-                        node.keys.send_if_modified(|set| set.with_keys(keys).map(|new| *set = new).is_ok());
-                    }
-                    Err(why) if told != before => node.emit_event(Event::KeyFileIgnored { why: why.to_string() }),
-                    _ => {}
-                }
+                Err(why) if told != before => node.emit_event(Event::KeyFileIgnored { why: why.to_string() }),
+                _ => {}
             }
         }
-        .boxed(),
-    );
+    };
+    tokio::spawn(reload.boxed());
 }
