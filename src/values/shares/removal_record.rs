@@ -9,7 +9,7 @@
 
 use std::cmp::Reverse;
 
-use super::fold::{Absorbed, MAX_FOLDED_AUTHORS};
+use super::fold::{Fold, MAX_FOLDED_AUTHORS};
 use super::lineage::{
     ReplicaShareLineage, ReplicaSharesOfKey, decode_replica_share_lineage, decode_seen_shares, without_seen,
 };
@@ -86,9 +86,8 @@ impl ReplicaSharesOfKey {
         for row in self.folds.rows().filter(|_| is_durable) {
             removed.push((row.author, row.version));
             removed.extend(row.fold.absorbed.iter().map(|(author, absorbed)| (*author, absorbed.version)));
-            for (author, absorbed) in row.fold.absorbed.iter().filter(|_| writer.are_members_upgraded()) {
-                let latest = seen_in_fold(absorbed).max(seen.get(author).copied());
-                seen.extend(latest.map(|latest| (*author, latest)));
+            if writer.are_members_upgraded() {
+                add_later_shares(&mut seen, seen_in_fold(&row.fold));
             }
             expires = expires.max(Some(writer.end_of_grace()));
         }
@@ -103,9 +102,7 @@ impl ReplicaSharesOfKey {
         let mut replaced: Vec<_> = removed.into_iter().map(|(author, up_to)| (author, up_to, version)).collect();
         if let Some(former) = self.removal_records.get(&row) {
             replaced.extend(decode_replica_share_lineage(&row, former).iter().flat_map(|(_, it)| it.replacements()));
-            for (author, total) in decode_seen_shares(&row, former) {
-                seen.entry(author).or_insert(total);
-            }
+            add_later_shares(&mut seen, decode_seen_shares(&row, former));
             expires = expires.max(writer.expiry_of(table, &row));
         }
         let outlasts_grace = expires > Some(writer.end_of_grace());
@@ -241,9 +238,22 @@ fn has_absent_author(seen: &SeenShares, writer: &StoreTransaction<'_>) -> bool {
     seen.iter().any(|(author, seen)| !seen.expires && seen.run != FOLDED_RUN && writer.is_absent(*author))
 }
 
-fn seen_in_fold(absorbed: &Absorbed) -> Option<SeenShare> {
-    let total = absorbed.amount?.wrapping_add(absorbed.removed.amount);
-    Some(SeenShare { version: absorbed.version, run: FOLDED_RUN, total, expires: false })
+/// Keeps the latest share of each author.
+fn add_later_shares(seen: &mut SeenShares, others: SeenShares) {
+    for (author, other) in others {
+        let latest = seen.entry(author).or_insert(other);
+        *latest = other.max(*latest);
+    }
+}
+
+fn seen_in_fold(fold: &Fold) -> SeenShares {
+    let mut seen = SeenShares::new();
+    for (author, absorbed) in &fold.absorbed {
+        let Some(amount) = absorbed.amount else { continue };
+        let total = amount.wrapping_add(absorbed.removed.amount);
+        seen.insert(*author, SeenShare { version: absorbed.version, run: FOLDED_RUN, total, expires: false });
+    }
+    seen
 }
 
 fn seen_share(row: &[u8], value: &[u8], expires: bool) -> Option<SeenShare> {
