@@ -1,13 +1,15 @@
 //! A disk returns with a share of a durable counter that no member has seen. The counter was removed meanwhile.
 
+use std::io::Cursor;
 use std::time::Duration;
 
 use unisono::config::Preset;
 use unisono::testkit::TestCluster;
 use unisono::{Cluster, Counter, Table, TableConfig};
 
+use crate::workloads::backups::export;
 use crate::workloads::durable::{forget_disk, start, with_disk_alone};
-use crate::workloads::folds::{UNTIL_FOLDED, rows};
+use crate::workloads::folds::{self, UNTIL_FOLDED, rows};
 use crate::workloads::returning_disks::run_on;
 use crate::workloads::wrong_clocks::DAY;
 use crate::workloads::{LONG, SECOND};
@@ -19,11 +21,19 @@ fn passages(node: &Cluster) -> Table<u32, Counter> {
     node.table(TableConfig::new("passages").durable()).unwrap()
 }
 
-/// Leaves `new` running. `old` has made two additions, and `stop` has ended it before the second one was sent.
 async fn leave_a_share_behind(cluster: &TestCluster, stop: fn(&TestCluster, &str)) -> Cluster {
+    leave_a_share_with_ttl_behind(cluster, stop, None).await
+}
+
+/// Leaves `new` running. `old` has made two additions, and `stop` has ended it before the second one was sent.
+async fn leave_a_share_with_ttl_behind(
+    cluster: &TestCluster,
+    stop: fn(&TestCluster, &str),
+    ttl: Option<Duration>,
+) -> Cluster {
     let (new, old) = (start(cluster, "new").await, start(cluster, "old").await);
     passages(&new);
-    passages(&old).add(&0, SEEN).unwrap();
+    ttl.map_or_else(|| passages(&old).add(&0, SEEN), |ttl| passages(&old).add_for(&0, SEEN, ttl)).unwrap();
     cluster.advance(3 * SECOND).await;
     let split = cluster.partition(&[&["old"], &["new"]]);
     passages(&old).add(&0, UNSEEN).unwrap();
@@ -131,6 +141,88 @@ fn only_a_record_of_an_absent_author_outlasts_the_grace_and_it_ends_after_a_year
         run_on(&cluster, "new", 11 * DAY).await;
         assert_eq!(rows(&new), 1);
         run_on(&cluster, "new", 355 * DAY).await;
+        assert_eq!(rows(&new), 0);
+    });
+}
+
+#[test]
+fn a_share_with_a_ttl_keeps_its_record_until_it_expires() {
+    for is_evicted in [false, true] {
+        TestCluster::run(1, move |cluster| async move {
+            let new = leave_a_share_with_ttl_behind(&cluster, TestCluster::crash, Some(DAY)).await;
+            assert_eq!(passages(&new).remove(&0), Ok(Some(SEEN)));
+            cluster.advance(10 * SECOND).await;
+            if is_evicted {
+                forget_disk(&new, "old").await;
+                cluster.advance(20 * SECOND).await;
+            }
+            let old = start(&cluster, "old").await;
+            cluster.advance(LONG).await;
+            let joiner = start(&cluster, "joiner").await;
+            let counts = [&new, &old, &joiner].map(|node| passages(node).get(&0));
+            assert_eq!(counts, [Some(UNSEEN); 3], "evicted: {is_evicted}");
+            old.leave().await.unwrap();
+            joiner.leave().await.unwrap();
+            run_on(&cluster, "new", DAY).await;
+            assert_eq!(rows(&new), 0);
+        });
+    }
+}
+
+#[test]
+fn so_does_a_share_in_memory_whose_author_has_left() {
+    TestCluster::run(1, |cluster| async move {
+        let [larry, gary] = cluster.start_all(["larry", "gary"], |builder| builder).await.unwrap();
+        cluster.settle().await.unwrap();
+        folds::passages(&larry);
+        folds::passages(&gary).add_for(&0, SEEN, DAY).unwrap();
+        cluster.advance(3 * SECOND).await;
+        folds::passages(&gary).add_for(&0, UNSEEN, DAY).unwrap();
+        assert_eq!(folds::passages(&larry).remove(&0), Ok(Some(SEEN)));
+        gary.leave().await.unwrap();
+        cluster.advance(LONG).await;
+        let joiner = cluster.start("joiner", |builder| builder).await.unwrap();
+        cluster.settle().await.unwrap();
+        assert_eq!([&larry, &joiner].map(|node| folds::passages(node).get(&0)), [Some(UNSEEN); 2]);
+    });
+}
+
+#[test]
+fn records_of_absent_authors_leave_the_whole_quota_to_counters() {
+    TestCluster::run(1, |cluster| async move {
+        let limited =
+            |node: &Cluster| node.table::<u32, Counter>(TableConfig::new("passages").durable().quota(4_000)).unwrap();
+        let new = start(&cluster, "new").await;
+        limited(&new);
+        let mut fitted = Vec::new();
+        for round in 0..4 {
+            let old = start(&cluster, "old").await;
+            fitted.push((1_000 * round..).take_while(|key| limited(&old).add(key, 1).is_ok()).count());
+            cluster.advance(3 * SECOND).await;
+            cluster.unplug("old");
+            cluster.advance(10 * SECOND).await;
+            limited(&new).clear().unwrap();
+            forget_disk(&new, "old").await;
+            run_on(&cluster, "new", 11 * DAY).await;
+        }
+        // A few bytes of the last record are beyond the quota.
+        assert!(fitted[0] > 50 && fitted.iter().all(|count| count + 5 >= fitted[0]), "{fitted:?}");
+    });
+}
+
+#[test]
+fn the_authors_of_an_imported_counter_are_not_absent() {
+    TestCluster::run(1, |cluster| async move {
+        let old = start(&cluster, "old").await;
+        passages(&old).add(&0, SEEN).unwrap();
+        let backup = export(&old).await;
+        old.leave().await.unwrap();
+        let new = start(&cluster, "new").await;
+        passages(&new);
+        new.import(Cursor::new(backup)).await.unwrap();
+        assert_eq!(passages(&new).remove(&0), Ok(Some(SEEN)));
+        cluster.advance(20 * SECOND).await;
+        run_on(&cluster, "new", 11 * DAY).await;
         assert_eq!(rows(&new), 0);
     });
 }

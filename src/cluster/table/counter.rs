@@ -104,8 +104,8 @@ impl<K: Serialize + DeserializeOwned> Table<K, Counter> {
     ///
     /// In a [durable](crate::TableConfig::durable) table, the removal leaves a small marker row for ten days, so that
     /// an outdated disk cannot restore the count; for a year, if a node that has added to the counter is Down or
-    /// evicted. Other removals leave one for a few seconds. Markers count towards a
-    /// [quota](crate::TableConfig::quota) only beyond its size.
+    /// evicted, and the table with its markers is within its [quota](crate::TableConfig::quota). Other removals leave
+    /// one for a few seconds. Markers count towards a quota only beyond its size.
     ///
     /// # Errors
     ///

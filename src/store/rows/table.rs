@@ -219,6 +219,10 @@ impl StoredTable {
         self.quota.store(bytes.unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
+    pub(crate) fn is_within_quota(&self) -> bool {
+        self.bytes() <= self.quota()
+    }
+
     pub(in crate::store) fn quota(&self) -> u64 {
         self.quota.load(Ordering::Relaxed)
     }

@@ -259,14 +259,14 @@ impl StoreTransaction<'_> {
         self.core.roster.contains(&replica)
     }
 
-    /// Whether a replica was evicted, and is not known to have ended.
-    pub(crate) fn may_return(&self, replica: ReplicaId) -> bool {
-        !self.is_member(replica) && !self.has_ended(replica)
-    }
-
-    /// Whether a replica has been Down for some seconds, or [may return](Self::may_return).
+    /// Whether a replica has been Down for some seconds, or was evicted and is not known to have ended. An author in
+    /// the backup of another cluster is neither.
     pub(crate) fn is_absent(&self, replica: ReplicaId) -> bool {
-        self.core.stability.absent().contains(&replica) || self.may_return(replica)
+        if self.is_member(replica) {
+            self.core.stability.absent().contains(&replica)
+        } else {
+            self.core.context.has_dots_of(replica) && !self.has_ended(replica)
+        }
     }
 
     /// Whether an entry is held for a key: a value or a tombstone.

@@ -94,7 +94,7 @@ impl ReplicaSharesOfKey {
         if removed.is_empty() {
             return Ok(None);
         }
-        if is_durable && has_absent_author(&seen, writer) {
+        if is_durable && outlasts_grace(&seen, table, writer) {
             expires = expires.max(Some(writer.end_of_absent_author_grace()));
         }
         let replica = ReplicaId(writer.replica().0 ^ RECORD_AUTHOR_BIT);
@@ -105,9 +105,9 @@ impl ReplicaSharesOfKey {
             add_later_shares(&mut seen, decode_seen_shares(&row, former));
             expires = expires.max(writer.expiry_of(table, &row));
         }
-        let outlasts_grace = expires > Some(writer.end_of_grace());
+        let is_prolonged = expires > Some(writer.end_of_grace());
         replaced.retain(|(author, _, since)| {
-            *since > writer.start_of_grace(version) || (outlasts_grace && seen.contains_key(author))
+            *since > writer.start_of_grace(version) || (is_prolonged && seen.contains_key(author))
         });
         let value = encode_record(replica, version, replaced, &seen)?;
         Ok(Some(NewRecord { row, value, expires }))
@@ -165,11 +165,7 @@ impl ReplicaSharesOfKey {
         for (row, record) in &self.removal_records {
             let Some((author, lineage)) = decode_replica_share_lineage(row, record) else { continue };
             let remover = ReplicaId(author.0 ^ RECORD_AUTHOR_BIT);
-            let is_settled = lineage.version <= settled;
-            let mut upkeep = self.record_upkeep(key, (row, record), (table, writer), is_settled);
-            if upkeep == RecordUpkeep::Nothing && remover == writer.replica() && !is_settled {
-                upkeep = unsettled_record_upkeep((row, record), (table, writer));
-            }
+            let upkeep = self.record_upkeep(key, (row, record), (table, writer), remover, lineage.version <= settled);
             is_waiting |= upkeep != RecordUpkeep::Nothing;
             match upkeep {
                 _ if remover != writer.replica() && !writer.has_departed(remover) => {}
@@ -186,10 +182,13 @@ impl ReplicaSharesOfKey {
         key: &[u8],
         (row, record): (&[u8], &[u8]),
         (table, writer): (&StoredTable, &StoreTransaction<'_>),
+        remover: ReplicaId,
         is_settled: bool,
     ) -> RecordUpkeep {
         let seen = decode_seen_shares(row, record);
-        let expires = writer.expiry_of(table, row).is_some();
+        let expiry = writer.expiry_of(table, row);
+        let is_durable = writer.is_durable_and_replicated(table);
+        let mut is_needed = false;
         let mut is_needed_for_ever = self.folds.rows().any(|fold| fold.has_unwritten_removal);
         for (author, seen) in &seen {
             let Ok(row) = replica_share_row_key(key, &[], *author) else { continue };
@@ -198,44 +197,46 @@ impl ReplicaSharesOfKey {
                 if writer.is_member(*author) {
                     return RecordUpkeep::Wait;
                 }
+                is_needed = true;
                 is_needed_for_ever |= writer.expiry_of(table, &row).is_none();
             }
         }
-        let may_return = |author: &ReplicaId| writer.may_return(*author);
+        // The disk of an ended author may hold a later share.
+        let may_return = |author: &ReplicaId| !writer.is_member(*author) && (is_durable || !writer.has_ended(*author));
         let is_foldable = |author| seen.get(&author).is_none_or(|seen| !seen.expires);
         let names_foldable =
-            decode_replica_share_lineage(row, record).is_some_and(|(_, it)| it.replaced_authors().any(is_foldable));
-        let lasts = (names_foldable && writer.is_durable_and_replicated(table)) || seen.keys().any(may_return);
-        match (is_needed_for_ever, expires) {
-            (true, true) => RecordUpkeep::SetExpiry(None),
-            (true, false) => RecordUpkeep::Nothing,
-            (false, false) if lasts => RecordUpkeep::SetExpiry(Some(writer.end_of_grace())),
-            _ if lasts || seen.is_empty() => RecordUpkeep::Nothing,
+            || decode_replica_share_lineage(row, record).is_some_and(|(_, it)| it.replaced_authors().any(is_foldable));
+        let lasts = || seen.keys().any(may_return) || (is_durable && names_foldable());
+        // An author that failed just before the removal is found absent only afterwards.
+        let awaits_authors =
+            is_durable && remover == writer.replica() && !is_settled && lasting_authors(&seen).next().is_some();
+        match expiry {
+            Some(_) if is_needed_for_ever => RecordUpkeep::SetExpiry(None),
+            Some(end) if awaits_authors && end <= writer.end_of_grace() => {
+                if outlasts_grace(&seen, table, writer) {
+                    RecordUpkeep::SetExpiry(Some(writer.end_of_absent_author_grace()))
+                } else {
+                    RecordUpkeep::Wait
+                }
+            }
+            _ if is_needed_for_ever || is_needed => RecordUpkeep::Nothing,
+            None if lasts() => RecordUpkeep::SetExpiry(Some(writer.end_of_grace())),
+            _ if seen.is_empty() || lasts() => RecordUpkeep::Nothing,
             _ if is_settled && self.obsolete.is_empty() => RecordUpkeep::Remove,
             _ => RecordUpkeep::Wait,
         }
     }
 }
 
-/// An author that failed just before the removal is found absent only afterwards.
-fn unsettled_record_upkeep(
-    (row, record): (&[u8], &[u8]),
-    (table, writer): (&StoredTable, &StoreTransaction<'_>),
-) -> RecordUpkeep {
-    let seen = decode_seen_shares(row, record);
-    let ends_with_grace = writer.expiry_of(table, row).is_some_and(|end| end <= writer.end_of_grace());
-    if !ends_with_grace || seen.is_empty() || !writer.is_durable_and_replicated(table) {
-        RecordUpkeep::Nothing
-    } else if has_absent_author(&seen, writer) {
-        RecordUpkeep::SetExpiry(Some(writer.end_of_absent_author_grace()))
-    } else {
-        RecordUpkeep::Wait
-    }
+/// The authors that may go on with a share without a ttl. A folded author has ended.
+fn lasting_authors(seen: &SeenShares) -> impl Iterator<Item = ReplicaId> {
+    seen.iter().filter(|(_, seen)| !seen.expires && seen.run != FOLDED_RUN).map(|(author, _)| *author)
 }
 
-/// Whether the author of a share without a ttl is absent. A folded author has ended.
-fn has_absent_author(seen: &SeenShares, writer: &StoreTransaction<'_>) -> bool {
-    seen.iter().any(|(author, seen)| !seen.expires && seen.run != FOLDED_RUN && writer.is_absent(*author))
+/// Whether a record of a durable table stays for a year. Records have as much room again as the quota, so those that
+/// were written within the quota never keep a counter out.
+fn outlasts_grace(seen: &SeenShares, table: &StoredTable, writer: &StoreTransaction<'_>) -> bool {
+    lasting_authors(seen).any(|author| writer.is_absent(author)) && table.is_within_quota()
 }
 
 /// Keeps the latest share of each author.
