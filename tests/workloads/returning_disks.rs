@@ -39,9 +39,12 @@ pub async fn leave_a_disk_behind(cluster: &TestCluster) -> Cluster {
     // The first writer records the shapes, and its rows would keep `old` from being forgotten.
     passages(&new).remove(&0).unwrap();
     settings(&new).remove(&0).unwrap();
+    // The author ends, so that the record of the counter's removal lasts only for the grace.
+    let author = start(cluster, "old").await;
+    settings(&author).insert(&0, &0).unwrap();
+    passages(&author).add(&0, 7).unwrap();
+    author.leave().await.unwrap();
     let old = start(cluster, "old").await;
-    settings(&old).insert(&0, &0).unwrap();
-    passages(&old).add(&0, 7).unwrap();
     cluster.advance(3 * SECOND).await;
     flush_and_unplug(cluster, &["new"]).await;
     settings(&old).insert(&1, &1).unwrap();
