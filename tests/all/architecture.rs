@@ -16,7 +16,7 @@ use std::sync::LazyLock;
 
 /// The layers that each layer may import. A new import needs a decision: add it here, or do without it.
 const ALLOWED: &[(&str, &[&str])] = &[
-    ("blocking", &[]),
+    ("blocking", &["tasks"]),
     ("caught_panic", &[]),
     ("directory_sync", &[]),
     ("trace_context", &[]),
@@ -28,6 +28,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("shutdown", &[]),
     ("suggest", &[]),
     ("sync", &[]),
+    ("tasks", &[]),
     ("text", &[]),
     ("id", &[]),
     // Rules that tests break on purpose. Not part of production builds.
@@ -81,6 +82,7 @@ const ENGINE: &[&str] = &[
     "wire",
 ];
 const DRIVER: &[&str] = &[
+    "tasks",
     "blocking",
     "agreement",
     "crdt",
@@ -115,6 +117,7 @@ const CONFIGURATION: &[&str] = &[
     "wire",
 ];
 const CLUSTER: &[&str] = &[
+    "tasks",
     "deferred_log",
     "trace_context",
     "backup",
@@ -154,6 +157,7 @@ const PATTERNS: &[&str] = &[
     "wire",
 ];
 const START: &[&str] = &[
+    "tasks",
     "blocking",
     "cluster",
     "configuration",
@@ -173,6 +177,7 @@ const START: &[&str] = &[
     "values",
 ];
 const OPERATOR: &[&str] = &[
+    "tasks",
     "backup",
     "cluster",
     "configuration",

@@ -4,6 +4,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::json_losses::check_nothing_is_lost;
+use super::to_json::to_json;
 use crate::util::text::{has_escaped_control, with_json_escapes};
 
 /// Reads a key. Any text that is not the JSON of a key counts as a string.
@@ -37,12 +38,12 @@ fn parse_as_string<T: DeserializeOwned>(text: &str, json_error: String) -> Resul
 fn parse_json<T: Serialize + DeserializeOwned>(text: &str) -> Result<T, String> {
     let text = &with_json_escapes(text);
     let value = deserialize_json(text)?;
-    check_nothing_is_lost(text, &value)?;
+    check_nothing_is_lost(text, &value, |json| to_json(&deserialize_json::<T>(&json.to_string()).ok()?).ok())?;
     Ok(value)
 }
 
 /// The error begins with the path of the wrong part, unless that is the whole.
-pub(super) fn deserialize_json<T: DeserializeOwned>(text: &str) -> Result<T, String> {
+fn deserialize_json<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     let mut json = serde_json::Deserializer::from_str(text);
     let value = serde_path_to_error::deserialize(&mut json).map_err(|why| why.to_string())?;
     json.end().map_err(|why| why.to_string())?;

@@ -10,7 +10,6 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
 use super::field_names::{Step, field_names_at};
-use super::from_json::deserialize_json;
 use super::to_json::{LEFT_OUT, MAX_JSON_DEPTH, to_json};
 use crate::util::suggest::closest_name;
 use crate::util::text::excerpt;
@@ -24,12 +23,16 @@ const MAX_COMPARED_SIBLINGS: usize = 64;
 /// Options and newtypes count towards [`MAX_JSON_DEPTH`], and add no level to the JSON.
 const MIN_DEPTH_OF_CUT: usize = MAX_JSON_DEPTH / 4;
 
-/// The error names the first part of `text` that `value` lacks.
-pub(super) fn check_nothing_is_lost<T: Serialize + DeserializeOwned>(text: &str, value: &T) -> Result<(), String> {
+/// The error names the first part of `text` that `value` lacks. `read_again` gives the JSON of the `T` in other JSON.
+pub(super) fn check_nothing_is_lost<T: Serialize + DeserializeOwned>(
+    text: &str,
+    value: &T,
+    read_again: fn(&Value) -> Option<Value>,
+) -> Result<(), String> {
     let (Ok(given), Ok(read)) = (serde_json::from_str::<Value>(text), to_json(value)) else { return Ok(()) };
     let mut comparison = Comparison {
         given: &given,
-        read_again: |json| to_json(&deserialize_json::<T>(&json.to_string()).ok()?).ok(),
+        read_again,
         field_names: field_names_at::<T>,
         path: Vec::new(),
         known: BTreeSet::new(),
