@@ -22,11 +22,18 @@ pub(super) struct TopicsAndTimers(Arc<Mutex<Seen>>);
 struct Seen {
     faults: Vec<String>,
     ticks: u64,
-    wrong_ticks: Vec<(Instant, String)>,
+    wrong_ticks: Vec<WrongTick>,
     /// The number of messages that each process has published.
     published: BTreeMap<u32, u32>,
     /// By subscriber and publisher: the last message, and whether a loss was reported since.
     received: BTreeMap<(u32, u32), (u32, bool)>,
+}
+
+struct WrongTick {
+    at: Instant,
+    /// When its instance did the last slot, unless this tick is early.
+    last_done_at: Option<Instant>,
+    failure: String,
 }
 
 impl TopicsAndTimers {
@@ -37,6 +44,7 @@ impl TopicsAndTimers {
             async move {
                 let mut ticks = context.ticks("beat", Every::new(SECOND))?;
                 let mut last = None;
+                let mut last_done_at = None;
                 while let Some(tick) = ticks.next().await {
                     let slot = Some(tick.slot());
                     let is_early = tick.slot() > context.cluster().now();
@@ -44,11 +52,16 @@ impl TopicsAndTimers {
                     let is_done = tick.done().is_ok();
                     let mut seen = seen.lock().unwrap();
                     if slot <= last || is_early {
-                        seen.wrong_ticks.push((Instant::now(), format!("the timer ticks {slot:?} after {last:?}")));
+                        seen.wrong_ticks.push(WrongTick {
+                            at: Instant::now(),
+                            last_done_at: last_done_at.filter(|_| !is_early),
+                            failure: format!("the timer ticks {slot:?} after {last:?}"),
+                        });
                     }
                     seen.ticks += 1;
                     if is_done {
                         last = slot;
+                        last_done_at = Some(Instant::now());
                     }
                 }
                 Ok(())
@@ -91,9 +104,12 @@ impl World {
         self.faults.note_check("a timer and a topic go on, in order", true);
         let seen = self.topics_and_timers.0.lock().unwrap();
         assert!(seen.ticks > ticks, "the timer is silent");
-        for (at, failure) in &seen.wrong_ticks {
-            let is_rewound =
-                self.faults.time_steps.iter().any(|step| *step <= *at + SECOND && *at <= *step + 3 * SECOND);
+        for WrongTick { at, last_done_at, failure } in &seen.wrong_ticks {
+            // A process that was frozen during the step follows it with its next tick.
+            let is_first_after = |step: &Instant| last_done_at.is_some_and(|done| done <= *step);
+            let explains =
+                |step: &Instant| *step <= *at + SECOND && (*at <= *step + 3 * SECOND || is_first_after(step));
+            let is_rewound = self.faults.time_steps.iter().any(explains);
             self.faults.require(is_rewound.then_some(known_anomalies::TIMER_IS_REWOUND), || failure.clone());
         }
         assert_eq!(seen.faults, [""; 0]);
