@@ -74,3 +74,28 @@ fn members_that_left_do_not_delay_the_end_of_a_partition() {
         }
     });
 }
+
+#[cfg(feature = "storage")]
+#[test]
+fn restarting_nodes_that_lose_each_other_before_they_have_a_cluster_meet_again() {
+    use crate::workloads::durable::{flush_and_unplug, with_disk};
+
+    TestCluster::run(1, |cluster| async move {
+        cluster.start_all(["larry", "gary"], with_disk).await.unwrap();
+        cluster.advance(10 * SECOND).await;
+        flush_and_unplug(&cluster, &["larry", "gary"]).await;
+        cluster.network().add(NetworkRule::no_broadcast()).keep();
+        // Without streams, they see each other, and neither is admitted.
+        let no_streams = cluster.network().add(NetworkRule::no_streams());
+        let [larry, gary] = cluster.start_all(["larry", "gary"], with_disk).await.unwrap();
+        cluster.advance(3 * SECOND).await;
+        assert_eq!(larry.status().members.len(), 2);
+        let split = cluster.partition(&[&["larry"], &["gary"]]);
+        drop(no_streams);
+        cluster.advance(20 * SECOND).await;
+        split.heal();
+        for node in [larry, gary] {
+            node.wait_ready(10 * SECOND).await.unwrap();
+        }
+    });
+}

@@ -136,7 +136,7 @@ impl Engine {
         self.store_addresses();
     }
 
-    /// Pings the stored addresses at which no member has been since the start. The network may come up after the hosts.
+    /// Pings the stored addresses at which no admitted member has been. The network may come up after the hosts.
     pub(in crate::engine) fn search_stored_addresses(&mut self) {
         let Self { cx, members, transport, voters, .. } = self;
         let is_needed = !cx.is_ready()
@@ -146,8 +146,15 @@ impl Engine {
             return transport.silent_stored_addresses.clear();
         }
         let own = members.swim.identity().address;
-        transport.silent_stored_addresses.retain(|address| *address != own && !members.is_live_address(*address));
-        for address in transport.silent_stored_addresses.clone() {
+        // SWIM tries a Down member again only if it is in the roster.
+        let is_admitted = |address| {
+            let there = members.swim.member_at_address(address).filter(|_| members.is_live_address(address));
+            there.is_some_and(|(process, _)| members.roster.get(process.replica).is_some())
+        };
+        transport.silent_stored_addresses.retain(|address| *address != own && !is_admitted(*address));
+        let mut silent = transport.silent_stored_addresses.clone();
+        silent.retain(|address| !members.is_live_address(*address));
+        for address in silent {
             transport.contact_discovered_address(cx, members, address, false);
         }
     }

@@ -40,7 +40,7 @@ pub(in crate::engine) struct Transport {
     /// The processes that this joining node has not pinged yet; `None` once it postpones no more pings.
     pub(in crate::engine) postponed_lists: Option<Vec<PostponedList>>,
     pub(in crate::engine) known_addresses: KnownAddresses,
-    /// The addresses from the data directory at which no member has been since the start.
+    /// The addresses from the data directory at which no admitted member has been since the start.
     pub(in crate::engine) silent_stored_addresses: Vec<SocketAddr>,
     pub(in crate::engine) subnets: Subnets,
     /// The reports of other clusters, by the hashes of their names.
