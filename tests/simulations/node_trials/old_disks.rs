@@ -67,6 +67,10 @@ impl World {
         }
         self.overwrite_all(host).await;
         self.acknowledge(host).await;
+        // The removals of counters are remembered for less long after a leave.
+        if !is_cut_off && self.hosts[host].is_ready() && self.rng.percent(50) {
+            self.leave(&[host]).await;
+        }
         self.stop_for_sure(host).await;
         if !is_cut_off {
             return;
