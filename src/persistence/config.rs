@@ -29,7 +29,7 @@ pub struct StorageConfig {
     /// Whether to discard the data directory's record of the other members' addresses and disks, so that a copy of the
     /// directory can run in isolation. Default: false.
     ///
-    /// For isolation, also configure no peers, and disable broadcast.
+    /// For isolation, also configure no peers, disable broadcast, and use an address that no member has had.
     pub detach: bool,
     /// The minimum interval between disk commits of application writes, 0 to 1 s. Default: 0.
     ///

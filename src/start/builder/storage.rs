@@ -41,7 +41,7 @@ impl Builder {
     /// Sets whether to discard the data directory's record of the other members, so that a copy of the directory can
     /// run in isolation. Default: false.
     ///
-    /// For isolation, also configure no peers and disable broadcast. See
+    /// For isolation, also configure no peers, disable broadcast, and use an address that no member has had. See
     /// [`StorageConfig::detach`](crate::storage::StorageConfig::detach).
     pub fn detach(mut self, detach: bool) -> Self {
         self.settings.storage.detach = detach;
