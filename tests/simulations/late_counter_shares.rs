@@ -226,3 +226,26 @@ fn the_authors_of_an_imported_counter_are_not_absent() {
         assert_eq!(rows(&new), 0);
     });
 }
+
+#[test]
+fn a_full_table_of_counters_with_a_ttl_has_room_again_after_a_clear() {
+    let config = TableConfig::new("passages").quota(4_000);
+    for config in [config.clone().durable(), config] {
+        TestCluster::run(1, move |cluster| async move {
+            let fill = |node: &Cluster| {
+                let table = node.table::<u32, Counter>(config.clone()).unwrap();
+                (0..).take_while(|key| table.add_for(key, 1, DAY).is_ok()).count()
+            };
+            let (new, old) = (start(&cluster, "new").await, start(&cluster, "old").await);
+            let first = fill(&old);
+            cluster.advance(3 * SECOND).await;
+            cluster.unplug("old");
+            cluster.advance(10 * SECOND).await;
+            forget_disk(&new, "old").await;
+            new.table::<u32, Counter>(config.clone()).unwrap().clear().unwrap();
+            cluster.advance(LONG).await;
+            let second = fill(&new);
+            assert!(first > 50 && second + 5 >= first, "{first} counters, and then {second}");
+        });
+    }
+}

@@ -103,9 +103,11 @@ impl<K: Serialize + DeserializeOwned> Table<K, Counter> {
     /// remove a counter concurrently, both return what they saw, and that is subtracted once.
     ///
     /// In a [durable](crate::TableConfig::durable) table, the removal leaves a small marker row for ten days, so that
-    /// an outdated disk cannot restore the count; for a year, if a node that has added to the counter is Down or
-    /// evicted, and the table with its markers is within its [quota](crate::TableConfig::quota). Other removals leave
-    /// one for a few seconds. Markers count towards a quota only beyond its size.
+    /// an outdated disk cannot restore the count. Other removals, and those of counters with a TTL, leave one for a few
+    /// seconds. Markers count towards a [quota](crate::TableConfig::quota) only beyond its size.
+    ///
+    /// A marker stays longer if a node may return with later additions, and the table with its markers is within its
+    /// quota: until the counter's TTL ends, or else for ten days, or for a year in a durable table.
     ///
     /// # Errors
     ///

@@ -206,7 +206,9 @@ impl ReplicaSharesOfKey {
         let is_foldable = |author| seen.get(&author).is_none_or(|seen| !seen.expires);
         let names_foldable =
             || decode_replica_share_lineage(row, record).is_some_and(|(_, it)| it.replaced_authors().any(is_foldable));
-        let lasts = || seen.keys().any(may_return) || (is_durable && names_foldable());
+        // A record is larger than the share that it replaces, so these could fill an empty table.
+        let awaits_return = || table.is_within_quota() && seen.keys().any(may_return);
+        let lasts = || awaits_return() || (is_durable && names_foldable());
         // An author that failed just before the removal is found absent only afterwards.
         let awaits_authors =
             is_durable && remover == writer.replica() && !is_settled && lasting_authors(&seen).next().is_some();
