@@ -48,6 +48,7 @@ mod pins;
 mod placement;
 mod presence;
 mod registry;
+mod rewritten_saves;
 mod role_cost;
 mod rules;
 mod scenarios;

@@ -20,6 +20,7 @@ use crate::engine::{PendingReply, Verdict};
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Stamp;
 use crate::util::sync::IgnorePoison as _;
+use crate::values::entity_state::origins::VersionId;
 use crate::values::entity_state::saved::{Ballot, sole_version_id};
 
 /// With this many answers in the draft, the entity takes no further call.
@@ -186,10 +187,11 @@ impl Saver {
         // version for other members than before: its successor could not rule that version out.
         let mut may_write = !self.keep_losers(generation)? && self.shard.was_granted_by(writer.members, max_grant_age);
         let mut waiters = Vec::new();
+        let mut unconfirmed = None;
         loop {
             let mut replies = Vec::new();
             if may_write {
-                waiters.extend(self.write(generation, term, writer)?);
+                waiters.extend(self.write(generation, term, writer, &mut unconfirmed)?);
                 if !self.shard.saved.waits_for_disk || self.shard.needs_one_witness() {
                     replies = answers.iter_mut().filter_map(|(caller, answer)| caller.prepare_reply(answer)).collect();
                 }
@@ -218,8 +220,14 @@ impl Saver {
         Ok(!losers.is_empty())
     }
 
-    /// Returns those that wait until this version is safe.
-    fn write(&self, generation: u64, term: ShardTerm, writer: Ballot) -> Result<Vec<SaveWaiter>, SaveFailure> {
+    /// Returns those that wait until this version is safe. `unconfirmed` is the last version that this save has written.
+    fn write(
+        &self,
+        generation: u64,
+        term: ShardTerm,
+        writer: Ballot,
+        unconfirmed: &mut Option<VersionId>,
+    ) -> Result<Vec<SaveWaiter>, SaveFailure> {
         let ShardTerm { takeover, lost_member } = term;
         let now = self.now();
         let saved = &self.shard.saved;
@@ -227,6 +235,10 @@ impl Saver {
         let content = draft.content_of(generation).ok_or(SaveFailure::Replaced)?;
         if self.shard.may_forget_calls() {
             content.calls.forget_expired(now);
+        }
+        // A successor may have ruled that version out. It then names it as an ancestor, but lacks its changes.
+        if let Some(id) = *unconfirmed {
+            content.version.origins.take_changes_of(id, content.version.pending_effects.alarm.is_some());
         }
         content.finish_version(takeover, writer, now);
         if let Some(member) = lost_member {
@@ -240,7 +252,8 @@ impl Saver {
                 return Err(SaveFailure::Replaced);
             }
         };
-        if let Some(id) = sole_version_id(&content.rows) {
+        *unconfirmed = sole_version_id(&content.rows);
+        if let Some(id) = *unconfirmed {
             content.version.note_written_as(id);
         }
         content.is_changed = false;
