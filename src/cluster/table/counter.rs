@@ -107,7 +107,8 @@ impl<K: Serialize + DeserializeOwned> Table<K, Counter> {
     /// seconds. Markers count towards a [quota](crate::TableConfig::quota) only beyond its size.
     ///
     /// A marker stays longer if a node may return with later additions, and the table with its markers is within its
-    /// quota: until the counter's TTL ends, or else for ten days, or for a year in a durable table.
+    /// quota: until the counter's TTL ends, or else for ten days. In a durable table it stays for a year, if that node
+    /// is Down, or was evicted and may still run.
     ///
     /// # Errors
     ///
