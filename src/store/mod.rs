@@ -362,6 +362,12 @@ impl Store {
         self.lock().context.replicas_with_gaps().collect()
     }
 
+    /// Whether a write of another replica is known. That stays so after its eviction.
+    pub(crate) fn knows_other_authors(&self) -> bool {
+        let core = self.lock();
+        core.context.replicas().any(|replica| replica != core.replica)
+    }
+
     /// A hash of the known writes of all authors but the `present` members. Equal on replicas that know the same ones.
     pub(crate) fn hash_of_absent_writes(&self, present: &std::collections::BTreeSet<ReplicaId>) -> u64 {
         let core = self.lock();

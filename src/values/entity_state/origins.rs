@@ -41,14 +41,6 @@ impl Origins {
         Self { state: self.state.or(Some(id)), alarm }
     }
 
-    /// Makes the changes of the version `id` those of this one.
-    pub(crate) fn take_changes_of(&mut self, id: VersionId, has_alarm: bool) {
-        self.state = self.state.filter(|origin| *origin != id);
-        if self.alarm == AlarmOrigin::Earlier(id) {
-            self.alarm = if has_alarm { AlarmOrigin::Implied } else { AlarmOrigin::ClearedHere };
-        }
-    }
-
     /// Forgets an origin whose author other versions may no longer name.
     pub(super) fn forget_unless(&mut self, is_named: impl Fn(ReplicaId) -> bool) {
         self.state = self.state.filter(|(author, _)| is_named(*author));

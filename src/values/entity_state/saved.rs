@@ -119,26 +119,29 @@ impl SavedVersion {
         }
     }
 
-    /// A copy of the first of these ranked versions, with all of them as its ancestors. It gets the entries of all
-    /// that may have been acknowledged, and the alarm of one that yields to it.
+    /// A copy of the first of these ranked versions. All that may have been acknowledged are its ancestors. It gets
+    /// their entries, and the alarm of one that yields to it.
     pub(crate) fn after(versions: &[Self]) -> Self {
-        let mut next = versions.first().cloned().unwrap_or_default();
-        for id in versions.iter().rev().filter_map(|version| version.id) {
+        let Some((winner, others)) = versions.split_first() else { return Self::default() };
+        let mut next = winner.clone();
+        // The author of a version that is ruled out may write its changes again, and acknowledge them.
+        let losers = others.iter().filter(|other| !winner.rules_out(other));
+        for id in losers.clone().rev().chain([winner]).filter_map(|version| version.id) {
             next.ancestors.retain(|(author, _)| *author != id.0);
             next.ancestors.insert(0, id);
         }
         next.ancestors.truncate(MAX_ANCESTORS);
-        let Some((winner, id)) = versions.first().zip(next.id) else { return next };
+        let Some(id) = winner.id else { return next };
         let recent = &next.ancestors[..next.ancestors.len().min(MAX_ANCESTORS - 1)];
         next.origins.forget_unless(|author| recent.iter().any(|(named, _)| *named == author));
         next.note_written_as(id);
         // Of several new alarms, that of the highest rank stays.
-        for loser in versions.iter().skip(1).rev().filter(|other| !winner.rules_out(other)) {
+        for loser in losers.clone().rev() {
             if loser.yields_to(winner) && winner.takes_alarm_of(loser) {
                 next.set_alarm(loser.pending_effects.alarm.clone());
             }
         }
-        for loser in versions.iter().skip(1).filter(|other| !winner.rules_out(other)) {
+        for loser in losers {
             next.post(loser.outbox.iter().cloned(), Due::AT_ONCE);
         }
         next
@@ -192,9 +195,7 @@ impl SavedVersion {
     }
 
     pub(crate) fn encode(&self) -> Result<Vec<u8>, RowError> {
-        // With an ancestor, release 0.1.6 would not take the version of a lone node for fresh.
-        let is_lone = || self.is_fresh() && self.writer.is_some_and(|it| it.members.has_only(it.token.replica));
-        if let Some(tag) = self.writer_tag().filter(|_| self.origins != Origins::default() && !is_lone()) {
+        if let Some(tag) = self.writer_tag().filter(|_| self.origins != Origins::default()) {
             let mut plain = Self { origins: Origins::default(), ..self.clone() };
             self.origins.append_to(&mut plain.ancestors, tag);
             return plain.encode();

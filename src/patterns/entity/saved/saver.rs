@@ -20,7 +20,7 @@ use crate::engine::{PendingReply, Verdict};
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Stamp;
 use crate::util::sync::IgnorePoison as _;
-use crate::values::entity_state::origins::VersionId;
+use crate::values::entity_state::origins::Origins;
 use crate::values::entity_state::saved::{Ballot, sole_version_id};
 
 /// With this many answers in the draft, the entity takes no further call.
@@ -187,11 +187,10 @@ impl Saver {
         // version for other members than before: its successor could not rule that version out.
         let mut may_write = !self.keep_losers(generation)? && self.shard.was_granted_by(writer.members, max_grant_age);
         let mut waiters = Vec::new();
-        let mut unconfirmed = None;
         loop {
             let mut replies = Vec::new();
             if may_write {
-                waiters.extend(self.write(generation, term, writer, &mut unconfirmed)?);
+                waiters.extend(self.write(generation, term, writer)?);
                 if !self.shard.saved.waits_for_disk || self.shard.needs_one_witness() {
                     replies = answers.iter_mut().filter_map(|(caller, answer)| caller.prepare_reply(answer)).collect();
                 }
@@ -220,25 +219,19 @@ impl Saver {
         Ok(!losers.is_empty())
     }
 
-    /// Returns those that wait until this version is safe. `unconfirmed` is the last version that this save has written.
-    fn write(
-        &self,
-        generation: u64,
-        term: ShardTerm,
-        writer: Ballot,
-        unconfirmed: &mut Option<VersionId>,
-    ) -> Result<Vec<SaveWaiter>, SaveFailure> {
+    /// Returns those that wait until this version is safe.
+    fn write(&self, generation: u64, term: ShardTerm, writer: Ballot) -> Result<Vec<SaveWaiter>, SaveFailure> {
         let ShardTerm { takeover, lost_member } = term;
         let now = self.now();
         let saved = &self.shard.saved;
+        let names_origins = self.may_name_origins(writer);
         let mut draft = self.draft();
         let content = draft.content_of(generation).ok_or(SaveFailure::Replaced)?;
         if self.shard.may_forget_calls() {
             content.calls.forget_expired(now);
         }
-        // A successor may have ruled that version out. It then names it as an ancestor, but lacks its changes.
-        if let Some(id) = *unconfirmed {
-            content.version.origins.take_changes_of(id, content.version.pending_effects.alarm.is_some());
+        if !names_origins {
+            content.version.origins = Origins::default();
         }
         content.finish_version(takeover, writer, now);
         if let Some(member) = lost_member {
@@ -252,8 +245,7 @@ impl Saver {
                 return Err(SaveFailure::Replaced);
             }
         };
-        *unconfirmed = sole_version_id(&content.rows);
-        if let Some(id) = *unconfirmed {
+        if let Some(id) = sole_version_id(&content.rows) {
             content.version.note_written_as(id);
         }
         content.is_changed = false;
@@ -264,6 +256,13 @@ impl Saver {
             saved.counters.resolved.fetch_add(1, Ordering::Relaxed);
         }
         Ok(std::mem::take(&mut content.save_waiters))
+    }
+
+    /// Release 0.1.6 names a version as an ancestor even if it has ruled it out, and so lacks its changes. It also takes
+    /// origins for ancestors, so the version of a node that has missed its cluster would not be fresh.
+    fn may_name_origins(&self, writer: Ballot) -> bool {
+        let store = &self.shard.context().cluster().node.context.store;
+        store.are_members_upgraded() && (!writer.members.has_only(writer.token.replica) || store.knows_other_authors())
     }
 
     /// Waits until all writes of this node are safe. Returns `false` if the members have changed: a version names those
