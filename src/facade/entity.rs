@@ -153,7 +153,7 @@
 //! reports until you remove it.
 //!
 //! A side that has only moved the alarm or enqueued jobs causes no conflict. The other side's state wins, and gets
-//! those jobs, and that alarm unless it has set or cleared the alarm too. A moved alarm does conflict with a deletion.
+//! those jobs, and that alarm unless its calls have set or cleared it too. A moved alarm does conflict with a deletion.
 //! If both sides have changed the state, even equal states are a conflict: each side may have made an equal deposit.
 //!
 //! Every acknowledged change therefore survives in the winning or a conflicting version, unless its only replica is

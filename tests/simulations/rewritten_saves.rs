@@ -51,6 +51,7 @@ fn a_save_that_is_written_again_for_other_members_is_no_unchanged_version() {
 struct Reminder {
     edits: u32,
     rings: u32,
+    repeats: bool,
 }
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
@@ -58,6 +59,7 @@ enum ReminderCall {
     Edit,
     EditAndSet,
     Set,
+    Repeat,
     Clear,
     Read,
 }
@@ -69,16 +71,20 @@ impl SavedEntity for Reminder {
 
     async fn call(&mut self, call: ReminderCall, context: &mut SavedContext<Self>) -> Result<Self, RoleError> {
         self.edits += u32::from(matches!(call, ReminderCall::Edit | ReminderCall::EditAndSet));
+        self.repeats |= matches!(call, ReminderCall::Repeat);
         match call {
-            ReminderCall::EditAndSet | ReminderCall::Set => context.set_alarm(60 * SECOND),
+            ReminderCall::EditAndSet | ReminderCall::Set | ReminderCall::Repeat => context.set_alarm(60 * SECOND),
             ReminderCall::Clear => context.clear_alarm(),
             ReminderCall::Edit | ReminderCall::Read => {}
         }
         Ok(*self)
     }
 
-    async fn alarm(&mut self, _: &mut SavedContext<Self>) -> Result<(), RoleError> {
+    async fn alarm(&mut self, context: &mut SavedContext<Self>) -> Result<(), RoleError> {
         self.rings += 1;
+        if self.repeats {
+            context.set_alarm(60 * SECOND);
+        }
         Ok(())
     }
 }
@@ -124,7 +130,7 @@ fn an_alarm_stays_cleared_if_the_save_that_set_it_is_written_again() {
         let partition = cut_off_during(&cluster, ReminderCall::EditAndSet).await;
         assert_eq!(remind(cluster.node("b"), ReminderCall::Clear).await.edits, 2);
         partition.heal();
-        assert_eq!(outcome(&cluster).await, (Reminder { edits: 2, rings: 0 }, 0));
+        assert_eq!(outcome(&cluster).await, (Reminder { edits: 2, rings: 0, repeats: false }, 0));
     });
 }
 
@@ -136,7 +142,7 @@ fn an_alarm_fires_once_if_the_save_that_set_it_is_written_again() {
         assert_eq!(outcome(&cluster).await.0.rings, 1);
         partition.heal();
         cluster.restart("a").await.unwrap();
-        assert_eq!(outcome(&cluster).await, (Reminder { edits: 1, rings: 1 }, 0));
+        assert_eq!(outcome(&cluster).await, (Reminder { edits: 1, rings: 1, repeats: false }, 0));
     });
 }
 
@@ -151,7 +157,10 @@ fn a_save_that_is_written_again_yields_to_its_heir_but_not_beside_the_last_relea
             let partition = cut_off_during(&cluster, ReminderCall::Edit).await;
             assert_eq!(remind(cluster.node("b"), ReminderCall::Edit).await.edits, 3);
             partition.heal();
-            assert_eq!(outcome(&cluster).await, (Reminder { edits: 3, rings: 0 }, has_released_node.into()));
+            assert_eq!(
+                outcome(&cluster).await,
+                (Reminder { edits: 3, rings: 0, repeats: false }, has_released_node.into())
+            );
         });
     }
 }
@@ -167,6 +176,22 @@ fn a_founder_that_is_alone_again_takes_the_alarm_of_the_other_side() {
         remind(cluster.node("a"), ReminderCall::Edit).await;
         remind(cluster.node("b"), ReminderCall::Clear).await;
         partition.heal();
-        assert_eq!(outcome(&cluster).await, (Reminder { edits: 2, rings: 0 }, 0));
+        assert_eq!(outcome(&cluster).await, (Reminder { edits: 2, rings: 0, repeats: false }, 0));
     });
+}
+
+#[test]
+fn a_cleared_alarm_stays_cleared_although_it_has_recurred_on_the_other_side() {
+    for clearing in ["a", "b"] {
+        TestCluster::run(1, async |cluster| {
+            start_reminders(&cluster).await;
+            remind(cluster.node("b"), ReminderCall::Repeat).await;
+            let partition = cluster.partition(&[&["a"], &["b", "c"]]);
+            cluster.advance(10 * SECOND).await;
+            remind(cluster.node(clearing), ReminderCall::Clear).await;
+            cluster.advance(60 * SECOND).await;
+            partition.heal();
+            assert_eq!(outcome(&cluster).await, (Reminder { edits: 1, rings: 1, repeats: true }, 0), "{clearing}");
+        });
+    }
 }

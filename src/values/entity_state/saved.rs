@@ -182,10 +182,11 @@ impl SavedVersion {
         }
     }
 
-    /// An alarm that has fired is no change: one that the other side of a split has moved is still due.
-    pub(crate) fn note_alarm_fired(&mut self) {
+    /// An alarm that has fired is no change, even if it has set the `next` one: the other side of a split may have
+    /// moved or cleared it.
+    pub(crate) fn note_alarm_fired(&mut self, next: Option<&RetryState>) {
         if matches!(self.origins.alarm, AlarmOrigin::Earlier(_)) {
-            self.pending_effects.alarm = None;
+            self.pending_effects.alarm = next.cloned();
         }
     }
 

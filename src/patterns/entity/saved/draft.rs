@@ -146,7 +146,7 @@ impl DraftContent {
         }
         self.version.state = state;
         if changes.is_alarm_turn {
-            self.version.note_alarm_fired();
+            self.version.note_alarm_fired(changes.alarm.as_ref());
         }
         self.version.set_alarm(changes.alarm);
         self.version.post(changes.outbox, Due::after(now, Duration::ZERO));

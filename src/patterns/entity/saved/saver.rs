@@ -258,8 +258,8 @@ impl Saver {
         Ok(std::mem::take(&mut content.save_waiters))
     }
 
-    /// Release 0.1.6 names a version as an ancestor even if it has ruled it out, and so lacks its changes. It also takes
-    /// origins for ancestors, so the version of a node that has missed its cluster would not be fresh.
+    /// Release 0.1.6 names a version as an ancestor even if it has ruled it out, and so lacks its changes. It also
+    /// takes origins for ancestors, so the version of a node that has missed its cluster would not be fresh.
     fn may_name_origins(&self, writer: Ballot) -> bool {
         let store = &self.shard.context().cluster().node.context.store;
         store.are_members_upgraded() && (!writer.members.has_only(writer.token.replica) || store.knows_other_authors())
