@@ -271,7 +271,7 @@ fn run_history(seed: u64) -> Option<String> {
 
 #[test]
 fn drawn_histories_leave_no_instance_missing_that_could_run() {
-    run_all(Seeds { quick: 40, long: 2_000 }, |seed| assert_eq!(run_history(seed), None));
+    run_all(Seeds { quick: 15, long: 2_000 }, |seed| assert_eq!(run_history(seed), None));
 }
 
 /// Two searches of one plan move an instance away from its node, and another one back there.

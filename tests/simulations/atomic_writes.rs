@@ -12,6 +12,7 @@ use unisono::{
     table::{Merge, Watch},
 };
 
+use crate::seeds::Seeds;
 use crate::workloads::folds::UNTIL_FOLDED;
 use crate::workloads::tables::{KEY, Prices, Sums, drain_values, nodes};
 
@@ -92,7 +93,7 @@ fn inject_faults(cluster: &TestCluster, chance: u64) -> [RuleGuard; 3] {
 
 #[test]
 fn readers_only_see_whole_writes() {
-    TestCluster::run_seeds(0..20, write_and_check);
+    TestCluster::run_seeds(Seeds { quick: 5, long: 20 }.range(), write_and_check);
 }
 
 async fn write_and_check(cluster: TestCluster) {

@@ -2,17 +2,24 @@
 
 use unisono::testkit::TestCluster;
 
+use crate::seeds::Seeds;
 use crate::workloads::entities::{move_shards_for_balance, replace_all_nodes, split_and_heal};
 
 #[test]
 fn no_call_fails_runs_twice_or_meets_stale_state_while_all_nodes_are_replaced() {
-    TestCluster::run_seeds(0..60, |cluster| async { replace_all_nodes(cluster, 12, 0.2).await.unwrap() });
-    TestCluster::run_seeds(0..4, |cluster| async { replace_all_nodes(cluster, 256, 0.0).await.unwrap() });
+    TestCluster::run_seeds(Seeds { quick: 15, long: 60 }.range(), |cluster| async {
+        replace_all_nodes(cluster, 12, 0.2).await.unwrap();
+    });
+    TestCluster::run_seeds(Seeds { quick: 1, long: 4 }.range(), |cluster| async {
+        replace_all_nodes(cluster, 256, 0.0).await.unwrap();
+    });
 }
 
 #[test]
 fn no_call_fails_runs_twice_or_meets_stale_state_while_shards_move_for_balance() {
-    TestCluster::run_seeds(0..20, |cluster| async { move_shards_for_balance(cluster, 0.2).await.unwrap() });
+    TestCluster::run_seeds(Seeds { quick: 5, long: 20 }.range(), |cluster| async {
+        move_shards_for_balance(cluster, 0.2).await.unwrap();
+    });
 }
 
 #[test]

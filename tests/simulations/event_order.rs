@@ -8,6 +8,7 @@ use unisono::member::{Liveness, ReplicateTo};
 use unisono::testkit::{NetworkRule, TestCluster};
 use unisono::{Builder, Cluster, Event, Lww};
 
+use crate::seeds::Seeds;
 use crate::workloads::event_mirror::EventMirror;
 use crate::workloads::status_readers::{calls_to_added_roles, stale_reads, with_idle_roles};
 use crate::workloads::{LONG, SECOND};
@@ -19,7 +20,7 @@ fn with_roles(roles: usize) -> impl Fn(Builder) -> Builder + Copy {
 #[test]
 fn no_event_or_task_start_precedes_its_status() {
     for (hosts, roles) in [(3, 4), (3, 17), (3, 300), (20, 4), (20, 40)] {
-        TestCluster::run_seeds(0..3, async |cluster| {
+        TestCluster::run_seeds(Seeds { quick: 1, long: 3 }.range(), async |cluster| {
             assert_eq!(stale_reads(&cluster, hosts, roles).await, 0, "{hosts} hosts, {roles} roles");
         });
     }

@@ -3,6 +3,7 @@
 use unisono::role::Balance;
 use unisono::testkit::TestCluster;
 
+use crate::seeds::Seeds;
 use crate::workloads::failing_leaders::{Blockers, FailingLeader, HOSTS};
 
 /// Runs a test with each kind of blockers, and tells it how many instances one displacement stops at most.
@@ -13,8 +14,9 @@ fn in_each_cluster(test: impl AsyncFn(&TestCluster, FailingLeader, u32, String))
         (Blockers::OnEveryNode, 1),
         (Blockers::Singletons(6), 2),
     ];
-    for (blockers, stops) in kinds {
-        for (seed, balance) in (0..).zip([Balance::Even, Balance::Sticky, Balance::Rendezvous]) {
+    for (first_seed, (blockers, stops)) in (0..).zip(kinds) {
+        for seed in (Seeds { quick: 1, long: 3 }).range().map(|round| (first_seed + round) % 3) {
+            let balance = [Balance::Even, Balance::Sticky, Balance::Rendezvous][usize::try_from(seed).unwrap()];
             TestCluster::run(seed, async |cluster| {
                 let leader = FailingLeader::start(&cluster, blockers, balance).await;
                 // By hash, instances also move to each node that the leader has left.

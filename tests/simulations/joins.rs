@@ -89,5 +89,5 @@ fn join_with_faults(seed: u64) {
 
 #[test]
 fn all_live_nodes_end_in_one_view_whatever_happens_during_their_admission() {
-    run_all(Seeds::always(8), join_with_faults);
+    run_all(Seeds { quick: 3, long: 8 }, join_with_faults);
 }

@@ -182,7 +182,7 @@ fn adopted_evictions_lose_deposits() {
 /// All nodes evict in the same millisecond. An eviction must not overtake the row that keeps its node counted.
 #[test]
 fn no_half_gains_a_majority_by_its_evictions() {
-    run_all(Seeds::always(30), |seed| {
+    run_all(Seeds { quick: 10, long: 30 }, |seed| {
         let mut scene = Scene::new(seed, Link::Lan);
         let _cuts = scene.split(&[3]);
         let _loss = (seed % 2 == 1).then(|| scene.simulation.network().add(NetworkRule::loss(0.05)));

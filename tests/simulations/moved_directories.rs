@@ -4,6 +4,7 @@ use unisono::Lww;
 use unisono::testkit::{NodeOptions, TestCluster};
 
 use crate::majority_starts::{start_with_volume_of, voters};
+use crate::seeds::Seeds;
 use crate::web_nodes::{join, with_one_history};
 use crate::workloads::SECOND;
 use crate::workloads::copied_disks::{leaders_among_clones, removed_rows_after_snapshot};
@@ -120,7 +121,7 @@ fn former_holders_have_no_say_about_the_time() {
 
 #[test]
 fn a_slow_node_notices_that_it_is_late_although_former_holders_are_down() {
-    TestCluster::run_seeds(0..3, async |cluster| {
+    TestCluster::run_seeds(Seeds { quick: 1, long: 3 }.range(), async |cluster| {
         let seconds = renamed_hosts::seconds_with_two_instances_beside_slow_node(&cluster).await;
         assert!(seconds <= 20, "{seconds} s");
     });

@@ -191,7 +191,7 @@ impl Fleet {
 
 #[test]
 fn two_thousand_devices_reconnect_beside_faults() {
-    run_all(Seeds { quick: 2, long: 50 }, |seed| {
+    run_all(Seeds { quick: 1, long: 50 }, |seed| {
         TestCluster::run(seed, |cluster| async move {
             let timing = TimingConfig { evict_after: Some(60 * SECOND), ..Default::default() };
             let nodes = cluster.start_all(NAMES, move |builder: Builder| builder.timing(timing)).await.unwrap();

@@ -6,11 +6,12 @@ use unisono::error::WriteError;
 use unisono::table::Origin;
 use unisono::testkit::TestCluster;
 
+use crate::seeds::Seeds;
 use crate::workloads::tables::{nodes, text, tickets};
 
 #[test]
 fn a_row_vanishes_everywhere_when_its_time_is_over() {
-    TestCluster::run_seeds(0..5, |cluster| async move {
+    TestCluster::run_seeds(Seeds { quick: 1, long: 5 }.range(), |cluster| async move {
         let [larry, gary] = nodes(&cluster, ["larry", "gary"]).await;
         let (before, mut changes) = tickets(&gary).watch_key(&1);
         assert_eq!(before, None);

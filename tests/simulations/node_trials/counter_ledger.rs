@@ -152,5 +152,5 @@ fn run_trial(seed: u64) {
 
 #[test]
 fn a_counter_holds_the_additions_that_no_removal_has_seen() {
-    SeedResults::collect(Seeds { quick: 40, long: 1_000 }, run_trial).expect_no_failure();
+    SeedResults::collect(Seeds { quick: 12, long: 1_000 }, run_trial).expect_no_failure();
 }

@@ -348,5 +348,5 @@ async fn two_of_three_leave_amid_jobs(cluster: TestCluster) {
 
 #[test]
 fn the_writes_of_jobs_survive_two_leaves_at_one_percent_loss() {
-    run_all(Seeds { quick: 400, long: 2_000 }, |seed| TestCluster::run(seed, two_of_three_leave_amid_jobs));
+    run_all(Seeds { quick: 100, long: 2_000 }, |seed| TestCluster::run(seed, two_of_three_leave_amid_jobs));
 }

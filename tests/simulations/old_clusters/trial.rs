@@ -238,5 +238,5 @@ pub(crate) async fn run_on(cluster: TestCluster) -> TestCluster {
 
 #[test]
 fn old_and_busy_clusters_converge() {
-    run_all(Seeds { quick: 40, long: 5_000 }, run_trial);
+    run_all(Seeds { quick: 15, long: 5_000 }, run_trial);
 }

@@ -11,6 +11,7 @@ use unisono::testkit::{StateError, TestCluster};
 use unisono::{Builder, RoleContext, RoleSpec};
 
 use self::invariants::{assert_bounded_downtime, assert_bounded_moves, missing_instances};
+use crate::seeds::Seeds;
 use crate::workloads::jobs::holds_within;
 use crate::workloads::slow_roles::Service;
 use crate::workloads::standbys::{Standbys, gap_after_closed_sessions};
@@ -144,7 +145,7 @@ fn active_instances(cluster: &TestCluster) -> Vec<InstanceId> {
 
 #[test]
 fn standbys_move_after_a_minute_and_active_instances_after_five() {
-    TestCluster::run_seeds(0..3, async |cluster| {
+    TestCluster::run_seeds(Seeds { quick: 1, long: 3 }.range(), async |cluster| {
         let standbys = Standbys::new(Balance::Even);
         standbys.start(&cluster, &HOSTS[..3]).await;
         cluster.advance(5 * SECOND).await;

@@ -7,6 +7,8 @@ use unisono::testkit::{Delay, NetworkRule, NodeIndex, NodeOptions, Simulation};
 
 use super::{MILLISECOND, SECOND, cluster};
 
+use crate::seeds::Seeds;
+
 /// A node that has left is not connected to again, however late its last datagrams arrive. Elsewhere, discovery
 /// reconnected nodes that were draining (libcluster 86 and 202).
 #[test]
@@ -136,7 +138,7 @@ fn clusters_stay_apart_when_an_address_changes_sides() {
 /// the other cluster once.
 #[test]
 fn two_clusters_on_one_subnet_stay_apart_and_report_it_once() {
-    for seed in 0..10 {
+    for seed in (Seeds { quick: 2, long: 10 }).range() {
         let mut simulation = Simulation::new(seed);
         let ours = ["a0", "a1"].map(|name| simulation.add(NodeOptions::named(name)));
         let other = simulation.add(NodeOptions::named("a2").cluster("other"));

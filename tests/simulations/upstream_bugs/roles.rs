@@ -9,6 +9,8 @@ use unisono::testkit::{NodeIndex, NodeOptions, Simulation};
 
 use super::{MILLISECOND, SECOND, cluster, live_row_count, lot};
 
+use crate::seeds::Seeds;
+
 /// A split of four nodes into two halves heals, and exactly one instance runs. Elsewhere, a process was then gone, or
 /// ran twice (horde 186).
 #[test]
@@ -78,7 +80,7 @@ fn starts(simulation: &Simulation, node: NodeIndex) -> (usize, usize) {
 #[test]
 fn a_failure_moves_only_its_roles_and_a_join_only_its_share() {
     const ROLES: usize = 60;
-    for seed in 0..10 {
+    for seed in (Seeds { quick: 2, long: 10 }).range() {
         let roles = || (0..ROLES).map(|number| RoleSpec::new(format!("r{number}")));
         let with_roles = |options: NodeOptions| roles().fold(options, NodeOptions::role);
         let (mut simulation, nodes) = cluster(seed, 10, with_roles);
@@ -149,7 +151,7 @@ fn twenty_roles_of_three_nodes_survive_a_death_and_a_leave() {
     let where_all = |simulation: &Simulation| -> Vec<Vec<NodeIndex>> {
         roles.iter().map(|role| simulation.running(&role.name)).collect()
     };
-    for (seed, leaves) in (0..40).flat_map(|seed| [(seed, false), (seed, true)]) {
+    for (seed, leaves) in (Seeds { quick: 10, long: 40 }).range().flat_map(|seed| [(seed, false), (seed, true)]) {
         let habits = Habits { start: 50 * MILLISECOND, stop: 50 * MILLISECOND, fails_percent: 0 };
         let with_roles = |options: NodeOptions| roles.iter().cloned().fold(options.habits(habits), NodeOptions::role);
         let (mut simulation, nodes) = cluster(seed, 3, with_roles);

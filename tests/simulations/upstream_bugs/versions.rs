@@ -11,6 +11,8 @@ use unisono::testkit::{NodeIndex, NodeOptions, Simulation};
 
 use super::SECOND;
 
+use crate::seeds::Seeds;
+
 fn add(simulation: &mut Simulation, name: &str, (low, high): (u8, u8)) -> NodeIndex {
     simulation.add(NodeOptions::named(name).protocol(low, high))
 }
@@ -104,7 +106,7 @@ fn a_node_without_a_version_in_common_with_each_member_is_kept_out() {
 #[test]
 fn all_members_of_a_view_have_a_common_version() {
     let mut wrong = Vec::new();
-    for seed in 0..40 {
+    for seed in (Seeds { quick: 10, long: 40 }).range() {
         let mut simulation = Simulation::new(seed);
         let ranges = [("old", (1, 1)), ("both", (1, 2)), ("new", (2, 2)), ("other", (1, 2))];
         let mut nodes = Vec::new();
