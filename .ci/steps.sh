@@ -7,6 +7,8 @@ source .ci/packages.sh
 export CARGO_TERM_COLOR=${CARGO_TERM_COLOR:-always}
 # What is built here is built once.
 export CARGO_INCREMENTAL=0
+# Huge pages for the allocator of rustc. They save up to a fifth of its time in a virtual machine.
+export MALLOC_CONF=thp:always,metadata_thp:always
 
 step_times=$(mktemp)
 # By the id of the process.
@@ -58,14 +60,14 @@ run() {
     done
 }
 
-# `start_background LOG STEP...` runs steps at the lowest priority. They get a process group, so that a failure of
+# `start_background NICENESS LOG STEP...` runs steps at a low priority. They get a process group, so that a failure of
 # another step can end all of them.
 start_background() {
-    local log=$1
-    shift
+    local niceness=$1 log=$2
+    shift 2
     set -m
     (
-        renice --priority 19 --pid "$BASHPID" >/dev/null
+        renice --priority "$niceness" --pid "$BASHPID" >/dev/null
         run "$@"
     ) >"$log" 2>&1 &
     set +m
