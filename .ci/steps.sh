@@ -7,7 +7,7 @@ source .ci/packages.sh
 export CARGO_TERM_COLOR=${CARGO_TERM_COLOR:-always}
 # What is built here is built once.
 export CARGO_INCREMENTAL=0
-# Huge pages for the allocator of rustc. They save up to a fifth of its time in a virtual machine.
+# Huge pages for the allocator of rustc. Page faults are slow in a virtual machine.
 export MALLOC_CONF=thp:always,metadata_thp:always
 
 step_times=$(mktemp)
@@ -18,17 +18,21 @@ keep_going=false
 # The script sets it in its last line. After a signal, a trap on EXIT may see the status 0.
 has_passed=false
 
-# Each takes a minute or more, and only .ci/long runs it. They are in `simulations`, `operations` and `hosts`.
+# Each takes half a minute or more, and only .ci/long runs it. They are in `simulations`, `operations` and `hosts`.
 # shellcheck disable=SC2034 # the scripts use it
 slow_tests=(
     backup::a_million_rows_reach_the_other_member
     canaries::each_invariant_can_fail
     canaries::random::random_trials_find_each_broken_rule
+    engines::a_hundred_engines
+    fleet::a_busy_node_causes_no_plans
+    fleet::a_rolling_deployment
     middleboxes::a_kill_is_noticed_at_once_behind_a_firewall
     scenarios::islands_that_lived_apart_for_a_day
-    schedule::variants::the_rules_hold_on_the_second_thousand_seeds
+    shedding::an_overloaded_mailbox_answers_nine_tenths
     soak::nothing_grows_in_thirty_days
     startup_checks::a_node_whose_seed_refuses_its_key_never_bootstraps
+    trials::clusters_around_the_size
     upstream_bugs::thresholds::writes_reach_all_nodes_around_the_relay_threshold
 )
 

@@ -271,16 +271,15 @@ fn run_history(seed: u64) -> Option<String> {
 
 #[test]
 fn drawn_histories_leave_no_instance_missing_that_could_run() {
-    run_all(Seeds { quick: 15, long: 2_000 }, |seed| assert_eq!(run_history(seed), None));
+    run_all(Seeds { quick: 15, long: 2_000 }, check_history);
 }
 
 /// Two searches of one plan move an instance away from its node, and another one back there.
 #[test]
 fn no_instance_is_handed_over_to_its_own_node() {
-    assert_eq!(run_history(4_000_849), None);
+    check_history(4_000_849);
 }
 
-/// Runs the histories that belong to this seed.
-pub(crate) fn drawn_histories(seed: u64) -> Result<(), String> {
-    (40 * seed..40 * (seed + 1)).find_map(run_history).map_or(Ok(()), Err)
+pub(crate) fn check_history(seed: u64) {
+    assert_eq!(run_history(seed), None);
 }

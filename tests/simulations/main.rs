@@ -48,9 +48,9 @@ mod pins;
 mod placement;
 mod presence;
 mod registry;
-mod rewritten_saves;
 mod role_cost;
 mod rules;
+mod save_origins;
 mod scenarios;
 mod schedule;
 #[cfg(feature = "storage")]

@@ -38,14 +38,15 @@ impl Ledger {
         let mut writes = self.0.lock().unwrap();
         let key = format!("<{}>", writes.len());
         if writes.len() < MAX_WRITES
-            && table(node, is_durable).is_some_and(|it| it.insert(&key, &vec![7; bytes]).is_ok())
+            && table(node, is_durable).is_some_and(|it| it.insert(&key, &"7".repeat(bytes)).is_ok())
         {
             writes.push(node.node().to_string());
         }
     }
 }
 
-fn table(node: &Cluster, is_durable: bool) -> Option<Table<String, Lww<Vec<u8>>>> {
+/// The values are text: unoptimized, serde takes far longer for a `Vec<u8>`.
+fn table(node: &Cluster, is_durable: bool) -> Option<Table<String, Lww<String>>> {
     node.table(if is_durable { TableConfig::new("on-disk").durable() } else { TableConfig::new("in-memory") }).ok()
 }
 

@@ -8,6 +8,7 @@ use super::Rng;
 use super::counts::Counts;
 use super::profile::Profile;
 use super::world::World;
+use crate::seeds::Seeds;
 
 /// One run: faults, then healing, then the checks. It is deterministic.
 pub(crate) fn run(seed: u64) -> Result<Counts, String> {
@@ -67,8 +68,10 @@ fn panic_message(panic: &(dyn std::any::Any + Send)) -> String {
     text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned())).unwrap_or_default()
 }
 
-fn rules_hold(first: u64, seeds: u64) {
-    let summary = sweep(first, seeds, 1);
+#[test]
+fn the_rules_hold() {
+    let range = Seeds { quick: 200, long: 2_000 }.range();
+    let summary = sweep(range.start, range.end - range.start, 1);
     if let Some((seed, why)) = summary.failures.first() {
         panic!(
             "seed {seed}: {why}\nUNISONO_FIRST_SEED={seed} cargo test-long --test simulations schedule::variants::by_hand"
@@ -77,7 +80,7 @@ fn rules_hold(first: u64, seeds: u64) {
     let Counts { writes, collected, expired, crashes, interrupted, refused, differing_rosters, .. } = summary.total;
     println!("{:?}", summary.total);
     // All of this must really happen, above all collection. Otherwise the test proves nothing.
-    let seeds = usize::try_from(seeds).expect("a few thousand");
+    let seeds = summary.seeds;
     assert!(summary.seeds_that_collected * 10 >= seeds * 8, "only {} seeds collected", summary.seeds_that_collected);
     assert!(collected >= 12 * seeds, "{collected} tombstones collected");
     assert!(expired >= 12 * seeds, "{expired} rows ended");
@@ -86,19 +89,9 @@ fn rules_hold(first: u64, seeds: u64) {
 }
 
 #[test]
-fn the_rules_hold_on_the_first_thousand_seeds() {
-    rules_hold(0, 1_000);
-}
-
-#[test]
-fn the_rules_hold_on_the_second_thousand_seeds() {
-    rules_hold(1_000, 1_000);
-}
-
-#[test]
 fn clocks_hours_apart_only_change_which_write_wins() {
     let mut failures = Vec::new();
-    for seed in 0..500 {
+    for seed in (Seeds { quick: 100, long: 500 }).range() {
         let mut rng = Rng::new(seed);
         let mut profile = Profile::new(&mut rng);
         profile.skew_ms = 2 * 3_600_000;
@@ -106,7 +99,7 @@ fn clocks_hours_apart_only_change_which_write_wins() {
             failures.push((seed, why));
         }
     }
-    assert!(failures.is_empty(), "{} of 500 seeds: {:?}", failures.len(), failures.first());
+    assert!(failures.is_empty(), "{} seeds: {:?}", failures.len(), failures.first());
 }
 
 /// Runs the rules and seeds that the environment selects. Without `UNISONO_VARIANT`, it runs a single seed with all
