@@ -50,7 +50,6 @@ mod presence;
 mod registry;
 mod role_cost;
 mod rules;
-mod save_origins;
 mod scenarios;
 mod schedule;
 #[cfg(feature = "storage")]
@@ -67,6 +66,7 @@ mod trace_hashes;
 #[path = "../workloads/transfers.rs"]
 mod transfer_workload;
 mod trials;
+mod unchanged_versions;
 mod upstream_bugs;
 mod web_nodes;
 use unisono_tests::{support, workloads};

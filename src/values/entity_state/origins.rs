@@ -23,7 +23,7 @@ pub(crate) struct Origins {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) enum AlarmOrigin {
-    /// If it has an alarm, this version has set it. Otherwise it never had one, as far as is known.
+    /// If it has an alarm, this version has set it. Otherwise the last one has fired, or none is known.
     #[default]
     Implied,
     ClearedHere,
@@ -41,12 +41,12 @@ impl Origins {
         Self { state: self.state.or(Some(id)), alarm }
     }
 
-    /// Forgets an origin whose author other versions may no longer name.
-    pub(super) fn forget_unless(&mut self, is_named: impl Fn(ReplicaId) -> bool) {
-        self.state = self.state.filter(|(author, _)| is_named(*author));
-        if matches!(self.alarm, AlarmOrigin::Earlier((author, _)) if !is_named(author)) {
-            self.alarm = AlarmOrigin::ClearedHere;
-        }
+    /// Makes the later of both origins that of the state.
+    pub(super) fn end_alarm(&mut self) {
+        self.state = match std::mem::take(&mut self.alarm) {
+            AlarmOrigin::Earlier(set) => self.state.map(|changed| if set.1 > changed.1 { set } else { changed }),
+            AlarmOrigin::Implied | AlarmOrigin::ClearedHere => None,
+        };
     }
 
     pub(super) fn append_to(self, ancestors: &mut Vec<VersionId>, writer: Stamp) {

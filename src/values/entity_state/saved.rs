@@ -133,14 +133,12 @@ impl SavedVersion {
         next.ancestors.truncate(MAX_ANCESTORS);
         let Some(id) = winner.id else { return next };
         let recent = &next.ancestors[..next.ancestors.len().min(MAX_ANCESTORS - 1)];
-        next.origins.forget_unless(|author| recent.iter().any(|(named, _)| *named == author));
+        next.origins.state.take_if(|(author, _)| recent.iter().all(|(named, _)| named != author));
         next.note_written_as(id);
-        // Of several new alarms, that of the highest rank stays.
-        for loser in losers.clone().rev() {
-            if loser.yields_to(winner) && winner.takes_alarm_of(loser) {
-                next.set_alarm(loser.pending_effects.alarm.clone());
-            }
-        }
+        let yielding = losers.clone().filter(|loser| loser.yields_to(winner));
+        let source = yielding.fold(winner, |source, loser| if source.takes_alarm_of(loser) { loser } else { source });
+        next.pending_effects.alarm.clone_from(&source.pending_effects.alarm);
+        next.origins.alarm = source.inherited_origins(source.id.unwrap_or(id)).alarm;
         for loser in losers {
             next.post(loser.outbox.iter().cloned(), Due::AT_ONCE);
         }
@@ -149,7 +147,11 @@ impl SavedVersion {
 
     /// This version is now the draft of the one that follows `id`.
     pub(crate) fn note_written_as(&mut self, id: VersionId) {
-        self.origins = self.origins.inherited_from(id, self.pending_effects.alarm.is_some());
+        self.origins = self.inherited_origins(id);
+    }
+
+    fn inherited_origins(&self, id: VersionId) -> Origins {
+        self.origins.inherited_from(id, self.pending_effects.alarm.is_some())
     }
 
     pub(crate) fn set_alarm(&mut self, alarm: Option<RetryState>) {
@@ -168,9 +170,15 @@ impl SavedVersion {
             && (!is_deleted_by_other || self.has_alarm_of_ancestor(other))
     }
 
-    /// Whether only `other` has changed the alarm since their common ancestor.
+    /// If both have changed the alarm, a changed state keeps its own. Otherwise the later change stays.
     fn takes_alarm_of(&self, other: &Self) -> bool {
-        self.state.is_some() && self.has_alarm_of_ancestor(other) && !other.has_alarm_of_ancestor(self)
+        let is_outdated = self.yields_to(other) && self.alarm_changed_at() < other.alarm_changed_at();
+        self.state.is_some() && !other.has_alarm_of_ancestor(self) && (self.has_alarm_of_ancestor(other) || is_outdated)
+    }
+
+    fn alarm_changed_at(&self) -> Option<Stamp> {
+        let AlarmOrigin::Earlier((_, written)) = self.inherited_origins(self.id?).alarm else { return None };
+        Some(written)
     }
 
     /// Whether its alarm was last set or cleared in a version that `other` includes.
@@ -178,16 +186,25 @@ impl SavedVersion {
         match self.origins.alarm {
             AlarmOrigin::Implied => self.pending_effects.alarm.is_none(),
             AlarmOrigin::ClearedHere => false,
-            AlarmOrigin::Earlier(origin) => other.includes_id(origin),
+            AlarmOrigin::Earlier(origin) => other.includes_id(origin) || self.shares_past_with(other, origin.1),
         }
     }
 
+    /// Whether both descend from a version that is later than `written`, and `other` names no author of that time.
+    fn shares_past_with(&self, other: &Self, written: Stamp) -> bool {
+        let is_later = |id: &&VersionId| id.1 > written;
+        other.ancestors.iter().filter(is_later).count() == MAX_ANCESTORS
+            && self.id.iter().chain(&self.ancestors).filter(is_later).any(|id| other.includes_id((id.0, written)))
+    }
+
     /// An alarm that has fired is no change, even if it has set the `next` one: the other side of a split may have
-    /// moved or cleared it.
+    /// moved or cleared it. One that sets none has ended for this state only, so the call that set it now counts as a
+    /// change of the state.
     pub(crate) fn note_alarm_fired(&mut self, next: Option<&RetryState>) {
-        if matches!(self.origins.alarm, AlarmOrigin::Earlier(_)) {
-            self.pending_effects.alarm = next.cloned();
+        if next.is_none() {
+            self.origins.end_alarm();
         }
+        self.pending_effects.alarm = next.cloned();
     }
 
     /// Any other writer has another token.

@@ -19,7 +19,6 @@ mod saved_states;
 mod saved_uses;
 #[cfg(feature = "storage")]
 mod transfers;
-mod unchanged_versions;
 mod watches;
 
 use std::time::Duration;

@@ -1,5 +1,8 @@
 //! A version whose state is unchanged yields to the other side of a partition.
 
+mod alarms;
+mod origins;
+
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
