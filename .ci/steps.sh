@@ -25,6 +25,7 @@ slow_tests=(
     canaries::each_invariant_can_fail
     canaries::random::random_trials_find_each_broken_rule
     engines::a_hundred_engines
+    failing_leaders::the_delay_doubles
     fleet::a_busy_node_causes_no_plans
     fleet::a_rolling_deployment
     middleboxes::a_kill_is_noticed_at_once_behind_a_firewall

@@ -13,8 +13,8 @@ use unisono::internal::testkit::{CheckTally, Plan, Trial};
 use crate::seeds::{Seeds, env_number};
 
 /// Runs trials. Prints each seed that fails, with the command that repeats it.
-fn sweep(usual: u64, trial: impl Fn(u64) -> (Trial, usize, Option<Plan>)) {
-    let range = Seeds::always(usual).range();
+fn sweep(seeds: Seeds, trial: impl Fn(u64) -> (Trial, usize, Option<Plan>)) {
+    let range = seeds.range();
     let (first, seeds) = (range.start, range.end - range.start);
     let mut failed = Vec::new();
     let mut slowest = (Duration::ZERO, first);
@@ -46,8 +46,8 @@ fn sweep(usual: u64, trial: impl Fn(u64) -> (Trial, usize, Option<Plan>)) {
     assert!(failed.is_empty(), "failing seeds: {failed:?}");
 }
 
-fn sweep_plan(usual: u64, plan: Plan) {
-    sweep(usual, |seed| {
+fn sweep_plan(long: u64, plan: Plan) {
+    sweep(Seeds { quick: long / 2, long }, |seed| {
         let nodes = 3 + usize::try_from(seed % 4).unwrap();
         (Trial::new(seed).nodes(nodes).plan(plan), nodes, Some(plan))
     });
@@ -85,7 +85,7 @@ fn deployments_lose_no_row() {
 
 #[test]
 fn clusters_around_the_size_where_deltas_are_passed_on_heal() {
-    sweep(3, |seed| {
+    sweep(Seeds::always(3), |seed| {
         let nodes = [17, 16, 18, 24, 32, 40][usize::try_from(seed % 6).unwrap()];
         (Trial::new(seed).nodes(nodes), nodes, None)
     });

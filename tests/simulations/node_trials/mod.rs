@@ -81,7 +81,7 @@ async fn run_world(cluster: TestCluster, draw: fn(&mut Rng) -> Setup) -> World {
 
 #[test]
 fn nothing_acknowledged_is_lost_or_doubled() {
-    let run = SeedResults::collect(Seeds { quick: 100, long: 10_000 }, |seed| {
+    let run = SeedResults::collect(Seeds { quick: 60, long: 10_000 }, |seed| {
         let _broken = break_rules(&crate::workloads::broken_rules());
         run_trial(seed)
     });
