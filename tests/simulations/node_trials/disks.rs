@@ -45,6 +45,17 @@ impl World {
         self.hosts[host].knows_no_cluster = true;
     }
 
+    /// Nodes with corrupt files bootstrap no cluster. If no other disk is left, the operator starts one empty.
+    pub(super) fn give_up_on_damaged_disks(&mut self) {
+        let disks: Vec<_> = (0..self.hosts.len()).filter(|host| self.setup.has_disk(*host)).collect();
+        let is_lost = |host: &usize| self.hosts[*host].promises.is_damaged && !self.hosts[*host].is_ready();
+        if let Some(&host) = disks.first().filter(|_| disks.iter().all(is_lost)) {
+            self.log(format_args!("all disks are damaged, and that of n{host} is wiped"));
+            self.kill(host);
+            self.wipe_disk(host);
+        }
+    }
+
     pub(super) async fn fail_disk(&mut self, host: usize) {
         if !self.setup.has_disk(host) || !self.hosts[host].is_ready() {
             return;
@@ -119,7 +130,7 @@ impl World {
             _ => {
                 self.log(format_args!("the disk of n{host} is damaged"));
                 self.disk(host).flip_byte();
-                self.hosts[host].promises = Promises::default();
+                self.hosts[host].promises = Promises { is_damaged: true, ..Promises::default() };
                 self.hosts[host].knows_no_cluster = true;
             }
         }

@@ -455,6 +455,7 @@ impl World {
         for (number, host) in self.hosts.iter_mut().enumerate() {
             if let Some(process) = host.process.as_mut().filter(|process| !process.is_frozen()) {
                 host.is_unlisted &= !have_disks_met;
+                host.promises.is_damaged = false;
                 process.holds_all = process.pause.is_none();
                 host.knows_no_cluster &= host.has_disk_fault || !self.setup.has_disk(number);
             }
@@ -494,6 +495,9 @@ impl World {
             }
             assert!(began.elapsed() < 2 * LONG, "{:?}", self.cluster.settle_within(Duration::ZERO).await);
             self.cluster.advance(SECOND / 10).await;
+            if began.elapsed() > LONG {
+                self.give_up_on_damaged_disks();
+            }
             for host in 0..self.hosts.len() {
                 self.start(host).await;
             }

@@ -47,6 +47,8 @@ pub(super) struct Promises {
     pub(super) age: DiskAge,
     /// The disk of a node that has never known another one is never stale.
     pub(super) knows_other_node: bool,
+    /// Whether it was damaged, and its node has not settled since.
+    pub(super) is_damaged: bool,
 }
 
 /// Whether a disk was in use while the cluster ran for more than ten days.
