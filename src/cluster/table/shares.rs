@@ -137,9 +137,11 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
             }
             let lineage = shares.lineage_for_new_share(key, (self.stored_table(), &mut *writer), &|_| true);
             let of = |author| replica_share_row_key(key, &[], author).is_ok_and(|row| shares.live.contains_key(&row));
-            // A concurrent fold would bring back a share of another replica that only a tombstone removes.
-            let may_be_folded = T::SHARES == Counter::SHARES && !of(writer.replica());
-            let is_one_row = shares.live.len() == 1 && shares.obsolete.is_empty() && !may_be_folded;
+            // If only a tombstone removes the share of another replica, a concurrent fold would bring that back. And
+            // a share of this replica that it has replaced would count again where that is not yet removed.
+            let needs_marker = !of(writer.replica())
+                && (T::SHARES == Counter::SHARES || shares.hide_own_share(key, (self.stored_table(), writer)));
+            let is_one_row = shares.live.len() == 1 && shares.obsolete.is_empty() && !needs_marker;
             if !is_one_row || lineage.replaced_authors().any(|author| !of(author)) {
                 let (author, meta) = (
                     self.context.replica_share_author(writer),

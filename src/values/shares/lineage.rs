@@ -334,6 +334,12 @@ impl ReplicaSharesOfKey {
         ReplicaShareLineage { version, gone: false, replaced, removed: Removed::default() }
     }
 
+    /// Whether these shares replace a share of this replica that some member may still have.
+    pub fn hide_own_share(&self, key: &[u8], (table, writer): (&StoredTable, &StoreTransaction<'_>)) -> bool {
+        let own = writer.replica();
+        self.replaced_versions().get(&own).is_some_and(|up_to| !self.is_gone_on_all(key, (table, writer), own, *up_to))
+    }
+
     /// The rows that this replica has to remove, because every member knows that they are obsolete.
     pub(in crate::values) fn removable_rows(
         &self,

@@ -149,6 +149,27 @@ fn concurrent_values_stay_until_a_write_replaces_them() {
 }
 
 #[test]
+fn a_replaced_value_stays_away_if_its_author_removes_the_key_before_an_earlier_removal_has_spread() {
+    TestCluster::run(1, async |cluster| {
+        let all = nodes(&cluster, ["author", "replacer", "remover"]).await;
+        let [author, replacer, remover] = all.map(|node| node.table::<u8, MultiValue<u32>>("prices").unwrap());
+        let [one, other] = ["replacer", "remover"].map(|name| [cluster.index(name)]);
+        let cut = [(one, other), (other, one)];
+        let _cut =
+            cut.map(|(from, to)| cluster.network().add(unisono::testkit::NetworkRule::cut().from(&from).to(&to)));
+        let deliver = || cluster.advance(Duration::from_millis(3));
+        author.insert(&0, &100).unwrap();
+        deliver().await;
+        replacer.insert(&0, &150).unwrap();
+        assert_eq!(remover.remove(&0), Ok(Some(vec![100])));
+        deliver().await;
+        assert_eq!(author.remove(&0), Ok(Some(vec![150])));
+        deliver().await;
+        assert_eq!(replacer.get(&0), None);
+    });
+}
+
+#[test]
 fn any_state_based_crdt_serves_as_a_row() {
     TestCluster::run_seeds(sample(0..5), |cluster| async move {
         let [larry, gary] = nodes(&cluster, ["larry", "gary"]).await;
