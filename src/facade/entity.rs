@@ -152,10 +152,10 @@
 //! (`Default`). The losing state is stored as a [conflicting version](crate::Cluster::kept_versions), which the doctor
 //! reports until you remove it.
 //!
-//! A side that has only changed the alarm or enqueued jobs causes no conflict. The other side's state wins, and gets
-//! those jobs and that alarm. If calls on both sides have changed the alarm, a changed state keeps its own, and
-//! otherwise the later call wins. A moved alarm conflicts with a deletion, and with any change once it has fired and
-//! set no other. Even equal changes of the state conflict: each side may have made an equal deposit.
+//! A side that has only changed the alarm or enqueued jobs causes no conflict. The other side's state wins, with the
+//! jobs of both sides, and the alarm of the last call that changed it. A moved alarm conflicts with a deletion, and
+//! with any change once it has fired and set no other. Even equal changes of the state conflict: each side may have
+//! made an equal deposit.
 //!
 //! Every acknowledged change therefore survives in the winning or a conflicting version, unless its only replica is
 //! lost. Either version of a conflicted entity may also include changes from unacknowledged calls, or from calls

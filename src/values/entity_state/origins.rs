@@ -19,14 +19,16 @@ const THIS_VERSION: VersionId = (NO_REPLICA, Stamp(0));
 pub(crate) struct Origins {
     pub(crate) state: Option<VersionId>,
     pub(crate) alarm: AlarmOrigin,
+    /// They show a deletion even after the entity was created again.
+    pub(super) deletions: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) enum AlarmOrigin {
-    /// If it has an alarm, this version has set it. Otherwise the last one has fired, or none is known.
+    /// If it has an alarm, this version has set it. Otherwise it never had one, as far as is known.
     #[default]
     Implied,
-    ClearedHere,
+    ChangedHere,
     Earlier(VersionId),
 }
 
@@ -35,17 +37,17 @@ impl Origins {
     pub(crate) fn inherited_from(self, id: VersionId, has_alarm: bool) -> Self {
         let alarm = match self.alarm {
             AlarmOrigin::Implied if !has_alarm => AlarmOrigin::Implied,
-            AlarmOrigin::Implied | AlarmOrigin::ClearedHere => AlarmOrigin::Earlier(id),
+            AlarmOrigin::Implied | AlarmOrigin::ChangedHere => AlarmOrigin::Earlier(id),
             earlier @ AlarmOrigin::Earlier(_) => earlier,
         };
-        Self { state: self.state.or(Some(id)), alarm }
+        Self { state: self.state.or(Some(id)), alarm, ..self }
     }
 
     /// Makes the later of both origins that of the state.
-    pub(super) fn end_alarm(&mut self) {
-        self.state = match std::mem::take(&mut self.alarm) {
+    pub(super) fn count_alarm_as_state(&mut self) {
+        self.state = match self.alarm {
             AlarmOrigin::Earlier(set) => self.state.map(|changed| if set.1 > changed.1 { set } else { changed }),
-            AlarmOrigin::Implied | AlarmOrigin::ClearedHere => None,
+            AlarmOrigin::Implied | AlarmOrigin::ChangedHere => None,
         };
     }
 
@@ -53,8 +55,11 @@ impl Origins {
         ancestors.extend([(NO_REPLICA, writer), self.state.unwrap_or(THIS_VERSION)]);
         match self.alarm {
             AlarmOrigin::Implied => {}
-            AlarmOrigin::ClearedHere => ancestors.push(THIS_VERSION),
+            AlarmOrigin::ChangedHere => ancestors.push(THIS_VERSION),
             AlarmOrigin::Earlier(id) => ancestors.push(id),
+        }
+        if self.deletions > 0 {
+            ancestors.push((NO_REPLICA, Stamp(self.deletions)));
         }
     }
 
@@ -66,12 +71,15 @@ impl Origins {
             return Self::default();
         }
         let state = entries.next().filter(|id| *id != THIS_VERSION);
-        let alarm = match entries.next() {
-            None => AlarmOrigin::Implied,
-            Some(THIS_VERSION) => AlarmOrigin::ClearedHere,
-            Some(id) => AlarmOrigin::Earlier(id),
-        };
-        Self { state, alarm }
+        let mut origins = Self { state, ..Self::default() };
+        for entry in entries {
+            match entry {
+                THIS_VERSION => origins.alarm = AlarmOrigin::ChangedHere,
+                (NO_REPLICA, Stamp(count)) => origins.deletions = count,
+                id => origins.alarm = AlarmOrigin::Earlier(id),
+            }
+        }
+        origins
     }
 }
 
@@ -82,7 +90,7 @@ mod tests {
     #[test]
     fn origins_hold_only_for_the_writer_that_has_noted_them() {
         let ancestor = (ReplicaId(7), Stamp(9));
-        let origins = Origins { state: Some((ReplicaId(7), Stamp(3))), alarm: AlarmOrigin::ClearedHere };
+        let origins = Origins { state: Some((ReplicaId(7), Stamp(3))), alarm: AlarmOrigin::ChangedHere, deletions: 2 };
         for (writer, expected) in
             [(Some(Stamp(1)), origins), (Some(Stamp(2)), Origins::default()), (None, Origins::default())]
         {

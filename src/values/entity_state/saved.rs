@@ -89,7 +89,7 @@ impl SavedVersion {
     /// alarm stays, unless the entity is deleted.
     pub(crate) fn by_operator(replaced: &ReplicaShareRows, state: Option<Bytes>) -> Self {
         let replaced = ranked_versions(replaced).unwrap_or_default();
-        let mut version = Self { state, writer: None, origins: Origins::default(), ..Self::after(&replaced) };
+        let mut version = Self { state, writer: None, origins: Origins::default(), ..Self::after(&replaced, None) };
         if version.state.is_none() {
             version.pending_effects.alarm = None;
         }
@@ -121,19 +121,22 @@ impl SavedVersion {
 
     /// A copy of the first of these ranked versions. All that may have been acknowledged are its ancestors. It gets
     /// their entries, and the alarm of one that yields to it.
-    pub(crate) fn after(versions: &[Self]) -> Self {
+    ///
+    /// It does not name its own `author`, whose new row takes the place of the former one.
+    pub(crate) fn after(versions: &[Self], author: Option<ReplicaId>) -> Self {
         let Some((winner, others)) = versions.split_first() else { return Self::default() };
         let mut next = winner.clone();
         // The author of a version that is ruled out may write its changes again, and acknowledge them.
         let losers = others.iter().filter(|other| !winner.rules_out(other));
         for id in losers.clone().rev().chain([winner]).filter_map(|version| version.id) {
-            next.ancestors.retain(|(author, _)| *author != id.0);
+            next.ancestors.retain(|(named, _)| *named != id.0);
             next.ancestors.insert(0, id);
         }
+        next.ancestors.retain(|(named, _)| Some(*named) != author);
         next.ancestors.truncate(MAX_ANCESTORS);
         let Some(id) = winner.id else { return next };
-        let recent = &next.ancestors[..next.ancestors.len().min(MAX_ANCESTORS - 1)];
-        next.origins.state.take_if(|(author, _)| recent.iter().all(|(named, _)| named != author));
+        let recent = next.ancestors.iter().take(MAX_ANCESTORS - 1).map(|(named, _)| *named);
+        next.origins.state.take_if(|origin| recent.chain(author).all(|named| named != origin.0));
         next.note_written_as(id);
         let yielding = losers.clone().filter(|loser| loser.yields_to(winner));
         let source = yielding.fold(winner, |source, loser| if source.takes_alarm_of(loser) { loser } else { source });
@@ -156,24 +159,34 @@ impl SavedVersion {
 
     pub(crate) fn set_alarm(&mut self, alarm: Option<RetryState>) {
         if alarm != self.pending_effects.alarm {
-            self.origins.alarm = if alarm.is_some() { AlarmOrigin::Implied } else { AlarmOrigin::ClearedHere };
+            self.origins.alarm = if alarm.is_some() { AlarmOrigin::Implied } else { AlarmOrigin::ChangedHere };
             self.pending_effects.alarm = alarm;
         }
+    }
+
+    pub(crate) fn set_state(&mut self, state: Option<Bytes>) {
+        if state != self.state {
+            self.origins.state = None;
+            self.origins.deletions = self.origins.deletions.wrapping_add(state.is_none().into());
+        }
+        self.state = state;
     }
 
     /// Whether its state is one from which `other` has gone on, so that nothing is lost if `other` wins. But a moved
     /// alarm may have been meant to prevent a deletion.
     pub(crate) fn yields_to(&self, other: &Self) -> bool {
-        let is_deleted_by_other = self.state.is_some() && other.state.is_none();
-        self.origins.state.is_some_and(|origin| other.includes_id(origin))
-            && other.writer.is_some()
-            && (!is_deleted_by_other || self.has_alarm_of_ancestor(other))
+        let Some(origin) = self.origins.state.filter(|origin| other.includes_id(*origin)) else { return false };
+        let is_deleted_by_other = other.state.is_none() || other.origins.deletions != self.origins.deletions;
+        // `other` may no longer name the author of an old alarm.
+        let has_moved_alarm = !self.has_alarm_of_ancestor(other) && self.alarm_changed_at() > Some(origin.1);
+        other.writer.is_some() && !(self.state.is_some() && is_deleted_by_other && has_moved_alarm)
     }
 
-    /// If both have changed the alarm, a changed state keeps its own. Otherwise the later change stays.
+    /// Whether `other` has the later change of the alarm. Stamps decide only where the ancestors do not.
     fn takes_alarm_of(&self, other: &Self) -> bool {
-        let is_outdated = self.yields_to(other) && self.alarm_changed_at() < other.alarm_changed_at();
-        self.state.is_some() && !other.has_alarm_of_ancestor(self) && (self.has_alarm_of_ancestor(other) || is_outdated)
+        self.state.is_some()
+            && !other.has_alarm_of_ancestor(self)
+            && (self.has_alarm_of_ancestor(other) || self.alarm_changed_at() < other.alarm_changed_at())
     }
 
     fn alarm_changed_at(&self) -> Option<Stamp> {
@@ -185,16 +198,9 @@ impl SavedVersion {
     fn has_alarm_of_ancestor(&self, other: &Self) -> bool {
         match self.origins.alarm {
             AlarmOrigin::Implied => self.pending_effects.alarm.is_none(),
-            AlarmOrigin::ClearedHere => false,
-            AlarmOrigin::Earlier(origin) => other.includes_id(origin) || self.shares_past_with(other, origin.1),
+            AlarmOrigin::ChangedHere => false,
+            AlarmOrigin::Earlier(origin) => other.includes_id(origin),
         }
-    }
-
-    /// Whether both descend from a version that is later than `written`, and `other` names no author of that time.
-    fn shares_past_with(&self, other: &Self, written: Stamp) -> bool {
-        let is_later = |id: &&VersionId| id.1 > written;
-        other.ancestors.iter().filter(is_later).count() == MAX_ANCESTORS
-            && self.id.iter().chain(&self.ancestors).filter(is_later).any(|id| other.includes_id((id.0, written)))
     }
 
     /// An alarm that has fired is no change, even if it has set the `next` one: the other side of a split may have
@@ -202,9 +208,11 @@ impl SavedVersion {
     /// change of the state.
     pub(crate) fn note_alarm_fired(&mut self, next: Option<&RetryState>) {
         if next.is_none() {
-            self.origins.end_alarm();
+            self.origins.count_alarm_as_state();
         }
-        self.pending_effects.alarm = next.cloned();
+        if matches!(self.origins.alarm, AlarmOrigin::Earlier(_)) {
+            self.pending_effects.alarm = next.cloned();
+        }
     }
 
     /// Any other writer has another token.

@@ -115,9 +115,6 @@ fn an_alarm_that_found_no_work_does_not_end_the_alarm_of_the_side_with_work() {
 fn an_alarm_that_was_brought_forward_and_has_fired_does_not_return() {
     TestCluster::run(1, async |cluster| {
         start_with(&cluster, SetAlarm(HOUR)).await;
-        split(&cluster, HALVES, &[("a", SetAlarm(2 * HOUR)), ("c", SetAlarm(SECOND))]).await;
-        // The other side has set an alarm that has not fired.
-        assert_eq!(outcomes(&cluster).await, [(false, Some(1))]);
         split(&cluster, HALVES, &[("c", SetAlarm(SECOND))]).await;
         assert_eq!(outcomes(&cluster).await, [(false, None)]);
     });
@@ -135,31 +132,27 @@ fn the_later_call_of_one_side_stays_although_the_other_has_merged_the_earlier_on
     }
 }
 
+/// The alarm recurs on each host, so the versions no longer name the one that has set it.
 #[test]
-fn the_later_call_stays_if_both_sides_have_changed_only_the_alarm() {
+fn the_last_call_decides_after_any_number_of_hosts() {
     let [one, two] = [HOUR, 2 * HOUR].map(SetAlarm);
-    for (earlier, later, hours) in [(one, two, Some(1)), (one, ClearAlarm, None), (ClearAlarm, two, Some(1))] {
-        TestCluster::run(1, async |cluster| {
-            start_with(&cluster, Send).await;
-            split(&cluster, HALVES, &[("a", earlier), ("c", later)]).await;
-            assert_eq!(outcomes(&cluster).await, [(true, hours)]);
-        });
-    }
-}
-
-#[test]
-fn an_alarm_that_has_recurred_on_many_hosts_is_still_unchanged() {
-    for restarts in [1, 2, 4, 7] {
-        for (call, hours) in [(ClearAlarm, None), (SetAlarm(2 * HOUR), Some(1))] {
+    for restarts in [0, 1, 2, 4, 8] {
+        for (earlier, later, hours) in [
+            (Read, ClearAlarm, None),
+            (Read, two, Some(1)),
+            (one, two, Some(1)),
+            (one, ClearAlarm, None),
+            (ClearAlarm, two, Some(1)),
+        ] {
             TestCluster::run(1, async |cluster| {
                 start_with(&cluster, Send).await;
                 for name in NODES.iter().cycle().take(restarts) {
                     cluster.node(name).leave().await.unwrap();
                     cluster.advance(6 * SECOND).await;
                     cluster.restart(name).await.unwrap();
-                    cluster.advance(6 * SECOND).await;
+                    cluster.advance(12 * SECOND).await;
                 }
-                split(&cluster, HALVES, &[("c", call)]).await;
+                split(&cluster, HALVES, &[("a", earlier), ("c", later)]).await;
                 assert_eq!(outcomes(&cluster).await, [(true, hours)], "{restarts} restarts");
             });
         }

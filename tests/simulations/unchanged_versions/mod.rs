@@ -28,6 +28,7 @@ enum DeviceCall {
     Heartbeat(u32),
     /// Sets an alarm that is due in the partition.
     ExpireSoon,
+    Delete,
     Read,
 }
 
@@ -42,6 +43,7 @@ impl SavedEntity for Device {
             DeviceCall::Deposit => self.deposits += 1,
             DeviceCall::Heartbeat(hours) => context.set_alarm(hours * HOUR + HOUR / 2),
             DeviceCall::ExpireSoon => context.set_alarm(LONG),
+            DeviceCall::Delete => context.delete(),
             DeviceCall::Read => {}
         }
         let left = context.alarm().map(|due| due.since(context.cluster().now()));
@@ -105,9 +107,10 @@ fn a_moved_alarm_undoes_no_change_and_is_kept() {
 }
 
 #[test]
-fn the_alarm_of_the_changed_version_stays_if_both_have_moved_it() {
+fn the_later_alarm_stays_if_both_have_moved_it() {
     let changed = [DeviceCall::Heartbeat(7), DeviceCall::Deposit];
     assert_eq!(split_and_heal(&[DeviceCall::Heartbeat(5)], &changed), (vec![(2, 7)], 0));
+    assert_eq!(split_and_heal(&changed, &[DeviceCall::Heartbeat(5)]), (vec![(2, 5)], 0));
 }
 
 #[test]
@@ -122,4 +125,10 @@ fn a_moved_alarm_outlasts_the_old_one_and_is_not_lost_to_its_deletion() {
     let (replies, conflicts) = split_and_heal_after(DeviceCall::ExpireSoon, &[DeviceCall::Heartbeat(5)], &[]);
     assert!(replies.contains(&(101, 5)) && !replies.contains(&(101, 0)), "{replies:?}");
     assert_eq!(conflicts, DEVICES as usize / 2);
+}
+
+#[test]
+fn a_moved_alarm_conflicts_with_a_deletion_although_the_entity_exists_again() {
+    let (_, conflicts) = split_and_heal(&[DeviceCall::Heartbeat(5)], &[DeviceCall::Delete, DeviceCall::Deposit]);
+    assert_eq!(conflicts, DEVICES as usize);
 }

@@ -88,7 +88,7 @@ impl DraftContent {
         is_only_copy: bool,
         now: Stamp,
     ) -> Self {
-        let version = SavedVersion::after(&versions);
+        let version = SavedVersion::after(&versions, Some(takeover.token.replica));
         let mut calls = CallLog::decode(&version.calls, now);
         let mut losers = versions;
         if !losers.is_empty() {
@@ -141,10 +141,10 @@ impl DraftContent {
         }
         self.needs_recent_grant |= changes.needs_recent_grant;
         self.save_waiters.extend(changes.save_waiter);
-        if changes.confirms_state || state != self.version.state {
+        if changes.confirms_state {
             self.version.origins.state = None;
         }
-        self.version.state = state;
+        self.version.set_state(state);
         if changes.is_alarm_turn {
             self.version.note_alarm_fired(changes.alarm.as_ref());
         }
@@ -185,8 +185,6 @@ impl DraftContent {
     pub(super) fn finish_version(&mut self, takeover: Ballot, writer: Ballot, now: Stamp) {
         let version = &mut self.version;
         version.writer = Some(writer);
-        // The new row takes the place of the former one of this process.
-        version.ancestors.retain(|(author, _)| *author != writer.token.replica);
         // An earlier takeover among the same members rules out nothing more.
         version.takeovers.retain(|earlier| earlier.members != takeover.members);
         version.takeovers.insert(0, takeover);

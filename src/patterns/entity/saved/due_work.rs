@@ -29,7 +29,7 @@ pub(super) async fn settle_conflict(mut due: DueKey) {
     // The outboxes of all versions may not fit into one.
     let versions = ranked_versions(&due.shard.saved.states.read(due.key.encoded())).unwrap_or_default();
     if versions.len() > 1 && !versions.iter().any(|version| due.shard.may_have_only_copy(version)) {
-        deliver(due, SavedVersion::after(&versions).outbox).await;
+        deliver(due, SavedVersion::after(&versions, None).outbox).await;
     }
 }
 

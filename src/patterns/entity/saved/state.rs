@@ -8,7 +8,7 @@ use super::protocol::Answer;
 use crate::driver::panic_guard::catch_panic;
 use crate::store::Store;
 use crate::time::WallTime;
-use crate::values::entity_state::origins::Origins;
+use crate::values::entity_state::origins::{AlarmOrigin, Origins};
 use crate::values::entity_state::pending_effects::{Due, RetryState};
 use crate::values::{Encoding, Named, RowError, encode_state, update_state};
 
@@ -52,8 +52,9 @@ pub(super) fn resolve<E: SavedEntity>(content: &mut DraftContent, store: &Store,
     let Ok(Some((state, alarm))) = catch_panic(|| resolved::<E>(content, store)).map_err(on_panic) else { return };
     content.losers.clear();
     let version = &mut content.version;
-    version.pending_effects.alarm = alarm;
     version.origins = Origins::default();
+    version.origins.alarm = AlarmOrigin::ChangedHere;
+    version.pending_effects.alarm = alarm;
     version.state = state;
     content.is_resolved = true;
 }
