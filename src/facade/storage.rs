@@ -104,8 +104,8 @@
 //!
 //! **To undo a mistake, restore a backup.** A restore resets tables to the backup's contents, so their writes since the
 //! export are lost. Stop your writers first: a concurrent write can override the restore, and a concurrent counter
-//! increment brings back its node's entire pre-restore count. A restore does not remove rows that only an offline node
-//! holds, so restore again after that node rejoins.
+//! increment adds to the restored count. A restore does not remove rows that only an offline node holds, so restore
+//! again after that node rejoins.
 //!
 //! **To recover lost rows, import a backup.** An import keeps rows that are newer than the backup and removes no key,
 //! but can resurrect removed rows. Start all nodes before an import, because an imported row can override a newer row

@@ -9,9 +9,12 @@
 //! | `job` | a saved entity for each job, whose alarm is its next attempt |
 //! | `server` | a loop over a mailbox; a table, and a record of its creation |
 //!
-//! A pattern reaches its node only through the handle, and keeps its state in the node's extensions. Nothing below this
-//! module knows of it. Two distributed protocols run here: go-back-N for topics, and Lamport's mutual exclusion, which
-//! chooses the node that fills a server's new table.
+//! A pattern reaches its node only through the handle, and keeps its state in the node's extensions. No lower module
+//! imports a pattern, but some exist only for entities and jobs: `engine::witnesses` confirms saves,
+//! `values::entity_state` has their stored form, and `cluster` has their inboxes, save batches and index of alarms.
+//!
+//! Two distributed protocols run here: go-back-N for topics, and Lamport's mutual exclusion, which chooses the node
+//! that fills a server's new table.
 
 pub(crate) mod entity;
 pub(crate) mod job;

@@ -70,7 +70,7 @@ pub(in crate::engine) struct Members {
     live_admitted_list: Vec<ReplicaId>,
     /// Members that are not Down, in the roster or not, in arbitrary order, for random selection.
     live_any: Vec<ReplicaId>,
-    /// The members that pass on the reports of this node in a large cluster: see `sync/hubs.rs`.
+    /// The members that pass on the reports of this node in a large cluster: see `engine/replication/hubs.rs`.
     hubs: Vec<ReplicaId>,
     /// Members of the roster that are Down or unknown to SWIM.
     silent_admitted: BTreeSet<ReplicaId>,

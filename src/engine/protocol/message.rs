@@ -263,7 +263,7 @@ pub(in crate::engine) enum PullRequesterState {
     Context(CausalContext),
     /// Buckets with these hashes; contexts are ignored.
     Buckets(BucketHashes),
-    /// The same, of which the responder serves only a few: see `sync/audits.rs`.
+    /// The same, of which the responder serves only a few: see `engine/replication/audits.rs`.
     Audit(BucketHashes),
 }
 

@@ -184,7 +184,7 @@ impl EntitySpec {
         self
     }
 
-    /// Lets a saved entity reply before its state is on its host's disk, which saves a disk sync and a round trip.
+    /// Lets a saved entity reply before its state is on its host's disk, so the reply waits for no disk sync.
     ///
     /// **The last acknowledged changes are lost if all nodes lose power**, and all changes since the disks became full.
     #[doc(alias("no_fsync", "skip_disk_wait"))]

@@ -1,5 +1,5 @@
-//! The patterns reach a node only through its handle. So each could live in another crate, and a change of the engine
-//! or the driver does not touch them.
+//! The patterns reach a node only through its handle. These tests check only that direction: lower modules still have
+//! code that serves entities and jobs, which `src/patterns/mod.rs` lists.
 
 use super::circles::Modules;
 use super::{code_only, sources};

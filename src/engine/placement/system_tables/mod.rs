@@ -48,7 +48,7 @@ pub(in crate::engine) struct SystemTables {
     /// The members whose `MemberInfo` is not in `decoded`, because their features may be late. They count as still
     /// joining, or placement would miss that they are cordoned or do not vote.
     deferred_members: BTreeSet<ReplicaId>,
-    /// The authors of the specs and claims that wait for the `Coalescer`.
+    /// The authors of the specs and claims that wait for the `ChangeCoalescer`.
     unprocessed_authors: BTreeSet<ReplicaId>,
 }
 
