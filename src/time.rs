@@ -5,8 +5,10 @@
 //! rises above every stamp that was seen.
 
 mod backoff;
+mod duration_text;
 mod failure_window;
 mod histogram;
+mod rfc3339;
 pub mod span;
 mod stopwatch;
 mod throttle;
@@ -15,8 +17,10 @@ mod token_bucket;
 mod wall;
 
 pub(crate) use backoff::{ExponentialBackoff, exponential_backoff};
+pub use duration_text::{format_duration, parse_duration_with_units};
 pub(crate) use failure_window::FailureWindow;
 pub use histogram::Histogram;
+pub use rfc3339::format_rfc3339_millis;
 pub(crate) use stopwatch::Stopwatch;
 pub(crate) use throttle::Throttle;
 pub use timeline::{TimeGap, Timeline, is_clock_set};

@@ -38,7 +38,10 @@ pub(super) async fn fetch_spot_interruption_notice(
     };
     if let Some(answer) = ask(AWS_SPOT_ACTION_URL_PATH).await? {
         let AwsSpotAction { action, time } = answer.json()?;
-        let at = humantime::parse_rfc3339_weak(&time).map_err(|why| answer.invalid_body_error(why))?;
+        let at = time
+            .parse::<jiff::Timestamp>()
+            .and_then(TryInto::try_into)
+            .map_err(|why| answer.invalid_body_error(why))?;
         return Ok(Some(Notice { why: format!("AWS: {action}"), at: Some(at), approval: None }));
     }
     let advised: Option<HttpResponse> = if on_advice { ask(AWS_REBALANCE_NOTICE_URL_PATH).await? } else { None };

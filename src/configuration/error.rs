@@ -4,13 +4,12 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use humantime::format_duration;
-
 use crate::discovery::TargetError;
 use crate::encryption::KeyError;
 use crate::id::NodeIdError;
 use crate::membership::TimingError;
 use crate::roles::{RoleSpec, RoleSpecError};
+use crate::time::format_duration;
 use crate::util::text::excerpt;
 
 /// Maximum length of a cluster name, in bytes.

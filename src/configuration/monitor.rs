@@ -3,13 +3,13 @@
 use std::fmt;
 use std::time::Duration;
 
-use humantime::format_duration;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::check::MAX_CONFIG_DURATION;
 use super::error::ConfigError;
+use crate::time::format_duration;
 
 /// Settings for sampling the host's CPU and memory usage: the `[monitor]` table of a TOML file.
 ///
@@ -96,7 +96,7 @@ impl MonitorConfig {
     pub(super) fn check(&self) -> Result<(), ConfigError> {
         let wrong = |field, value: String, wanted| Err(ConfigError::Number { field, value, wanted });
         if !(Duration::from_secs(1)..=MAX_CONFIG_DURATION).contains(&self.interval) {
-            let interval = format_duration(self.interval).to_string();
+            let interval = format_duration(self.interval);
             return wrong("monitor.interval", interval, "a duration from 1s to 1day, or set monitor.enabled to false");
         }
         if self.history > 10_000_000 {

@@ -56,5 +56,7 @@ pub mod sabotage {
 
 /// For the command `unisono`.
 pub mod text {
+    pub use crate::time::span::EXPECTED_DURATION_FORMAT;
+    pub use crate::time::{format_duration, format_rfc3339_millis, parse_duration_with_units};
     pub use crate::util::text::{Escaped, is_control_or_direction, read_secret_file};
 }

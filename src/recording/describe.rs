@@ -1,16 +1,15 @@
 //! Steps, inputs and outputs as lines for people.
 
 use std::fmt;
-use std::time::{Duration, UNIX_EPOCH};
 
 use super::step::RecordedStep;
 use crate::engine::{DiskInput, Input, Output, RoleReport};
 use crate::store::JournalEdit;
-use crate::time::MAX_STARTUP_WALL_CLOCK_MS;
+use crate::time::{MAX_STARTUP_WALL_CLOCK_MS, format_rfc3339_millis};
 
 /// A time of day in UTC, as in `2026-03-01T03:00:07.250Z`.
 pub(super) fn format_wall_time(wall_ms: u64) -> impl fmt::Display {
-    humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(wall_ms.min(MAX_STARTUP_WALL_CLOCK_MS)))
+    format_rfc3339_millis(wall_ms.min(MAX_STARTUP_WALL_CLOCK_MS))
 }
 
 /// Describes a step on one line. Keys and values of rows appear only as `show` gives them.

@@ -2,7 +2,7 @@
 //! `crate::time::span::option` for an `Option<Duration>`.
 //!
 //! ```text
-//!   TOML, JSON      "5s", "1m 30s", 250        a text as of `humantime`, or a whole number of milliseconds
+//!   TOML, JSON      "5s", "1m 30s", 250        a text with units, or a whole number of milliseconds
 //!   between nodes   a `u64` of milliseconds    rounded down
 //! ```
 
@@ -11,6 +11,8 @@ use std::time::Duration;
 
 use serde::de::{Error, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer, Serializer};
+
+use super::duration_text::{format_duration, parse_duration_with_units};
 
 /// Describes a valid value, for error messages.
 pub const EXPECTED_DURATION_FORMAT: &str = "a duration such as \"5s\" or \"250ms\"";
@@ -26,16 +28,16 @@ pub fn parse_duration(text: &str) -> Option<Duration> {
     if let Ok(number) = text.trim().parse() {
         return Some(Duration::from_millis(number));
     }
-    // Sums near the largest u64 make `humantime` 2.4 panic.
+    // No setting needs a longer number or text.
     let is_sane = text.split(|c: char| !c.is_ascii_digit()).all(|digits| digits.len() <= 9) && text.len() <= 100;
-    let parse = |text: &str| humantime::parse_duration(text).ok();
+    let parse = parse_duration_with_units;
     is_sane.then(|| parse(text).or_else(|| parse(&text.to_ascii_lowercase()))).flatten()
 }
 
 /// Writes a text for people, and a number of milliseconds between nodes.
 pub fn serialize<S: Serializer>(span: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
     if serializer.is_human_readable() {
-        serializer.collect_str(&humantime::format_duration(*span))
+        serializer.serialize_str(&format_duration(*span))
     } else {
         serializer.serialize_u64(saturating_millis(*span))
     }
@@ -105,6 +107,14 @@ mod tests {
         assert_eq!(parse_duration("18446744073709551615s 1000ms"), None);
         assert_eq!(parse_duration("584542046090years 7months 15days 17h 5m 3s 1000ms"), None);
         assert_eq!(parse_duration("999999999s"), Some(Duration::from_secs(999_999_999)));
+    }
+
+    /// As in release 0.2.0.
+    #[test]
+    fn a_text_is_read_in_lower_case_only_if_it_is_invalid_as_written() {
+        for (text, seconds) in [("5S", 5), ("2 Hours", 7_200), ("1M", 2_630_016), ("1H 1M", 3_660), ("0.1M", 6)] {
+            assert_eq!(parse_duration(text), Some(Duration::from_secs(seconds)), "{text}");
+        }
     }
 
     #[derive(Serialize, Deserialize, PartialEq, Debug)]

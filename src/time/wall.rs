@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use serde::{Deserialize, Serialize};
 
 use super::MAX_ACCEPTED_PEER_TIME_MS;
+use super::rfc3339::format_rfc3339_seconds;
 use super::span::saturating_millis;
 
 /// A wall-clock timestamp: a point in time, in milliseconds since the Unix epoch.
@@ -92,7 +93,7 @@ impl From<SystemTime> for WallTime {
 
 impl fmt::Display for WallTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        humantime::format_rfc3339_seconds((*self).into()).fmt(f)
+        f.write_str(&format_rfc3339_seconds(self.0.min(MAX_ACCEPTED_PEER_TIME_MS)))
     }
 }
 

@@ -92,7 +92,7 @@ impl<'a> Kubelet<'a> {
             pod.is_ready = !pod.is_ready;
             let mut status = pod.status();
             // `minReadySeconds` counts from this time.
-            let now = humantime::format_rfc3339_seconds(SystemTime::now());
+            let now = unisono::member::WallTime::from(SystemTime::now());
             status["conditions"][0]["lastTransitionTime"] = now.to_string().into();
             request("PATCH", "/status", json!({ "status": status }));
         }

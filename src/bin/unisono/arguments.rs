@@ -2,8 +2,10 @@
 
 use std::ffi::OsString;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
+use unisono::internal::text::{EXPECTED_DURATION_FORMAT, parse_duration_with_units};
 
 pub(crate) const DEFAULT_INSPECTOR_ADDRESS: &str = "127.0.0.1:4869";
 
@@ -264,8 +266,8 @@ pub(crate) enum LocalCliCommand {
         #[arg(value_name = "KEY=VALUE")]
         options: Vec<String>,
         /// How long to search
-        #[arg(long = "for", value_name = "TIME", default_value = "3s")]
-        span: humantime::Duration,
+        #[arg(long = "for", value_name = "TIME", default_value = "3s", value_parser = parse_duration_argument)]
+        span: Duration,
         #[command(flatten)]
         settings: NodeSettingsArgs,
     },
@@ -369,4 +371,9 @@ pub(crate) struct NodeSettingsArgs {
     /// Seed nodes, separated by commas or spaces
     #[arg(long, value_delimiter = ',', value_name = "HOST:PORT")]
     pub(crate) peers: Vec<String>,
+}
+
+/// Requires a unit, unlike a configuration file: `--for 5` must not search for 5 ms.
+fn parse_duration_argument(text: &str) -> Result<Duration, String> {
+    parse_duration_with_units(text).ok_or_else(|| format!("expected {EXPECTED_DURATION_FORMAT}"))
 }

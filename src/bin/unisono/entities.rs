@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use unisono::internal::text::format_duration;
 
 use super::views::{TextTable, format_cell, format_timestamp, json_array_items};
 
@@ -79,5 +80,5 @@ fn format_activity(activity: &Value) -> String {
     let state = format_cell(&activity["state"]).replace('_', " ");
     let Some(millis) = activity["busy_ms"].as_u64() else { return state };
     let lasted = Duration::from_millis(if millis < 1_000 { millis } else { millis - millis % 1_000 });
-    format!("{state} for {}", humantime::format_duration(lasted))
+    format!("{state} for {}", format_duration(lasted))
 }

@@ -31,7 +31,7 @@ pub(crate) async fn run_local_command(verb: LocalCliCommand, out: CliOutputPrint
                 )?);
                 config.discovery = vec![strategy.map_err(|why| format!("{why}; see `unisono discover --help`"))?];
             }
-            return run_discover(&config, span.into(), out).await;
+            return run_discover(&config, span, out).await;
         }
         LocalCliCommand::Keygen => {
             let key = Key::generate()?;

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use ratatui::text::Span;
 use serde_json::Value;
+use unisono::internal::text::{format_duration, format_rfc3339_millis};
 
 use super::output::{json_for_terminal, sanitize_for_terminal};
 
@@ -83,7 +84,7 @@ pub(crate) fn json_text_field(answer: &Value) -> String {
 pub(crate) fn format_timestamp(item: &Value) -> String {
     // The format ends with the year 9999.
     let at_ms = item["at_ms"].as_u64().filter(|at_ms| *at_ms < 250_000_000_000_000).unwrap_or(0);
-    humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(at_ms)).to_string()
+    format_rfc3339_millis(at_ms)
 }
 
 pub(crate) fn members_table(list: &Value) -> TextTable {
@@ -151,7 +152,7 @@ pub(crate) fn queues_table(list: &Value) -> TextTable {
             field("waiting"),
             field("running"),
             field("failed"),
-            humantime::format_duration(wait).to_string(),
+            format_duration(wait),
             field("workers") + if it["is_paused"] == true { ", paused" } else { "" },
         ]
     })

@@ -12,6 +12,7 @@ use toml::de::{DeTable, DeValue};
 use crate::configuration::error::{ConfigError, MAX_TOML_BYTES};
 use crate::configuration::hint::{lookalike_hint, toml_error_hint};
 use crate::configuration::security::redact_secret_keys;
+use crate::time::format_duration;
 use crate::util::text::{BOM, elide_middle, excerpt};
 
 /// The prefix of all environment variables.
@@ -157,7 +158,7 @@ fn find_missing_units<'a>(
         _ => None,
     };
     if let Some(millis @ 1..) = number
-        && *parsed == humantime::format_duration(Duration::from_millis(millis)).to_string()
+        && *parsed == format_duration(Duration::from_millis(millis))
     {
         found.entry(path.join(".")).or_insert(millis);
     }

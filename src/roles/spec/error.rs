@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use humantime::format_duration;
-
 use super::RoleSpec;
+use crate::time::format_duration;
 use crate::util::text::Escaped;
 
 /// Why a [`RoleSpec`] is invalid.
