@@ -1,6 +1,6 @@
 use std::time::{Duration, SystemTime};
 
-use chrono::{DateTime, Utc};
+use jiff::{Timestamp, tz::TimeZone};
 use tokio::time::{sleep, timeout};
 use unisono::config::FoundingConfig;
 use unisono::member::WallTime;
@@ -31,8 +31,8 @@ pub fn leader(cluster: &Cluster) -> Option<NodeId> {
 async fn lead(context: RoleContext, database: impl Database) -> RoleResult {
     let cron: croner::Cron = "* * * * *".parse()?; // every minute
     let mut ticks = context.ticks("report", move |after: WallTime| {
-        let next = cron.find_next_occurrence(&DateTime::<Utc>::from(SystemTime::from(after)), false).ok()?;
-        Some(WallTime::from(SystemTime::from(next)))
+        let after = Timestamp::try_from(SystemTime::from(after)).ok()?.to_zoned_datetime(TimeZone::UTC);
+        SystemTime::try_from(cron.find_next_occurrence(&after, false).ok()?).ok().map(WallTime::from)
     })?;
     while let Some(tick) = ticks.next().await {
         let token = context.token();

@@ -5,7 +5,7 @@
 //! # Leader election
 //!
 //! A [role](crate::role) with one instance is a cluster singleton, and its node is the leader. This leader runs a cron
-//! task on a [timer](crate::timer). Add the dependencies with `cargo add croner chrono tracing`.
+//! [timer](crate::timer). Run `cargo add jiff tracing` and `cargo add croner --no-default-features -F jiff`.
 //!
 //! ```
 #![doc = include_str!("../../examples/recipes/leader_election.rs")]
