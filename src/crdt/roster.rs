@@ -42,6 +42,7 @@ pub use name_right::{DepartureProof, NodeNamePrecedence, SupersededReplica};
 use super::codec;
 use crate::id::{NodeId, ReplicaId};
 use crate::time::Stamp;
+use crate::util::trial_assert::trial_assert;
 use name_right::NodeNameRank;
 
 /// The replicas that belong to the cluster, and those that did.
@@ -252,7 +253,7 @@ impl Roster {
     /// Whether any entry is [saturated](RosterEntry::is_saturated). Reads no entry unless there was such an entry.
     pub fn has_saturated_entry(&self) -> bool {
         let scan = || self.entries.values().any(RosterEntry::is_saturated);
-        debug_assert!(self.may_have_saturated || !scan(), "an entry changed without its derived fields");
+        trial_assert!(self.may_have_saturated || !scan(), "an entry changed without its derived fields");
         self.may_have_saturated && scan()
     }
 

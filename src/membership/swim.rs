@@ -18,6 +18,7 @@ use super::observing_codec::ObservingSwimCodec;
 use super::{Identity, MemberRecord, SwimDatagram, SwimState, SwimTiming};
 use crate::id::ReplicaId;
 use crate::time::Instant;
+use crate::util::trial_assert::trial_assert;
 use crate::wire;
 
 mod address_conflict;
@@ -304,7 +305,7 @@ impl Swim {
     /// A hash of all records that are not Down, to compare lists before a push-pull. Equal lists have equal
     /// fingerprints in any order. Down members are left out, because nodes forget them at different times.
     pub fn member_list_fingerprint(&self) -> u64 {
-        debug_assert_eq!(self.own.1, self.own_record().fingerprint());
+        trial_assert!(self.own.1 == self.own_record().fingerprint(), "the own fingerprint is out of date");
         self.members.fingerprint().wrapping_add(self.own.1)
     }
 

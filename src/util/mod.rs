@@ -15,3 +15,4 @@ pub(crate) mod sync;
 pub(crate) mod tasks;
 pub(crate) mod text;
 pub(crate) mod trace_context;
+pub(crate) mod trial_assert;

@@ -30,6 +30,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("sync", &[]),
     ("tasks", &[]),
     ("text", &[]),
+    ("trial_assert", &[]),
     ("id", &[]),
     // Rules that tests break on purpose. Not part of production builds.
     ("sabotage", &[]),
@@ -318,6 +319,7 @@ fn is_allowed(edge: &Edge) -> bool {
         || edge.to == "sync"
         || edge.to == "log"
         || edge.to == "caught_panic"
+        || edge.to == "trial_assert"
         || below.is_some_and(|below| below.contains(&edge.to.as_str()))
 }
 

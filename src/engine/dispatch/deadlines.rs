@@ -8,6 +8,7 @@ use crate::engine::placement::{cluster_state, parts};
 use crate::engine::timers::EngineTimer;
 use crate::engine::{Engine, Event, HOUSEKEEPING_INTERVAL};
 use crate::id::ReplicaId;
+use crate::util::trial_assert::trial_assert;
 
 /// After this time, reports for stable time leave a silent member out. Each change of the absent members voids all
 /// reports, so a joining node that is about to answer does not count.
@@ -125,7 +126,7 @@ impl Engine {
             &self.view,
             self.placement.agreement(),
         );
-        debug_assert!(
+        trial_assert!(
             self.system.matches_store(&self.cx.store),
             "a row of a system table changed, and was not read again"
         );

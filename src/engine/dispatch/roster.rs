@@ -10,6 +10,7 @@ use crate::engine::{Denial, Engine, Event, EvictionReason};
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::{Identity, MemberRecord};
 use crate::store::GRACE;
+use crate::util::trial_assert::trial_assert;
 
 /// Maximum number of datagrams for one change of the roster. A session brings a larger change.
 const MAX_DATAGRAMS_PER_ROSTER_CHANGE: usize = 4;
@@ -224,7 +225,7 @@ impl Engine {
         if !news.evicted.is_empty() || !deleted.is_empty() {
             self.system.on_owner_rows_deleted(&deleted);
         }
-        debug_assert!(self.cx.store.has_roster(&self.members.roster.member_set()));
+        trial_assert!(self.cx.store.has_roster(&self.members.roster.member_set()));
         self.on_members_changed(news.members.iter().chain(&news.non_members).copied());
         self.replication.speed_up_digests(&mut self.cx);
         self.replication.merge_rows_of_newly_admitted(

@@ -41,6 +41,7 @@ use crate::store::state::core::{HashedTableKey, StoreState};
 use crate::store::state::durable::MAX_AUTHORS_OF_DURABLE_ROWS;
 use crate::store::{Store, TableName};
 use crate::time::Now;
+use crate::util::trial_assert::trial_assert;
 
 /// How many markers of departed authors are written, or removed, at a time.
 const FORGET_DEPARTED_AUTHORS_BATCH: usize = 512;
@@ -182,7 +183,7 @@ impl StoreState {
         let all = || self.context.replicas().filter(|id| *id != self.replica && !self.roster.contains(id));
         // The hash covers all but those that are being forgotten. If there are none, no scan is needed.
         let are_any = self.departed_authors_context_hash() != 0 || !self.authors_being_forgotten.is_empty();
-        debug_assert!(are_any || all().next().is_none(), "the hash of departed authors is out of date");
+        trial_assert!(are_any || all().next().is_none(), "the hash of departed authors is out of date");
         are_any.then(all).into_iter().flatten()
     }
 

@@ -32,6 +32,7 @@ use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};
 use crate::store::rows::hash;
 use crate::time::Stamp;
+use crate::util::trial_assert::trial_assert;
 
 /// What a member reports about itself so that tombstones can be collected. All values are taken at one instant.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -247,7 +248,7 @@ impl StableTimeTracker {
             self.least_covered_member = others().map(|member| (covered_of(*member), *member)).min();
         }
         let least = self.least_covered_member.map(|(stamp, _)| stamp);
-        debug_assert_eq!(least, others().map(|id| covered_of(*id)).min());
+        trial_assert!(least == others().map(|id| covered_of(*id)).min(), "the least covered member is out of date");
         least
     }
 

@@ -16,6 +16,7 @@ use crate::engine::timers::EngineTimer;
 use crate::engine::{Event, Output, RequestId, StopReason};
 use crate::id::ReplicaId;
 use crate::roles::{Claim, ClaimState, InstanceId, RoleReport, SupervisorOutput};
+use crate::util::trial_assert::trial_assert;
 use crate::wire;
 
 impl PlacementController {
@@ -131,7 +132,7 @@ impl PlacementController {
         parts.reporter.report_changes(cx, parts.system, parts.view, &self.input, &affected);
         parts.system.on_statuses_updated();
         cx.held.on_roles_processed(self.supervisor.has_outputs());
-        debug_assert!(
+        trial_assert!(
             self.input.fingerprints.view_without_roles == former_view
                 || parts.reporter.are_statuses_current(parts.system, &self.input),
             "a change of the view has affected a role that was not checked"

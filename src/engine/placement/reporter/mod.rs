@@ -25,6 +25,7 @@ use crate::engine::placement::assignment_input::RoleAssignmentInput;
 use crate::engine::placement::system_tables::SystemTables;
 use crate::engine::placement::view::View;
 use crate::roles::AffectedRoles;
+use crate::util::trial_assert::trial_assert;
 
 #[derive(Debug, Default)]
 pub(in crate::engine) struct RoleReporter {
@@ -53,6 +54,6 @@ impl RoleReporter {
             self.track_availability(cx, view, input, affected);
         }
         self.update_statuses(system, input, affected);
-        debug_assert!(self.statuses.is_sorted_by_key(|status| &status.spec.name), "`Status::role` searches by name");
+        trial_assert!(self.statuses.is_sorted_by_key(|status| &status.spec.name), "`Status::role` searches by name");
     }
 }
