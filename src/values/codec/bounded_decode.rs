@@ -13,7 +13,7 @@ use super::dropped_fields::DroppedFields;
 use super::extension::{ExtValue, may_have_extension};
 use super::form::Form;
 use super::msgpack::is_binary;
-use super::value_error::{MAX_DECODE_NESTING_DEPTH, ValueCause, too_deep_message};
+use super::value_error::{MAX_DECODE_NESTING_DEPTH, ValueCause, ValueError, too_deep_message};
 
 /// A value may always contain this many items that take no bytes, such as `()`.
 const ZERO_SIZED_ITEM_BUDGET: usize = 65_536;
@@ -26,6 +26,11 @@ pub(super) struct ValueDecodeError {
 }
 
 impl ValueDecodeError {
+    #[cold]
+    pub(super) fn without_path(self) -> ValueError {
+        ValueError { path: String::new(), cause: self.cause }
+    }
+
     /// The reason alone, for a reader.
     #[cold]
     pub(super) fn into_text(self) -> String {

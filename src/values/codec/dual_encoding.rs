@@ -53,20 +53,25 @@ impl<'a> DualEncoding<'a> {
     ) -> Result<T, ValueDecodeError> {
         let forms = Self::split(bytes)?;
         let state = DecodeState::new(forms.readable, Form::Readable);
-        let from_readable = MessagePack::read::<T>(forms.readable, &state);
+        let mut decoded = MessagePack::read::<T>(forms.readable, &state);
         state.add_dropped_fields(dropped);
-        let unbuffered = state.into_offsets_that_asked();
+        forms.try_mixtures(&state.into_offsets_that_asked(), decoded.is_ok(), &mut |mixed| {
+            let Ok(value) = MessagePack::decode(mixed) else { return false };
+            decoded = Ok(value);
+            true
+        });
+        decoded
+    }
+
+    /// Offers mixtures of the two forms, the best first, until `decodes` accepts one.
+    fn try_mixtures(&self, unbuffered: &[usize], is_readable: bool, decodes: &mut dyn FnMut(&[u8]) -> bool) {
         for choice in
             [BufferedChoice::AllButAddresses, BufferedChoice::Numbers, BufferedChoice::Nothing, BufferedChoice::All]
         {
-            if choice == BufferedChoice::All && from_readable.is_ok() {
-                break;
-            }
-            if let Ok(value) = MessagePack::decode(&forms.mix(&unbuffered, choice)) {
-                return Ok(value);
+            if (choice == BufferedChoice::All && is_readable) || decodes(&self.mix(unbuffered, choice)) {
+                return;
             }
         }
-        from_readable
     }
 
     fn split(bytes: &'a [u8]) -> Result<Self, ValueDecodeError> {

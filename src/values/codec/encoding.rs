@@ -164,10 +164,19 @@ fn with_unknown_fields<V>(old: &[u8], new: &[u8], policy: UnknownFieldPolicy) ->
 where
     V: Serialize + DeserializeOwned,
 {
-    let as_known = |bytes: &[u8]| {
+    carry_unknown_fields(old, new, policy, |bytes| {
         encode_for_comparison::<V, MessagePack>(&Named::value(bytes)?, AllowedExtTypes::NestedNulls)
             .map_err(|error| RowError::not_written("value", &error))
-    };
+    })
+}
+
+/// `as_known` decodes a value and encodes it again, which leaves only the fields that its type has.
+fn carry_unknown_fields(
+    old: &[u8],
+    new: &[u8],
+    policy: UnknownFieldPolicy,
+    as_known: fn(&[u8]) -> Result<EncodedBytes, RowError>,
+) -> Result<Vec<u8>, RowError> {
     let known = as_known(old)?;
     if is_byte_permutation(&known, old) {
         return Ok(new.to_vec());

@@ -14,6 +14,10 @@ use super::extension::AllowedExtTypes;
 use super::form::Form;
 use super::value_error::{ValueCause, ValueError};
 
+/// Whether MessagePack is first decoded from a slice, which is faster and gives the same values. That compiles the
+/// `Deserialize` of each type a second time, so a debug build does without it, except in our own trials.
+const HAS_SLICE_DECODER: bool = cfg!(any(not(debug_assertions), feature = "sabotage"));
+
 pub(super) enum Postcard {}
 
 pub(super) enum MessagePack {}
@@ -40,15 +44,6 @@ pub(super) trait Format: Sized {
     #[inline]
     fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ValueDecodeError> {
         Self::read(bytes, &DecodeState::new(bytes, Form::Compact))
-    }
-
-    /// The path of the part that has the byte at this offset. Empty if there is no such byte.
-    fn path_at<T: Serialize>(value: &T, form: Form, extensions: AllowedExtTypes, offset: usize) -> String {
-        let guard = Self::guard::<T>(form, extensions);
-        if offset != usize::MAX {
-            Self::write_up_to(value, &guard, offset);
-        }
-        guard.error(String::new()).path
     }
 }
 
@@ -123,8 +118,10 @@ impl MessagePack {
     where
         T: DeserializeOwned,
     {
-        DecodeState::decode_plain_msgpack(bytes)
-            .map_or_else(|| Self::read_noting_drops(bytes, Form::Compact, dropped), Ok)
+        if HAS_SLICE_DECODER && let Some(value) = DecodeState::decode_plain_msgpack(bytes) {
+            return Ok(value);
+        }
+        Self::read_noting_drops(bytes, Form::Compact, dropped)
     }
 
     pub(super) fn read_noting_drops<T>(

@@ -10,11 +10,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::dropped_fields::DroppedFields;
+use super::encodable::InFormat;
 use super::extension::AllowedExtTypes;
 use super::form::Form;
 use super::format::{Format, MessagePack};
 use super::msgpack::is_byte_permutation;
-use super::round_trip::{encode_for_comparison, write};
+use super::round_trip::encode_for_comparison;
 use super::unknown_fields::{MapIndex, decode_untyped_msgpack, encode_untyped_msgpack};
 use crate::util::text::excerpt;
 
@@ -26,7 +27,8 @@ pub(crate) fn find_dropped_fields<T>(received: &[u8], decoded: &T, dropped: &mut
 where
     T: Serialize + DeserializeOwned,
 {
-    if write::<T, MessagePack>(decoded, Form::Compact, AllowedExtTypes::All).is_some_and(|again| *again == *received) {
+    let again = InFormat::<T, MessagePack>::new(decoded).erased().to_bytes(Form::Compact, AllowedExtTypes::All);
+    if again.is_some_and(|again| *again == *received) {
         return None;
     }
     let known = encode_for_comparison::<T, MessagePack>(decoded, AllowedExtTypes::All)

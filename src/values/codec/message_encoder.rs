@@ -65,31 +65,39 @@ impl MessageEncoder {
         match write_marked(value, self.is_named, rules, &mut bytes) {
             Ok(()) if !self.is_named || bytes.len() <= self.max_bytes => Ok(bytes),
             Err(error) if !self.is_named => Err(describe_refusal(type_name::<T>(), &error)),
-            by_names => self.encode_otherwise(value, rules, by_names.map(|()| bytes)),
+            by_names => {
+                let write = |is_named, rules, bytes: &mut _| write_marked(value, is_named, rules, bytes);
+                self.encode_otherwise(type_name::<T>(), &write, rules, by_names.map(|()| bytes))
+            }
         }
     }
 
     #[cold]
-    fn encode_otherwise<T: Serialize + DeserializeOwned>(
+    fn encode_otherwise(
         self,
-        value: &T,
+        type_name: &'static str,
+        write: &dyn Fn(bool, EncodeRules, &mut EncodedBytes) -> Result<(), ValueError>,
         strict: EncodeRules,
         by_names: Result<EncodedBytes, ValueError>,
     ) -> Result<EncodedBytes, String> {
+        let encode = |is_named, rules| {
+            let mut bytes = EncodedBytes::new();
+            write(is_named, rules, &mut bytes).map(|()| bytes)
+        };
         let lenient = EncodeRules { is_strict: false, ..strict };
         let mut by_names = by_names;
-        let mut by_positions = encode_marked(value, false, strict);
+        let mut by_positions = encode(false, strict);
         if !self.fits(&by_positions) {
-            by_names = encode_marked(value, true, lenient);
+            by_names = encode(true, lenient);
             if !self.fits(&by_names) {
-                by_positions = encode_marked(value, false, lenient);
+                by_positions = encode(false, lenient);
             }
         }
         if self.fits(&by_positions) {
-            warn_of_positions(type_name::<T>(), by_names.err());
+            warn_of_positions(type_name, by_names.err());
             by_names = by_positions;
         }
-        by_names.map_err(|error| describe_refusal(type_name::<T>(), &error))
+        by_names.map_err(|error| describe_refusal(type_name, &error))
     }
 
     /// Encodes a value by names and without a mark, for a reader that takes nothing else.
@@ -159,14 +167,6 @@ impl MessageEncoder {
     fn fits(self, encoded: &Result<EncodedBytes, ValueError>) -> bool {
         encoded.as_ref().is_ok_and(|bytes| bytes.len() <= self.max_bytes)
     }
-}
-
-fn encode_marked<T>(value: &T, is_named: bool, rules: EncodeRules) -> Result<EncodedBytes, ValueError>
-where
-    T: Serialize + DeserializeOwned,
-{
-    let mut bytes = EncodedBytes::new();
-    write_marked(value, is_named, rules, &mut bytes).map(|()| bytes)
 }
 
 #[inline]

@@ -4,6 +4,7 @@ pub(super) mod bounded_decode;
 mod bounded_encode;
 pub(crate) mod dropped_fields;
 mod dual_encoding;
+mod encodable;
 pub(super) mod encoded_bytes;
 pub(super) mod encoding;
 pub(crate) mod extension;

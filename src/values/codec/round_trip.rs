@@ -18,7 +18,6 @@
 //! meanwhile is not buffered, and gets its compact form back. Readers need to know nothing of this, so those of all
 //! releases can read it.
 
-use std::any::type_name;
 use std::cell::Cell;
 
 use serde::Serialize;
@@ -26,6 +25,7 @@ use serde::de::DeserializeOwned;
 
 use super::bounded_decode::{DecodeState, ValueDecodeError};
 use super::bounded_encode::{EncodeGuard, HashCollections};
+use super::encodable::{Encodable, InFormat};
 use super::encoded_bytes::EncodedBytes;
 use super::extension::AllowedExtTypes;
 use super::form::Form;
@@ -107,7 +107,7 @@ where
     if is_known && (usage == ValueUsage::Message || F::decode::<T>(bytes).is_ok()) {
         return Ok(());
     }
-    if let Some(mixed) = examine::<T, F>(value, rules, bytes, &guard)? {
+    if let Some(mixed) = examine(&InFormat::<T, F>::new(value), rules, bytes, &guard)? {
         bytes.set_heap(mixed);
     }
     Ok(())
@@ -149,7 +149,7 @@ where
     let mut bytes = EncodedBytes::new();
     match encode_checked::<T, F>(value, EncodeRules { extensions, ..ValueUsage::Stored.into() }, &mut bytes) {
         Ok(()) => Ok(bytes),
-        Err(error) => write::<T, F>(value, Form::Compact, extensions).ok_or(error),
+        Err(error) => InFormat::<T, F>::new(value).erased().to_bytes(Form::Compact, extensions).ok_or(error),
     }
 }
 
@@ -157,18 +157,21 @@ where
 /// again. The key itself may have been of a borrowed type.
 #[inline]
 pub(super) fn check_key<K: Serialize + DeserializeOwned>(bytes: &[u8], is_compared: bool) -> Result<(), ValueError> {
-    let refusal = |cause| ValueError { path: String::new(), cause };
     let state = DecodeState::new(bytes, Form::Compact);
-    let key = Postcard::read::<K>(bytes, &state).map_err(|failure| refusal(failure.cause))?;
+    let key = Postcard::read::<K>(bytes, &state).map_err(ValueDecodeError::without_path)?;
     if !is_compared && !state.has_variant.get() {
         return Ok(());
     }
-    let guard = Postcard::guard::<K>(Form::Compact, AllowedExtTypes::None);
+    compare_key(&InFormat::<K, Postcard>::new(&key), bytes, is_compared)
+}
+
+fn compare_key(key: &dyn Encodable, bytes: &[u8], is_compared: bool) -> Result<(), ValueError> {
+    let refusal = |cause| ValueError { path: String::new(), cause };
     let mut again = EncodedBytes::new();
-    Postcard::write(&key, &guard, &mut again)?;
+    key.write(&key.guard(Form::Compact, AllowedExtTypes::None), &mut again)?;
     if is_byte_permutation(bytes, &again) {
         Ok(())
-    } else if has_shifted_variant(&key, &again) {
+    } else if has_shifted_variant(key, &again) {
         // A variant that another one has shifted to is behind the skipped one too.
         Err(refusal(ValueCause::OtherVariant))
     } else if is_compared {
@@ -181,34 +184,28 @@ pub(super) fn check_key<K: Serialize + DeserializeOwned>(bytes: &[u8], is_compar
 /// Whether these positions of a value decode to other variants, or to none. serde counts a skipped variant when it
 /// writes, but not when it reads. A value that has only lost parts, as a list without its duplicates, does not count.
 #[cold]
-fn has_shifted_variant<T: Serialize + DeserializeOwned>(value: &T, bytes: &[u8]) -> bool {
-    let variants_and_len = |value: &T| {
-        let mut guard = Postcard::guard::<T>(Form::Compact, AllowedExtTypes::None);
+fn has_shifted_variant(value: &dyn Encodable, bytes: &[u8]) -> bool {
+    let variants_and_len = |value: &dyn Encodable| {
+        let mut guard = value.guard(Form::Compact, AllowedExtTypes::None);
         guard.variants = Some(Cell::new(0));
         let mut bytes = EncodedBytes::new();
-        let _ = Postcard::write(value, &guard, &mut bytes);
+        let _ = value.write(&guard, &mut bytes);
         (guard.variants, bytes.len())
     };
-    let Ok(decoded) = Postcard::decode::<T>(bytes) else { return true };
-    let (written, written_len) = variants_and_len(value);
-    let (read, read_len) = variants_and_len(&decoded);
-    written != read && read_len >= written_len
-}
-
-pub(super) fn write<T: Serialize, F: Format>(
-    value: &T,
-    form: Form,
-    extensions: AllowedExtTypes,
-) -> Option<EncodedBytes> {
-    let mut bytes = EncodedBytes::new();
-    F::write(value, &F::guard::<T>(form, extensions), &mut bytes).ok()?;
-    Some(bytes)
+    let mut has_shifted = true;
+    let _ = value.read_another(bytes, &DecodeState::new(bytes, Form::Compact), &mut |decoded| {
+        let (written, written_len) = variants_and_len(value);
+        let (read, read_len) = variants_and_len(decoded);
+        has_shifted = written != read && read_len >= written_len;
+    });
+    has_shifted
 }
 
 /// The value that some bytes must decode to. One form is not enough: the variants of an untagged enum may look alike
 /// in it.
 #[derive(Clone, Copy)]
 struct Expected<'a> {
+    value: &'a dyn Encodable,
     compact: &'a [u8],
     readable: Option<&'a [u8]>,
     is_equal: fn(&[u8], &[u8]) -> bool,
@@ -224,25 +221,18 @@ enum Mismatch {
 
 /// Returns other bytes, if the value needs both forms.
 #[inline(never)]
-fn examine<T, F>(
-    value: &T,
+fn examine(
+    value: &dyn Encodable,
     rules: EncodeRules,
     compact: &[u8],
     guard: &EncodeGuard,
-) -> Result<Option<Vec<u8>>, ValueError>
-where
-    T: Serialize + DeserializeOwned,
-    F: Format,
-{
-    let readable = if F::HAS_NAMES && guard.has_two_forms() {
-        write::<T, F>(value, Form::Readable, rules.extensions)
-    } else {
-        None
-    };
+) -> Result<Option<Vec<u8>>, ValueError> {
+    let has_two_forms = value.has_names() && guard.has_two_forms();
+    let readable = if has_two_forms { value.to_bytes(Form::Readable, rules.extensions) } else { None };
     let readable = readable.as_deref();
     let is_equal = if guard.has_null_in_option.get() { is_equal_but_for_nulls } else { is_byte_permutation };
-    let expected = Expected { compact, readable, is_equal, rules };
-    let Err(mut mismatch) = compare::<T, F>(compact, expected) else {
+    let expected = Expected { value, compact, readable, is_equal, rules };
+    let Err(mut mismatch) = compare(compact, expected) else {
         guard.round_trip_cache.remember();
         return Ok(None);
     };
@@ -250,7 +240,7 @@ where
     // The compact form itself may lack something, as the scope of a socket address. No writer can change that.
     let is_compact_form_equal = matches!(mismatch, Mismatch::Differs(Form::Readable, _));
     if let Some(readable) = readable {
-        match mix_and_compare::<T, F>(readable, expected) {
+        match mix_and_compare(readable, expected) {
             Ok(mixed) => return Ok(Some(mixed)),
             // The first failure may be one that mixing has removed.
             Err(remaining) if !is_decodable => mismatch = remaining,
@@ -258,50 +248,51 @@ where
         }
     }
     let (form, offset, cause) = mismatch.into_cause(guard.has_wide_integer());
-    let error = ValueError { path: F::path_at(value, form, rules.extensions, offset), cause };
-    if is_decodable && !F::HAS_NAMES && has_shifted_variant(value, compact) {
+    let error = ValueError { path: value.path_at(form, rules.extensions, offset), cause };
+    if is_decodable && !value.has_names() && has_shifted_variant(value, compact) {
         return Err(ValueError { cause: ValueCause::OtherVariant, ..error });
     }
     if !is_decodable || ((rules.usage.is_compared() || rules.is_strict) && !is_compact_form_equal) {
         return Err(error);
     }
-    error.warn_once(type_name::<T>());
+    error.warn_once(value.type_name());
     Ok(None)
 }
 
-fn compare<T, F>(bytes: &[u8], expected: Expected<'_>) -> Result<(), Mismatch>
-where
-    T: Serialize + DeserializeOwned,
-    F: Format,
-{
-    let Expected { compact, readable, is_equal, rules } = expected;
+fn compare(bytes: &[u8], expected: Expected<'_>) -> Result<(), Mismatch> {
     let state = DecodeState::new(bytes, Form::Compact);
-    let value = F::read::<T>(bytes, &state).map_err(|failure| Mismatch::NotDecoded(Form::Compact, failure))?;
-    if let Some(offset) = state.offset_of_ignored_field().filter(|_| rules.is_strict) {
-        return Err(Mismatch::Differs(Form::Compact, offset));
-    }
+    let mut compared = Ok(());
+    let read = expected.value.read_another(bytes, &state, &mut |decoded| {
+        compared = match state.offset_of_ignored_field().filter(|_| expected.rules.is_strict) {
+            Some(offset) => Err(Mismatch::Differs(Form::Compact, offset)),
+            None => compare_forms(decoded, expected),
+        };
+    });
+    read.map_err(|failure| Mismatch::NotDecoded(Form::Compact, failure))?;
+    compared
+}
+
+fn compare_forms(decoded: &dyn Encodable, expected: Expected<'_>) -> Result<(), Mismatch> {
+    let Expected { compact, readable, is_equal, rules, .. } = expected;
     for (form, expected) in [(Form::Compact, Some(compact)), (Form::Readable, readable)] {
         let Some(expected) = expected else { continue };
-        let found = write::<T, F>(&value, form, rules.extensions).unwrap_or_else(EncodedBytes::new);
+        let found = decoded.to_bytes(form, rules.extensions).unwrap_or_else(EncodedBytes::new);
         if !is_equal(expected, &found) {
-            let offset = if F::HAS_NAMES { offset_of_difference(expected, &found) } else { usize::MAX };
+            let offset = if decoded.has_names() { offset_of_difference(expected, &found) } else { usize::MAX };
             return Err(Mismatch::Differs(form, offset));
         }
     }
     Ok(())
 }
 
-fn mix_and_compare<T, F>(readable: &[u8], expected: Expected<'_>) -> Result<Vec<u8>, Mismatch>
-where
-    T: Serialize + DeserializeOwned,
-    F: Format,
-{
+fn mix_and_compare(readable: &[u8], expected: Expected<'_>) -> Result<Vec<u8>, Mismatch> {
     let compact = expected.compact;
     let state = DecodeState::new(readable, Form::Readable);
-    F::read::<T>(readable, &state).map_err(|failure| Mismatch::NotDecoded(Form::Readable, failure))?;
+    let read = expected.value.read_another(readable, &state, &mut |_| {});
+    read.map_err(|failure| Mismatch::NotDecoded(Form::Readable, failure))?;
     let unbuffered = state.into_offsets_that_asked();
     let mixed = mix_forms(compact, readable, &|offset, _| unbuffered.binary_search(&offset).is_ok());
-    match compare::<T, F>(&mixed, expected) {
+    match compare(&mixed, expected) {
         Ok(()) => Ok(mixed),
         // No serialization has the offsets of mixed bytes.
         Err(Mismatch::NotDecoded(form, failure)) if mixed != compact => {

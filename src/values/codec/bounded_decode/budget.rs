@@ -60,6 +60,10 @@ macro_rules! integer_leaves {
     ($($method:ident($type:ty))*) => { $(
         #[inline]
         fn $method<E: Error>(self, value: $type) -> Result<Self::Value, E> {
+            // Most visitors have asked for no integer, and so do not compile the rest.
+            if const { BITS == 0 } {
+                return self.0.$method(value);
+            }
             let wide = i128::from(value);
             match (BITS, wide.try_into(), wide.try_into(), wide.try_into(), wide.try_into()) {
                 (-8, Ok(value), ..) => return self.0.visit_i8(value),
