@@ -4,6 +4,7 @@ use std::any::Any;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
+use futures_util::future::BoxFuture;
 use tokio::task::JoinHandle;
 
 use crate::util::caught_panic::catch_handled_panic;
@@ -14,15 +15,15 @@ pub(crate) const PANIC_PREFIX: &str = "panicked: ";
 
 /// Runs a future to its end. A panic becomes an error with the panic's message, and the future is not polled again. A
 /// panic while the future is dropped is caught and logged.
-pub(crate) fn catch_future_panic<F: Future>(future: F) -> CatchPanic<F> {
-    CatchPanic(Some(Box::pin(future)))
+pub(crate) fn catch_future_panic<'a, T>(future: impl Future<Output = T> + Send + 'a) -> CatchPanic<'a, T> {
+    CatchPanic::new(Box::pin(future))
 }
 
 /// See [`catch_future_panic`].
-pub(crate) struct CatchPanic<F>(Option<Pin<Box<F>>>);
+pub(crate) struct CatchPanic<'a, T>(Option<BoxFuture<'a, T>>);
 
-impl<F: Future> Future for CatchPanic<F> {
-    type Output = Result<F::Output, String>;
+impl<T> Future for CatchPanic<'_, T> {
+    type Output = Result<T, String>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let Some(future) = &mut self.0 else { return Poll::Pending };
@@ -36,13 +37,17 @@ impl<F: Future> Future for CatchPanic<F> {
     }
 }
 
-impl<F> CatchPanic<F> {
+impl<'a, T> CatchPanic<'a, T> {
+    pub(crate) fn new(future: BoxFuture<'a, T>) -> Self {
+        Self(Some(future))
+    }
+
     fn drop_future(&mut self) {
         drop_catching_panics(self.0.take());
     }
 }
 
-impl<F> Drop for CatchPanic<F> {
+impl<T> Drop for CatchPanic<'_, T> {
     fn drop(&mut self) {
         self.drop_future();
     }

@@ -46,7 +46,11 @@ impl LogScope {
 
     /// Polls a future within this scope.
     pub(crate) fn attach<T>(&self, future: impl Future<Output = T> + Send + 'static) -> ScopedFuture<T> {
-        ScopedFuture { scope: self.clone(), future: Box::pin(future) }
+        self.attach_boxed(Box::pin(future))
+    }
+
+    pub(crate) fn attach_boxed<T>(&self, future: BoxFuture<'static, T>) -> ScopedFuture<T> {
+        ScopedFuture { scope: self.clone(), future }
     }
 }
 

@@ -145,23 +145,24 @@ impl NodeRef {
         let HandlerCall { request, span } = call;
         let began = Instant::now();
         let result = match request {
-            Ok((peer, bytes)) => self.call_without_metrics(peer, handler, bytes, timeout).await,
+            Ok((peer, bytes)) => self.exchange(peer, handler, bytes, timeout).await.and_then(|body| {
+                let source = || (EndpointKind::Handler.named(handler), peer);
+                let reply = self.router.receive("replies of", source, |dropped| body.decode(dropped));
+                reply.map_err(|why| answer_not_understood(&why))
+            }),
             Err(why) => Err(why),
         };
         count_call(&self.router.call_metrics, || EndpointKind::Handler.named(handler), began, result.as_ref().err());
         yield_on_error(span.finish(result)).await
     }
 
-    async fn call_without_metrics<R>(
+    async fn exchange(
         &self,
         peer: ReplicaId,
         handler: &str,
         bytes: Bytes,
         timeout: Duration,
-    ) -> Result<R, MessageError>
-    where
-        R: DeserializeOwned + Send + 'static,
-    {
+    ) -> Result<MessageBody, MessageError> {
         if handler.len() > MAX_HANDLER_NAME {
             return Err(self.undelivered_error(&UndeliveredReason::NoReceiver, handler));
         }
@@ -191,11 +192,7 @@ impl NodeRef {
             .map_err(|_| MessageError::Timeout { after: timeout })?
             .ok_or_else(|| self.router.local_node.node_stopped_error())?
         {
-            CallOutcome::Reply(body) => {
-                let source = || (EndpointKind::Handler.named(handler), peer);
-                let reply = self.router.receive("replies of", source, |dropped| body.decode(dropped));
-                reply.map_err(|why| answer_not_understood(&why))
-            }
+            CallOutcome::Reply(body) => Ok(body),
             CallOutcome::Refused(why) => Err(MessageError::Refused { why }),
             CallOutcome::Interrupted => Err(MessageError::Interrupted { node: self.node.to_string() }),
             CallOutcome::NotBegun(why, _) => {

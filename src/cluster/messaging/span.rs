@@ -60,17 +60,13 @@ impl MessageSpan {
     /// The span of a caller. Like all constructors, this costs almost nothing outside a trace.
     #[inline]
     pub(crate) fn call<'a>(to: impl FnOnce() -> Endpoint<'a>) -> Self {
-        if trace_context::is_in_trace() { Self::of_sender(|| rpc_span("client", to())) } else { Self(None) }
+        if trace_context::is_in_trace() { Self::of_caller(to()) } else { Self(None) }
     }
 
     /// The span of the sender of a cast, a topic message or a job.
     #[inline]
     pub(crate) fn send<'a>(to: impl FnOnce() -> Endpoint<'a>) -> Self {
-        if trace_context::is_in_trace() {
-            Self::of_sender(|| messaging_span("producer", "send", to()))
-        } else {
-            Self(None)
-        }
+        if trace_context::is_in_trace() { Self::of_producer(to()) } else { Self(None) }
     }
 
     /// The span of the receiver of a cast, a topic message or a job.
@@ -97,6 +93,14 @@ impl MessageSpan {
     pub(crate) fn save(&self) -> Self {
         let Some(open) = &self.0 else { return Self(None) };
         Self::of_receiver(|| Some(tracing::info_span!(parent: &open.span.to_span(), "save")))
+    }
+
+    fn of_caller(to: Endpoint<'_>) -> Self {
+        Self::of_sender(|| rpc_span("client", to))
+    }
+
+    fn of_producer(to: Endpoint<'_>) -> Self {
+        Self::of_sender(|| messaging_span("producer", "send", to))
     }
 
     fn of_sender(make_span: impl FnOnce() -> Span) -> Self {

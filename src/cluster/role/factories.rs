@@ -61,7 +61,10 @@ impl RoleFactories {
         F: Fn(RoleContext) -> R + Send + Sync + 'static,
         R: Future<Output = RoleResult> + Send + 'static,
     {
-        let factory: RoleFactory = Arc::new(move |context| Box::pin(factory(context)));
+        self.add_boxed(kind, Arc::new(move |context| Box::pin(factory(context))));
+    }
+
+    fn add_boxed(&mut self, kind: String, factory: RoleFactory) {
         if self.by_kind.insert(kind.clone(), factory).is_some() {
             self.duplicate_kind.get_or_insert(kind);
         }

@@ -24,7 +24,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     ) -> Result<R, WriteError> {
         let key = encode_key_for_layout(key, T::SHARES)?;
         self.check_key(&key, true)?;
-        let now = self.now_if_writable()?;
+        let now = self.writer().admit()?;
         self.shared.store.transact(now, |writer| write(&key, writer))
     }
 

@@ -7,8 +7,7 @@ use serde::de::DeserializeOwned;
 
 use super::row_reader::RowReader;
 use super::{Table, WriteError};
-use crate::crdt::Value;
-use crate::store::{RowUpdate, StoreTransaction};
+use crate::store::RowUpdate;
 use crate::time::Stamp;
 use crate::values::{BorrowKey, EncodedBytes, Encoding, Lww, RowError, ValueUsage, encode_key_inline};
 
@@ -90,21 +89,12 @@ where
     fn put(&self, key: &(impl Serialize + ?Sized), value: &V, ttl: Option<Duration>) -> Result<(), WriteError> {
         let (mut key_bytes, mut value_bytes) = (EncodedBytes::new(), EncodedBytes::new());
         self.encode_row(key, value, &mut key_bytes, &mut value_bytes)?;
-        let (key, value) = (&*key_bytes, &*value_bytes);
-        if ttl.is_none() {
-            self.shared.check_permanent_row()?;
-        }
-        if self.creation.strong_count() > 0 {
-            return self.transact(|writer| Ok(writer.put(self.stored_table(), key, value, ttl)?));
-        }
-        let now = self.now_if_writable()?;
-        self.shared.store.put_in_table(now, &self.shared.stored, key, value, ttl)?;
-        Ok(())
+        self.writer().put(&key_bytes, &value_bytes, ttl)
     }
 
     /// Puts a value that is encoded already.
     pub(crate) fn insert_encoded(&self, key: &K, value: &[u8]) -> Result<(), WriteError> {
-        let now = self.now_if_writable()?;
+        let now = self.writer().admit()?;
         self.shared.store.put_in_table(now, &self.shared.stored, &crate::values::encode_key(key)?, value, None)?;
         Ok(())
     }
@@ -171,13 +161,7 @@ where
             Ok((key_bytes.to_vec(), value_bytes.to_vec()))
         };
         let rows: Vec<_> = rows.into_iter().map(encode).collect::<Result<_, RowError>>()?;
-        self.shared.check_permanent_row()?;
-        self.transact(|writer| {
-            for (key, value) in &rows {
-                writer.put(self.stored_table(), key, value, self.shared.config.ttl)?;
-            }
-            Ok(rows.len())
-        })
+        self.writer().put_many(&rows)
     }
 
     /// Removes a key, and returns its previous value.
@@ -208,12 +192,7 @@ where
         K: BorrowKey<Q>,
         Q: Serialize + ?Sized,
     {
-        let key = encode_key_inline(key)?;
-        let old = if self.creation.strong_count() > 0 || self.shared.expiry.expired_rows().is_some() {
-            self.transact(|writer| self.remove_unexpired(writer, &key))?
-        } else {
-            self.shared.store.remove_from_table(self.now_if_writable()?, &self.shared.stored, &key)?
-        };
+        let old = self.writer().remove(&encode_key_inline(key)?)?;
         Ok(old.and_then(|bytes| self.reader.decode_removed_value(|| self.reader.read_row::<Lww<V, E>>(&bytes))))
     }
 
@@ -242,16 +221,7 @@ where
         Q: Serialize + ?Sized + 'a,
     {
         let keys: Vec<_> = keys.into_iter().map(encode_key_inline).collect::<Result<_, RowError>>()?;
-        self.transact(|writer| {
-            keys.iter()
-                .try_fold(0, |removed, key| Ok(removed + usize::from(self.remove_unexpired(writer, key)?.is_some())))
-        })
-    }
-
-    /// Removes a row in any case, since other members may hold it for longer. Returns its value unless it has expired.
-    fn remove_unexpired(&self, writer: &mut StoreTransaction<'_>, key: &[u8]) -> Result<Option<Value>, WriteError> {
-        let is_expired = writer.is_expired(self.stored_table(), key);
-        Ok(writer.remove(self.stored_table(), key)?.filter(|_| !is_expired))
+        self.writer().remove_many(&keys)
     }
 
     /// Replaces the value of a key with the result of `change`, and returns the new value.
@@ -390,22 +360,14 @@ where
     ) -> Result<Option<V>, WriteError> {
         let key = encode_key_inline(key)?;
         self.check_key(&key, true)?;
-        let stored = self.stored_table();
-        let permanent_row = self.shared.check_permanent_row();
-        self.transact(|writer| {
-            let old: Option<Value> = writer.get(stored, &key).filter(|_| !writer.is_expired(stored, &key));
-            // A record may have arrived since the write was admitted.
-            self.reader.check_types()?;
-            let (mut update, new) = compute_row_update::<V, E>(&self.reader, old.as_deref(), change)?;
-            if let (true, RowUpdate::Keep, Some(old)) = (renews, &update, &old) {
-                update = RowUpdate::Put(old.to_vec());
-            }
-            if permanent_row.is_err() && ttl.is_none() && update.is_permanent_put(writer, stored, &key) {
-                permanent_row?;
-            }
-            writer.apply_update(stored, &key, update, ttl)?;
-            Ok(new)
-        })
+        let (mut change, mut new) = (Some(change), None);
+        self.writer().update(&key, ttl, renews, &mut |old| {
+            let change = change.take().expect("a row is updated once");
+            let update;
+            (update, new) = compute_row_update::<V, E>(&self.reader, old, change)?;
+            Ok(update)
+        })?;
+        Ok(new)
     }
 }
 
@@ -415,23 +377,36 @@ pub(super) fn compute_row_update<V: Serialize + DeserializeOwned + 'static, E: E
     old: Option<&[u8]>,
     change: impl FnOnce(Option<V>) -> Option<V>,
 ) -> Result<(RowUpdate, Option<V>), RowError> {
-    let (value, unknown_fields) = match old.map(|row| (row, E::value(row))) {
-        None => (None, &[][..]),
-        Some((_, Ok(value))) => (Some(value), &[][..]),
-        Some((row, Err(error))) => {
-            let (value, unknown_fields) = reader.read_resized_row::<Lww<V, E>>(row, error)?;
-            (Some(value), unknown_fields)
-        }
-    };
+    let (value, unknown_fields) = read_for_update::<V, E>(reader, old)?;
     let new = change(value);
-    let update = match &new {
-        Some(value) => {
-            let mut bytes = old.map_or_else(|| Ok(E::bytes(value, true)?.to_vec()), |old| E::update(old, value))?;
-            bytes.extend_from_slice(unknown_fields);
-            if Some(&*bytes) == old { RowUpdate::Keep } else { RowUpdate::Put(bytes) }
-        }
-        None if old.is_none() => RowUpdate::Keep,
-        None => RowUpdate::Remove,
-    };
+    let update = encode_update::<V, E>(old, new.as_ref(), unknown_fields)?;
     Ok((update, new))
+}
+
+/// The value of a row, and the fields behind it that `V` does not have.
+fn read_for_update<'a, V: Serialize + DeserializeOwned + 'static, E: Encoding>(
+    reader: &RowReader,
+    row: Option<&'a [u8]>,
+) -> Result<(Option<V>, &'a [u8]), RowError> {
+    let Some(row) = row else { return Ok((None, &[])) };
+    let (value, unknown_fields) = match E::value(row) {
+        Ok(value) => (value, &[][..]),
+        Err(error) => reader.read_resized_row::<Lww<V, E>>(row, error)?,
+    };
+    Ok((Some(value), unknown_fields))
+}
+
+fn encode_update<V: Serialize + DeserializeOwned, E: Encoding>(
+    old: Option<&[u8]>,
+    new: Option<&V>,
+    unknown_fields: &[u8],
+) -> Result<RowUpdate, RowError> {
+    let mut bytes = match (old, new) {
+        (None, None) => return Ok(RowUpdate::Keep),
+        (Some(_), None) => return Ok(RowUpdate::Remove),
+        (None, Some(value)) => E::bytes(value, true)?.to_vec(),
+        (Some(old), Some(value)) => E::update(old, value)?,
+    };
+    bytes.extend_from_slice(unknown_fields);
+    Ok(if Some(&*bytes) == old { RowUpdate::Keep } else { RowUpdate::Put(bytes) })
 }

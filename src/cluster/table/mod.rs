@@ -52,6 +52,7 @@ mod shape_source;
 mod snapshot;
 mod type_check;
 mod watch;
+mod writer;
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -85,10 +86,10 @@ pub(crate) use watch::WatchSink;
 pub use watch::{Change, Watch};
 
 use self::closed_tables::TableTypes;
-use self::open_tables::OpenTable;
+use self::open_tables::{OpenTable, TableTypeInfo};
+use self::writer::TableWriter;
 use crate::cluster::pause_gate::WriteFence;
-use crate::store::{LoneCreation, StoreTransaction};
-use crate::time::Now;
+use crate::store::LoneCreation;
 pub(crate) use crate::values::TypeMismatch;
 use crate::values::{KeyCodec, RowError, TableValue, ValueCodec, check_key_round_trip, is_always_decodable};
 
@@ -203,20 +204,13 @@ impl<K, T: TableValue> Table<K, T> {
     where
         K: DeserializeOwned,
     {
-        let is_durable = config.is_durable;
-        let now = local.now();
-        let (opened, guard) = local.tables.open::<K, T>(config, now)?;
-        if is_durable && !opened.store.is_durable(&opened.name) {
-            opened.store.declare_durable(now, &opened.name);
-            guard.tend(&opened.store, now);
-        }
-        let (checks_keys, checks_values) = (!is_always_decodable::<K>(), !T::is_always_decodable());
+        let (shared, reader) = local.tables.open(config, &TableTypeInfo::of::<K, T>(), local.now())?;
         Ok(Self {
-            reader: opened.reader.clone().with_guard(guard),
             context: local,
-            shared: opened,
-            checks_keys,
-            checks_values,
+            shared,
+            reader,
+            checks_keys: !is_always_decodable::<K>(),
+            checks_values: !T::is_always_decodable(),
             creation: Weak::new(),
             fence: None,
             types: PhantomData,
@@ -235,45 +229,10 @@ impl<K, T: TableValue> Table<K, T> {
         Self { fence, ..self }
     }
 
-    /// The time for a write, unless the write must be refused.
-    #[expect(clippy::inline_always, reason = "a call would cost a hundredth of a put")]
-    #[inline(always)]
-    fn now_if_writable(&self) -> Result<Now, WriteError> {
-        let now = self.context.now_if_running()?;
-        if self.shared.config.is_durable || self.fence.is_some() {
-            self.check_disk_and_fence()?;
-        }
-        self.admit_write(now)?;
-        Ok(now)
-    }
-
-    #[inline(never)]
-    fn check_disk_and_fence(&self) -> Result<(), WriteError> {
-        let store = &self.context.store;
-        if self.shared.config.is_durable && !store.has_known_disk() && store.is_ready() {
-            return Err(WriteError::NoDisk { table: self.shared.name.to_string() });
-        }
-        if self.fence.as_ref().is_some_and(|fence| fence.refuses_write()) {
-            return Err(WriteError::Paused);
-        }
-        Ok(())
-    }
-
     #[inline]
-    fn admit_write(&self, now: Now) -> Result<(), WriteError> {
-        self.reader.shapes.as_ref().map_or(Ok(()), |guard| guard.admit_write(&self.shared.store, now, &self.creation))
-    }
-
-    fn transact<R>(
-        &self,
-        write: impl FnOnce(&mut StoreTransaction<'_>) -> Result<R, WriteError>,
-    ) -> Result<R, WriteError> {
-        // The time of the write must include a suspension that has ended rows.
-        self.shared.expiry.expired_rows();
-        self.shared.store.transact(self.now_if_writable()?, |writer| {
-            writer.creation = self.creation.upgrade();
-            write(writer)
-        })
+    fn writer(&self) -> TableWriter<'_> {
+        let Self { context, shared, reader, creation, fence, .. } = self;
+        TableWriter { context, table: shared, reader, creation, fence: fence.as_deref() }
     }
 
     /// The node of this table.

@@ -13,7 +13,7 @@ use super::error::{MAX_TABLES, TableError, WriteError};
 use super::expiry::ExpiryFilter;
 use super::key_watchers::KeyWatchers;
 use super::pending_effects_index::PendingEffectsIndex;
-use super::row_checks::{KeyCheck, RowChecker, check_rows};
+use super::row_checks::{KeyCheck, RowChecker};
 use super::row_reader::RowReader;
 use super::shape_guard::ShapeGuard;
 use super::shape_source::{GuardedTypes, KeyOwner, ShapeSource};
@@ -88,6 +88,27 @@ pub(super) struct KeyGuard {
     pub(super) is_required: bool,
 }
 
+/// What a table needs to know of its key and value types.
+pub(super) struct TableTypeInfo {
+    layout: Option<ReplicaShareLayout>,
+    form: Option<&'static str>,
+    type_names: fn() -> String,
+    check_rows: RowChecker,
+    shapes: ShapeSource,
+}
+
+impl TableTypeInfo {
+    pub(super) fn of<K: DeserializeOwned, T: TableValue>() -> Self {
+        Self {
+            layout: T::SHARES,
+            form: T::SUFFIX,
+            type_names: describe_schema::<K, T>,
+            check_rows: RowChecker::of::<T>(),
+            shapes: ShapeSource::of::<K, T>(),
+        }
+    }
+}
+
 /// A table, and the guard of the types with which it was opened.
 type GuardedTable = (Arc<OpenTable>, Arc<ShapeGuard>);
 
@@ -126,31 +147,40 @@ impl OpenTables {
         }
     }
 
-    /// The table of that name; set up if it is not in use yet.
-    pub(super) fn open<K: DeserializeOwned, T: TableValue>(
+    /// The table of that name, which is set up if it is not in use yet, and the reader for a handle of these types.
+    pub(super) fn open(
         &self,
         config: TableConfig,
+        types: &TableTypeInfo,
         now: Now,
-    ) -> Result<GuardedTable, TableError> {
-        let in_store = table_name_in_store::<T>(&config)?;
+    ) -> Result<(Arc<OpenTable>, RowReader), TableError> {
+        let TableTypeInfo { layout, form, type_names, check_rows, shapes } = *types;
+        let in_store = table_name_in_store(&config, layout, form)?;
         // This thread may hold the lock of the store that the table would be attached to.
         if thread_holds_store_lock() {
             return Err(TableError::Nested { name: config.name });
         }
-        let schema = config.schema.clone().unwrap_or_else(describe_schema::<K, T>);
-        let key_type = std::any::type_name::<K>();
+        let is_durable = config.is_durable;
+        let schema = config.schema.clone().unwrap_or_else(type_names);
+        let [key_type, _] = shapes.type_names;
         let wanted = TableDeclaration {
             config,
             schema,
             in_store,
-            layout: T::SHARES,
+            layout,
             key_type,
             types: None,
-            type_names: describe_schema::<K, T>,
-            check_rows: check_rows::<T>,
-            shapes: ShapeSource::of::<K, T>(),
+            type_names,
+            check_rows,
+            shapes,
         };
-        self.open_declared(wanted, now)
+        let (opened, guard) = self.open_declared(wanted, now)?;
+        if is_durable && !opened.store.is_durable(&opened.name) {
+            opened.store.declare_durable(now, &opened.name);
+            guard.tend(&opened.store, now);
+        }
+        let reader = opened.reader.clone().with_guard(guard);
+        Ok((opened, reader))
     }
 
     fn open_declared(&self, mut wanted: TableDeclaration, now: Now) -> Result<GuardedTable, TableError> {
@@ -274,7 +304,11 @@ impl OpenTables {
 }
 
 /// The name of the table in the store; an error if the configuration is not valid.
-pub(crate) fn table_name_in_store<T: TableValue>(config: &TableConfig) -> Result<TableName, TableError> {
+pub(crate) fn table_name_in_store(
+    config: &TableConfig,
+    layout: Option<ReplicaShareLayout>,
+    form: Option<&str>,
+) -> Result<TableName, TableError> {
     let wrong = |_| TableError::Name { name: config.name.clone() };
     let name = TableName::new(&config.name).map_err(wrong)?;
     if config.name.len() > TableConfig::MAX_NAME {
@@ -286,11 +320,11 @@ pub(crate) fn table_name_in_store<T: TableValue>(config: &TableConfig) -> Result
     if config.ttl.is_some_and(|ttl| ttl.is_zero()) {
         return Err(TableError::ZeroTtl { name: config.name.clone() });
     }
-    if config.ttl.is_some() && T::SHARES.is_some() {
+    if config.ttl.is_some() && layout.is_some() {
         return Err(TableError::Ttl { name: config.name.clone() });
     }
     // Tables of different forms are different tables: none of them reads the rows of another.
-    match T::SHARES.map(|form| form.table_suffix).or(T::SUFFIX) {
+    match layout.map(|layout| layout.table_suffix).or(form) {
         Some(form) => TableName::new(format!("{}{TABLE_CRDT_SUFFIX_SEPARATOR}{form}", config.name)).map_err(wrong),
         None => Ok(name),
     }

@@ -2,8 +2,9 @@
 
 use super::row_reader::RowReader;
 use crate::store::{Record, StoredTable};
-use crate::values::ReplicaShareRows;
-use crate::values::{ElementIndex, ReplicaShareIndex, RowError, TableValue, merge_replica_shares};
+use crate::values::{
+    ElementIndex, ElementsVersion, ReplicaShareIndex, ReplicaShareRows, RowError, TableValue, merge_replica_shares,
+};
 
 /// Decodes a key.
 pub(super) type KeyCheck = fn(&[u8]) -> Result<(), RowError>;
@@ -11,33 +12,42 @@ pub(super) type KeyCheck = fn(&[u8]) -> Result<(), RowError>;
 /// For each key, whether it and its value decode.
 type RowChecks = Box<dyn Iterator<Item = Result<(), RowError>> + Send>;
 
-/// [`check_rows`] for the type of a table.
-pub(super) type RowChecker =
-    fn(&StoredTable, Option<&ReplicaShareIndex>, Option<&ElementIndex>, RowReader, KeyCheck) -> RowChecks;
-
-/// Decodes the present rows on demand.
-pub(super) fn check_rows<T: TableValue>(
-    stored: &StoredTable,
-    groups: Option<&ReplicaShareIndex>,
-    elements: Option<&ElementIndex>,
-    reader: RowReader,
-    check_key: KeyCheck,
-) -> RowChecks {
-    if let Some(groups) = groups {
-        return check_shares(groups, |shares| merge_replica_shares::<T>(shares).map(drop), check_key);
-    }
-    if let Some(elements) = elements {
-        let entries = elements.snapshot().entries();
-        return Box::new(entries.map(move |(key, elements)| elements.decode::<T>().and(check_key(&key))));
-    }
-    let check = move |row: &Record| Some(reader.read_row::<T>(row.value()?).and(check_key(row.key())));
-    Box::new(stored.snapshot().into_filter_map(check))
+/// Decodes the values of one type of table.
+#[derive(Clone, Copy)]
+pub(super) struct RowChecker {
+    check_row: fn(&RowReader, &[u8]) -> Result<(), RowError>,
+    check_shares: fn(&ReplicaShareRows) -> Result<(), RowError>,
+    check_elements: fn(&ElementsVersion) -> Result<(), RowError>,
 }
 
-fn check_shares(
-    groups: &ReplicaShareIndex,
-    check_value: fn(&ReplicaShareRows) -> Result<(), RowError>,
-    check_key: KeyCheck,
-) -> RowChecks {
-    Box::new(groups.snapshot().live_entries().map(move |(key, shares)| check_value(&shares.live).and(check_key(&key))))
+impl RowChecker {
+    pub(super) fn of<T: TableValue>() -> Self {
+        Self {
+            check_row: |reader, row| reader.read_row::<T>(row).map(drop),
+            check_shares: |shares| merge_replica_shares::<T>(shares).map(drop),
+            check_elements: |elements| elements.decode::<T>().map(drop),
+        }
+    }
+
+    /// Decodes the present rows on demand.
+    pub(super) fn check(
+        self,
+        stored: &StoredTable,
+        groups: Option<&ReplicaShareIndex>,
+        elements: Option<&ElementIndex>,
+        reader: RowReader,
+        check_key: KeyCheck,
+    ) -> RowChecks {
+        let Self { check_row, check_shares, check_elements } = self;
+        if let Some(groups) = groups {
+            let entries = groups.snapshot().live_entries();
+            return Box::new(entries.map(move |(key, shares)| check_shares(&shares.live).and(check_key(&key))));
+        }
+        if let Some(elements) = elements {
+            let entries = elements.snapshot().entries();
+            return Box::new(entries.map(move |(key, elements)| check_elements(&elements).and(check_key(&key))));
+        }
+        let check = move |row: &Record| Some(check_row(&reader, row.value()?).and(check_key(row.key())));
+        Box::new(stored.snapshot().into_filter_map(check))
+    }
 }

@@ -72,7 +72,7 @@ impl SavedTable {
     /// Records the shape of the keys, so that callers can compare theirs. Fails if it would misread the saved ones.
     pub(crate) fn admit_host(&self) -> Result<(), RowError> {
         // Any other error is that of a node which is leaving.
-        let _ = self.0.admit_write(self.0.context.now());
+        let _ = self.0.writer().check_shapes(self.0.context.now());
         self.0.reader.check_types()
     }
 
@@ -187,7 +187,7 @@ impl SavedTable {
         write: impl FnOnce(&mut StoreTransaction<'_>, &ReplicaSharesOfKey) -> Result<R, WriteError>,
     ) -> Result<Option<R>, WriteError> {
         let now = self.0.context.now_if_running()?;
-        self.0.admit_write(now)?;
+        self.0.writer().check_shapes(now)?;
         self.0.shared.store.transact_with(now, engine_wake, |writer| {
             let shares = self.0.replica_shares_of_key(key);
             if shares.live != *read && !is_broken(Rule::SaveReplacesUnread) {

@@ -80,7 +80,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     /// # Ok(()) }).unwrap();
     /// ```
     pub fn clear(&self) -> Result<usize, WriteError> {
-        self.transact(|writer| {
+        self.writer().transact(|writer| {
             let held = self.len();
             // The snapshot is dropped before the first removal. Otherwise the removals would copy what
             // it shares with the table.
@@ -169,7 +169,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     ) -> Result<R, WriteError> {
         let key = encode_key_for_layout(key, T::SHARES)?;
         self.check_key(&key, true)?;
-        self.transact(|writer| {
+        self.writer().transact(|writer| {
             // Read under the lock, so that no share changes before the write.
             write(&key, writer, &self.replica_shares_of_key(&key))
         })

@@ -105,8 +105,9 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> TableSnapshot<K, T> {
 
     pub(super) fn into_rows(self) -> Rows<K, T::Value> {
         let expired = self.expired;
+        // The guards are constants, so each type of table compiles only its own arm.
         match self.state {
-            SnapshotRows::Rows(snapshot) => {
+            SnapshotRows::Rows(snapshot) if const { T::SHARES.is_none() } => {
                 let reader = self.reader.clone();
                 let decoded = move |row: &Record| {
                     let value = unexpired_value(row, expired.as_ref())?;
@@ -114,7 +115,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> TableSnapshot<K, T> {
                 };
                 Rows::new(snapshot.into_filter_map(decoded), self.reader)
             }
-            SnapshotRows::Shares(groups) => {
+            SnapshotRows::Shares(groups) if const { T::SHARES.is_some() } => {
                 let rows = groups.live_entries().filter_map(move |(key, shares)| {
                     let unexpired = expired.as_ref().map(|expired| without_expired(shares.live.clone(), Some(expired)));
                     let value = merge_replica_shares::<T>(unexpired.as_ref().unwrap_or(&shares.live)).transpose()?;
@@ -122,10 +123,11 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> TableSnapshot<K, T> {
                 });
                 Rows::new(rows, self.reader)
             }
-            SnapshotRows::Elements(elements) => {
+            SnapshotRows::Elements(elements) if const { T::SHARES.is_some() } => {
                 let rows = elements.entries().map(|(key, elements)| Ok((decode_key(&key)?, elements.decode::<T>()?)));
                 Rows::new(rows, self.reader)
             }
+            _ => unreachable!("the name of a table in the store includes its form"),
         }
     }
 }

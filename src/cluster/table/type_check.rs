@@ -95,7 +95,7 @@ fn has_saved_states(table: &OpenTable) -> bool {
 async fn decode_rows(table: &OpenTable, deadline: Instant) -> DecodedSample {
     let limit = if table.reader.undecodable_row_count() == 0 { SAMPLE_KEYS } else { usize::MAX };
     let check_key = table.check_key.get().copied().unwrap_or(|_| Ok(()));
-    let mut results = (table.check_rows)(
+    let mut results = table.check_rows.check(
         &table.stored,
         table.groups.as_deref(),
         table.elements.as_deref(),

@@ -6,6 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::{Poll, Waker};
 
+use futures_util::future::BoxFuture;
+
 use crate::util::sync::IgnorePoison as _;
 
 /// Only a test cluster freezes, and it runs on one thread.
@@ -39,12 +41,11 @@ impl Freezer {
         }
     }
 
-    pub(crate) fn hold_while_frozen<F: Future>(
+    pub(crate) fn hold_while_frozen<T>(
         self: Arc<Self>,
-        task: F,
+        mut task: BoxFuture<'static, T>,
         is_of_application: bool,
-    ) -> impl Future<Output = F::Output> {
-        let mut task = Box::pin(task);
+    ) -> impl Future<Output = T> {
         poll_fn(move |context| {
             if self.is_frozen.load(Ordering::Relaxed)
                 || (is_of_application && self.is_application_frozen.load(Ordering::Relaxed))

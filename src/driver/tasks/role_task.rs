@@ -256,7 +256,7 @@ struct RunningRoleTask {
 
 impl RunningRoleTask {
     /// Runs the role until it ends or is aborted, and returns the final report.
-    async fn supervise(self, future: impl Future<Output = Result<(), String>>) -> RoleReport {
+    async fn supervise(self, future: impl Future<Output = Result<(), String>> + Send) -> RoleReport {
         let mut aborted_after = None;
         let why = tokio::select! {
             biased;

@@ -3,6 +3,7 @@
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::{Arc, Weak};
 
+use futures_util::future::BoxFuture;
 use tokio::runtime::Handle;
 
 use crate::driver::NodeThread;
@@ -44,10 +45,14 @@ impl NodeSpawner {
 
     /// Starts a task. It begins without any lock that the caller holds, so it may log and use the store.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.spawn_boxed(Box::pin(task));
+    }
+
+    fn spawn_boxed(&self, task: BoxFuture<'static, ()>) {
         if let Some(home) = self.0.upgrade() {
             #[cfg(feature = "testkit")]
-            let task = self.freezer().hold_while_frozen(task, false);
-            home.runtime.spawn(home.log.attach(task));
+            let task = Box::pin(self.freezer().hold_while_frozen(task, false));
+            home.runtime.spawn(home.log.attach_boxed(task));
         }
     }
 
@@ -71,9 +76,9 @@ impl NodeSpawner {
 
     /// Lets a test cluster stop a task of the application.
     #[cfg_attr(not(feature = "testkit"), expect(clippy::unused_self, reason = "only a test cluster freezes"))]
-    pub(crate) fn freezable<F: Future>(&self, task: F) -> impl Future<Output = F::Output> + use<F> {
+    pub(crate) fn freezable<F: Future + Send + 'static>(&self, task: F) -> impl Future<Output = F::Output> + use<F> {
         #[cfg(feature = "testkit")]
-        let task = self.freezer().hold_while_frozen(task, true);
+        let task = self.freezer().hold_while_frozen(Box::pin(task), true);
         task
     }
 

@@ -1,11 +1,12 @@
 //! The task of a shard: it starts the entities that have calls, ends the idle ones, and awaits them all when it moves.
 
 use std::future::ready;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
@@ -18,7 +19,7 @@ use super::staleness::suspend_while_state_may_be_stale;
 use super::watchdog::Watchdog;
 use crate::cluster::messaging::{KeyReceiver, KeyedInbox, MessageKey, ReceiverEnd};
 use crate::cluster::role::{RoleContext, RoleResult, format_error_chain};
-use crate::cluster::table::KeyOwner;
+use crate::cluster::table::{KeyOwner, ShapeGuard};
 use crate::driver::panic_guard::catch_future_panic;
 use crate::roles::ShardName;
 use crate::util::log::log;
@@ -39,6 +40,10 @@ pub(super) struct RunningShard {
     pub(super) inbox: Arc<KeyedInbox>,
 }
 
+/// Builds the future of an entity. It hides the types of the application, so that the shard is compiled once.
+pub(super) type EntityFactory =
+    Arc<dyn Fn(&RunningShard, KeyReceiver) -> Result<BoxFuture<'static, RoleResult>, ReceiverEnd> + Send + Sync>;
+
 /// Returns the calls that wait, also if the task of the shard is aborted.
 struct CloseKeyedInboxOnDrop<'a>(&'a KeyedInbox);
 
@@ -57,39 +62,49 @@ where
     F: Fn(EntityContext<K>) -> R + Send + Sync + 'static,
     R: Future<Output = RoleResult> + Send + 'static,
 {
-    if let Some(keys) = guard_keys::<K>(context.cluster(), KeyOwner::PlainEntity, &spec) {
+    admit_keys(guard_keys::<K>(context.cluster(), KeyOwner::PlainEntity, &spec), &context)?;
+    let shard = RunningShard::attach::<K>(spec, context);
+    shard.run_plain(Arc::new(move |shard, receiver| Ok(Box::pin(factory(shard.context_for(receiver)?))))).await
+}
+
+fn admit_keys(keys: Option<Arc<ShapeGuard>>, context: &RoleContext) -> RoleResult {
+    if let Some(keys) = keys {
         let node = &context.cluster().node.context;
         // Any other error is that of a node which is leaving.
         let _ = keys.admit_write(&node.store, node.now(), &Weak::new());
         keys.check()?;
     }
-    let shard = RunningShard::attach::<K>(spec, context);
-    let gate = suspend_while_state_may_be_stale(&shard.context, &shard.spec.name, &shard.inbox);
-    shard.run(factory, gate, ready(())).await
+    Ok(())
 }
 
 impl RunningShard {
     pub(super) fn attach<K: Serialize + DeserializeOwned>(spec: Arc<EntitySpec>, context: RoleContext) -> Arc<Self> {
         let hosted = HostedEntityTypes::of(&context.cluster().node).get_or_add::<K>(&spec);
+        Self::attach_to(hosted, spec, context)
+    }
+
+    fn attach_to(hosted: Arc<HostedEntityType>, spec: Arc<EntitySpec>, context: RoleContext) -> Arc<Self> {
         let inbox = context.keyed_inbox(Arc::clone(&hosted.active.0), spec.mailbox_capacity, !spec.is_saved);
         let index = ShardName::parse(context.role()).map_or(u32::MAX, |name| name.index);
         hosted.add_shard(index, &inbox);
         Arc::new(Self { spec, context, index, hosted, inbox })
     }
 
+    fn run_plain(self: Arc<Self>, factory: EntityFactory) -> BoxFuture<'static, RoleResult> {
+        Box::pin(async move {
+            let gate = suspend_while_state_may_be_stale(&self.context, &self.spec.name, &self.inbox);
+            self.run(factory, Box::pin(gate), Box::pin(ready(()))).await
+        })
+    }
+
     /// Runs until the shard is asked to end, and its entities and `own_work` have ended. `gate` resumes and suspends
     /// the inbox, and returns when the node is gone.
-    pub(super) async fn run<K, F, R>(
+    pub(super) async fn run(
         self: &Arc<Self>,
-        factory: Arc<F>,
-        gate: impl Future<Output = ()>,
-        own_work: impl Future<Output = ()>,
-    ) -> RoleResult
-    where
-        K: Serialize + DeserializeOwned + Send + 'static,
-        F: Fn(EntityContext<K>) -> R + Send + Sync + 'static,
-        R: Future<Output = RoleResult> + Send + 'static,
-    {
+        factory: EntityFactory,
+        mut gate: BoxFuture<'_, ()>,
+        mut own_work: BoxFuture<'_, ()>,
+    ) -> RoleResult {
         let (shortest, longest) = SWEEP_INTERVAL_BOUNDS;
         let mut sweeps = tokio::time::interval((self.spec.idle / SWEEPS_PER_IDLE_TIME).clamp(shortest, longest));
         sweeps.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -98,10 +113,8 @@ impl RunningShard {
         // Each entity that starts or ends wakes this task.
         let stopped = pin!(self.context.stopped());
         let mut stopped = poll_when_woken(stopped);
-        let gate = pin!(gate);
-        let mut gate = poll_when_woken(gate);
-        let own_work = pin!(own_work);
-        let mut own_work = poll_when_woken(own_work);
+        let mut gate = poll_when_woken(Pin::new(&mut gate));
+        let mut own_work = poll_when_woken(Pin::new(&mut own_work));
         let mut is_stopping = false;
         let mut has_own_work = true;
         while !is_stopping || has_own_work || !entities.is_empty() {
@@ -142,12 +155,7 @@ impl RunningShard {
     }
 
     /// The task of an entity. The key is released only after the future of the application is dropped.
-    async fn serve_key<K, F, R>(self: Arc<Self>, key: MessageKey, factory: Arc<F>)
-    where
-        K: Serialize + DeserializeOwned,
-        F: Fn(EntityContext<K>) -> R,
-        R: Future<Output = RoleResult>,
-    {
+    async fn serve_key(self: Arc<Self>, key: MessageKey, factory: EntityFactory) {
         let permit = tokio::select! {
             biased;
             permit = Arc::clone(&self.hosted.starting.0).acquire_owned() => permit.ok(),
@@ -163,7 +171,7 @@ impl RunningShard {
         let watchdog = Watchdog { spec: &self.spec, context: &self.context, hosted: &self.hosted };
         let end = tokio::select! {
             biased;
-            end = catch_future_panic(self.run_entity(&*factory, receiver)) => end.unwrap_or_else(ReceiverEnd::Failed),
+            end = catch_future_panic(self.run_entity(&factory, receiver)) => end.unwrap_or_else(ReceiverEnd::Failed),
             end = watchdog.watch(signals, permit) => end,
         };
         if let ReceiverEnd::Failed(why) = &end {
@@ -175,39 +183,30 @@ impl RunningShard {
         self.inbox.finish(key, &end);
     }
 
-    async fn run_entity<K, R>(&self, factory: &impl Fn(EntityContext<K>) -> R, receiver: KeyReceiver) -> ReceiverEnd
-    where
-        K: Serialize + DeserializeOwned,
-        R: Future<Output = RoleResult>,
-    {
-        let context = match self.context_for(receiver) {
-            Ok(context) => context,
+    async fn run_entity(&self, factory: &EntityFactory, receiver: KeyReceiver) -> ReceiverEnd {
+        let owner = self.context.cluster().status().shard_count(&self.spec.name).map(|it| receiver.key().shard(it));
+        if owner != Some(self.index) {
+            return ReceiverEnd::Misrouted;
+        }
+        let entity = match factory(self, receiver) {
+            Ok(entity) => entity,
             Err(end) => return end,
         };
-        self.hosted.starts.fetch_add(1, Ordering::Relaxed);
-        match factory(context).await {
+        match entity.await {
             Ok(()) => ReceiverEnd::Returned,
             Err(error) => ReceiverEnd::Failed(format_error_chain(error.as_ref())),
         }
     }
 
-    fn context_for<K>(&self, receiver: KeyReceiver) -> Result<EntityContext<K>, ReceiverEnd>
+    /// Decodes the key of an entity, which then counts as started.
+    pub(super) fn context_for<K>(&self, receiver: KeyReceiver) -> Result<EntityContext<K>, ReceiverEnd>
     where
         K: Serialize + DeserializeOwned,
     {
-        let cluster = self.context.cluster();
-        let owner = cluster.status().shard_count(&self.spec.name).map(|shards| receiver.key().shard(shards));
-        if owner != Some(self.index) {
-            return Err(ReceiverEnd::Misrouted);
-        }
         let key = receiver.key().decode().map_err(ReceiverEnd::KeyNotUnderstood)?;
-        Ok(EntityContext {
-            key,
-            token: self.context.token(),
-            cluster: cluster.clone(),
-            receiver,
-            overdraft: Arc::default(),
-        })
+        self.hosted.starts.fetch_add(1, Ordering::Relaxed);
+        let (token, cluster) = (self.context.token(), self.context.cluster().clone());
+        Ok(EntityContext { key, token, cluster, receiver, overdraft: Arc::default() })
     }
 
     /// The line does not name the key, which may be personal data.

@@ -1,8 +1,9 @@
 //! [`DistrServerMailbox`]: the server's end of a mailbox. No call in it is left without an answer.
 
-use std::future::Future;
-use std::pin::Pin;
+use std::future::{Future, poll_fn};
+use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::task::Poll;
 
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -37,6 +38,19 @@ pub(super) trait RoleMessageSource<S: DistrServer>: Send {
 
     /// Forwards a cast from a `LocalServer` to the next instance of the role, or counts it as dropped.
     fn forward_to_successor(&self, cast: &S::Cast);
+}
+
+/// The output of whichever future is ready. If both are, `prefers_one` decides.
+pub(super) fn in_turns<'a, T>(
+    one: Pin<&'a mut (dyn Future<Output = T> + Send + 'a)>,
+    other: Pin<&'a mut (dyn Future<Output = T> + Send + 'a)>,
+    prefers_one: bool,
+) -> impl Future<Output = T> {
+    let (mut first, mut second) = if prefers_one { (one, other) } else { (other, one) };
+    poll_fn(move |context| match first.as_mut().poll(context) {
+        Poll::Pending => second.as_mut().poll(context),
+        ready => ready,
+    })
 }
 
 impl<S: DistrServer> DistrServerMailbox<S> {
@@ -95,11 +109,7 @@ impl<S: DistrServer> DistrServerMailbox<S> {
                 }
             }
         };
-        if *outside_first {
-            tokio::select! { biased; message = outside => message, message = inside => message }
-        } else {
-            tokio::select! { biased; message = inside => message, message = outside => message }
-        }
+        in_turns(pin!(outside), pin!(inside), *outside_first).await
     }
 
     /// The span of the message that was just returned. One from a `LocalServer` has none.

@@ -109,7 +109,9 @@ where
     let receiver = DistrServerMailbox::open(&shared, &node.router)
         .with_role_message_source(reached.map(|RoleMessageSourceFactory(reached)| reached(&context)));
     let context = ServerContext::new(cluster.clone(), shared, DistrServerStopSignal::Role(context));
-    let judge = |why: &str| ServerState::Restarting { why: why.to_owned() };
+    let mut server = Some(server);
+    let mut build = || server.take().expect("the role's supervisor restarts it");
+    let mut judge = |why: &str| ServerState::Restarting { why: why.to_owned() };
     let endpoints = context.shared.watch_state_and_mailbox();
     let up = async {
         let _ = endpoints.wait_for(|endpoint| endpoint.state == ServerState::Running).await;
@@ -118,7 +120,7 @@ where
     };
     tokio::select! {
         biased;
-        ended = run_distr_server_without_restart(&context, receiver, || server, judge) => Ok(ended?),
+        ended = run_distr_server_without_restart(&context, receiver, &mut build, &mut judge) => Ok(ended?),
         never = up => never,
     }
 }

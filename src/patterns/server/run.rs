@@ -6,13 +6,16 @@
 //!                                                     changes are kept from here on
 //! ```
 
+use std::pin::pin;
+
 use super::context::DistrServerStopSignal;
 use super::endpoint::DistrServerMailboxMessage;
-use super::receiver::DistrServerMailbox;
+use super::receiver::{DistrServerMailbox, in_turns};
 use super::table_creation::{self, TableCreationLock};
-use super::{CallError, DistrServer, Refusal, ServerContext, ServerState};
+use super::{CallError, DistrServer, Refusal, ServerContext, ServerError, ServerState};
+use crate::cluster::messaging::MessageSpan;
 use crate::cluster::role::format_error_chain;
-use crate::cluster::{Change, Lagged, RoleContext, Scope, Watch};
+use crate::cluster::{Change, Cluster, Lagged, RoleContext, Scope, Watch};
 use crate::driver::panic_guard::catch_future_panic;
 use crate::util::log::log;
 use crate::values::TableValue;
@@ -26,31 +29,39 @@ type OptionalTableWatch<S> = Option<Watch<<S as DistrServer>::Key, DistrServerTa
 pub(super) async fn run_distr_server_without_restart<S: DistrServer>(
     context: &ServerContext<S>,
     mut receiver: DistrServerMailbox<S>,
-    build: impl FnOnce() -> S,
-    judge: impl FnOnce(&str) -> ServerState,
+    build: &mut (dyn FnMut() -> S + Send),
+    judge: &mut (dyn FnMut(&str) -> ServerState + Send),
 ) -> Result<(), String> {
     let lifecycle = hold_after_pause(context, run_distr_server_lifecycle(context, build, &mut receiver));
     let ended = catch_future_panic(lifecycle).await.and_then(|ended| ended);
-    let table = context.table().name();
-    // The task of a role reports its own failures.
-    let is_role = matches!(context.stop, DistrServerStopSignal::Role(_));
-    if let Err(why) = &ended
-        && !is_role
-    {
-        context.cluster().node.router.failures.note("server", table, why);
-    }
-    match &ended {
-        Ok(()) => receiver.close(ServerState::Stopped, ""),
-        Err(why) if context.stop.is_requested() => {
-            if !is_role {
-                log!(warn, table, why, "a server failed while it was stopping");
-            }
-            receiver.close(ServerState::Stopped, why);
-        }
-        // The caller logs this failure, or the event about the end of the role reports it.
-        Err(why) => receiver.close(judge(why), why),
-    }
+    let (state, why) = match &ended {
+        Ok(()) => (ServerState::Stopped, ""),
+        Err(why) => (state_after_failure(context.cluster(), context.table().name(), &context.stop, why, judge), &**why),
+    };
+    receiver.close(state, why);
     ended
+}
+
+fn state_after_failure(
+    cluster: &Cluster,
+    table: &str,
+    stop: &DistrServerStopSignal,
+    why: &str,
+    judge: &mut (dyn FnMut(&str) -> ServerState + Send),
+) -> ServerState {
+    // The task of a role reports its own failures.
+    let is_role = stop.role().is_some();
+    if !is_role {
+        cluster.node.router.failures.note("server", table, why);
+    }
+    if !stop.is_requested() {
+        // The caller logs this failure, or the event about the end of the role reports it.
+        return judge(why);
+    }
+    if !is_role {
+        log!(warn, table, why, "a server failed while it was stopping");
+    }
+    ServerState::Stopped
 }
 
 /// Lets a running method of a server wait until the node knows whether another instance has taken over. If none has,
@@ -64,16 +75,14 @@ async fn hold_after_pause<S: DistrServer, T>(context: &ServerContext<S>, lifecyc
 
 async fn run_distr_server_lifecycle<S: DistrServer>(
     context: &ServerContext<S>,
-    build: impl FnOnce() -> S,
+    build: &mut (dyn FnMut() -> S + Send),
     receiver: &mut DistrServerMailbox<S>,
 ) -> Result<(), String> {
     let mut server = build();
-    let right = tokio::select! {
-        biased;
-        () = context.stop.wait_requested() => return Ok(()),
-        right = wait_for_table_or_creation_lock(context) => right?,
-    };
-    if let Some(right) = right {
+    let table = context.table();
+    let waited = wait_for_table_or_creation_lock(context.cluster(), table.name(), table.scope(), &context.stop).await;
+    let Some(right) = waited else { return Ok(()) };
+    if let Some(right) = right? {
         let (table, _creation) = context.table().begin_creation();
         server.created(&context.with_table(table)).await.map_err(|error| format_error_chain(&*error))?;
         right.mark_created()?;
@@ -90,15 +99,24 @@ async fn run_distr_server_lifecycle<S: DistrServer>(
     Ok(())
 }
 
-/// Waits until the table is created, or until this node holds the lock to create it.
-async fn wait_for_table_or_creation_lock<S: DistrServer>(
-    context: &ServerContext<S>,
-) -> Result<Option<TableCreationLock>, String> {
-    let cluster = context.cluster();
-    let table = context.table();
-    match table.scope() {
-        Scope::Local => Ok(table_creation::lock_local_table_creation(&cluster.node, table.name()).await),
-        Scope::Replicated => table_creation::acquire_table_creation_lock(cluster, table.name()).await,
+/// Waits until the table is created, or until this node holds the lock to create it. `None` if the server is asked to
+/// end first.
+async fn wait_for_table_or_creation_lock(
+    cluster: &Cluster,
+    table: &str,
+    scope: Scope,
+    stop: &DistrServerStopSignal,
+) -> Option<Result<Option<TableCreationLock>, String>> {
+    let lock = async {
+        match scope {
+            Scope::Local => Ok(table_creation::lock_local_table_creation(&cluster.node, table).await),
+            Scope::Replicated => table_creation::acquire_table_creation_lock(cluster, table).await,
+        }
+    };
+    tokio::select! {
+        biased;
+        () = stop.wait_requested() => None,
+        lock = lock => Some(lock),
     }
 }
 
@@ -139,15 +157,26 @@ async fn run_distr_server_message_loop<S: DistrServer>(
         };
         let was_fenced = context.fence.as_ref().is_some_and(|fence| fence.end_handler());
         if let Err(error) = done {
-            span.fail("Refused");
-            let why = format_error_chain(&*error);
-            if !was_fenced {
-                return Err(why);
-            }
-            log!(warn, table = context.table().name(), why, "a server could not finish a message after a pause");
+            let why = judge_handler_error(context.table().name(), &span, &error, was_fenced)?;
             receiver.reply_to_current_call(Err(CallError::Refused { why }));
         }
     }
+}
+
+/// The text of an error. It is `Ok` if the server goes on, because a pause of the process has refused its writes.
+fn judge_handler_error(
+    table: &str,
+    span: &MessageSpan,
+    error: &ServerError,
+    was_fenced: bool,
+) -> Result<String, String> {
+    span.fail("Refused");
+    let why = format_error_chain(&**error);
+    if !was_fenced {
+        return Err(why);
+    }
+    log!(warn, table, why, "a server could not finish a message after a pause");
+    Ok(why)
 }
 
 enum DistrServerInput<S: DistrServer> {
@@ -167,29 +196,19 @@ async fn next_distr_server_input<S: DistrServer>(
     let stop = &context.stop;
     let gate = context.cluster.node.router.pause_gate();
     let role = stop.role().map(RoleContext::role);
-    let change = async {
-        match changes {
-            Some(watch) => match gate.hold(role, watch.next()).await {
-                Some(change) => change,
-                // The node is gone. The caller of this function notices that by itself.
-                None => std::future::pending().await,
-            },
-            None => std::future::pending().await,
+    let change = pin!(async {
+        if let Some(watch) = changes
+            && let Some(change) = gate.hold(role, watch.next()).await
+        {
+            return DistrServerInput::Change(change);
         }
-    };
-    if changes_first {
-        tokio::select! {
-            biased;
-            () = stop.wait_requested() => DistrServerInput::Stop,
-            change = change => DistrServerInput::Change(change),
-            message = gate.hold(role, receiver.next()) => DistrServerInput::Message(message),
-        }
-    } else {
-        tokio::select! {
-            biased;
-            () = stop.wait_requested() => DistrServerInput::Stop,
-            message = gate.hold(role, receiver.next()) => DistrServerInput::Message(message),
-            change = change => DistrServerInput::Change(change),
-        }
+        // If the node is gone, the caller of this function notices that by itself.
+        std::future::pending().await
+    });
+    let message = pin!(async { DistrServerInput::Message(gate.hold(role, receiver.next()).await) });
+    tokio::select! {
+        biased;
+        () = stop.wait_requested() => DistrServerInput::Stop,
+        input = in_turns(change, message, changes_first) => input,
     }
 }

@@ -5,12 +5,16 @@
 //!             └── asked to end ── ends, or the stop grace is over and it is dropped ─▶ Stopped
 //! ```
 
+use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::runtime::Handle;
 
 use super::context::DistrServerStopSignal;
 use super::endpoint::SharedDistrServerState;
 use super::node_servers::DistrServerRegistry;
-use super::receiver::DistrServerMailbox;
+use super::receiver::{DistrServerMailbox, in_turns};
 use super::registry::RunningDistrServerGuard;
 use super::restarts::DistrServerFailureHistory;
 use super::run::run_distr_server_without_restart;
@@ -73,16 +77,20 @@ impl Cluster {
     /// visits.stop().await?;
     /// # Ok(()) }).unwrap();
     /// ```
-    pub fn serve<S, F>(&self, mut factory: F) -> Result<LocalServer<S>, ServeError>
+    pub fn serve<S, F>(&self, factory: F) -> Result<LocalServer<S>, ServeError>
     where
         S: DistrServer,
         F: FnMut() -> S + Send + 'static,
     {
-        let runtime = tokio::runtime::Handle::try_current().map_err(|_| ServeError::NoRuntime)?;
+        self.serve_boxed(Box::new(factory))
+    }
+
+    fn serve_boxed<S: DistrServer>(
+        &self,
+        mut factory: Box<dyn FnMut() -> S + Send>,
+    ) -> Result<LocalServer<S>, ServeError> {
         let node = &self.node;
-        if node.context.is_node_stopped() || node.is_leaving.get() || node.status().phase == Phase::Left {
-            return Err(ServeError::Gone(self.node.context.node_end_reason()));
-        }
+        let runtime = runtime_for_server(node)?;
         let first = factory();
         let config = first.config();
         config.check()?;
@@ -97,18 +105,23 @@ impl Cluster {
         // From now on, calls wait for the server.
         let receiver = DistrServerMailbox::open(&shared, &node.router);
         let mut first = Some(first);
-        let build = move || first.take().unwrap_or_else(&mut factory);
+        let mut build = move || first.take().unwrap_or_else(&mut factory);
         runtime.spawn(node.spawner.attach(async move {
             let _counted = counted;
             let _last_word = MarkStoppedOnDrop(Arc::clone(&context.shared));
-            tokio::select! {
-                biased;
-                () = wait_for_node_end(&context.cluster.node) => {}
-                () = supervise_distr_server(&context, receiver, build, restarts) => {}
-            }
+            let server = pin!(supervise_distr_server(&context, receiver, &mut build, restarts));
+            in_turns(pin!(wait_for_node_end(&context.cluster.node)), server, true).await;
         }));
         Ok(LocalServer::new(shared))
     }
+}
+
+fn runtime_for_server(node: &Node) -> Result<Handle, ServeError> {
+    let runtime = Handle::try_current().map_err(|_| ServeError::NoRuntime)?;
+    if node.context.is_node_stopped() || node.is_leaving.get() || node.status().phase == Phase::Left {
+        return Err(ServeError::Gone(node.context.node_end_reason()));
+    }
+    Ok(runtime)
 }
 
 /// Waits until no other node receives the writes of this node any more.
@@ -125,53 +138,73 @@ async fn wait_for_node_end(node: &Node) {
 async fn supervise_distr_server<S: DistrServer>(
     context: &ServerContext<S>,
     mut receiver: DistrServerMailbox<S>,
-    mut build: impl FnMut() -> S,
+    build: &mut (dyn FnMut() -> S + Send),
     mut restarts: DistrServerFailureHistory,
 ) {
-    let node = &context.cluster.node;
+    let (node, table) = (&context.cluster.node, context.table().name());
+    let on_expiry = |grace| context.shared.record_stop_grace_exceeded(grace);
     loop {
         let mut pause = None;
-        let table = context.table().name();
-        let judge = |why: &str| match restarts.record_and_get_restart_delay(node.context.now().instant) {
-            Ok(span) => {
-                log!(warn, table, why, "a server failed and will be restarted");
-                pause = Some(span);
-                ServerState::Restarting { why: why.to_owned() }
-            }
-            Err(failures) => {
-                log!(error, table, failures, why, "a server failed too often and will not be restarted");
-                node.router.failures.note_unclean_stop("server", table, &format!("it has given up: {why}"));
-                ServerState::GaveUp { failures, why: why.to_owned() }
-            }
-        };
+        let mut judge = |why: &str| judge_failure(node, table, &mut restarts, why, &mut pause);
         tokio::select! {
             biased;
-            _ = run_distr_server_without_restart(context, receiver, &mut build, judge) => {}
-            () = wait_for_stop_grace_expiry(context) => return,
+            _ = run_distr_server_without_restart(context, receiver, build, &mut judge) => {}
+            () = wait_for_stop_grace_expiry(node, table, &context.stop, &on_expiry) => return,
         }
         let Some(pause) = pause else { return };
-        tokio::select! {
-            biased;
-            () = context.stop.wait_requested() => return,
-            () = tokio::time::sleep(pause) => {}
+        if is_stopped_within(&context.stop, pause).await {
+            return;
         }
         receiver = DistrServerMailbox::open(&context.shared, &node.router);
     }
 }
 
+/// The state of a server that has failed. If it restarts, `pause` is set to its backoff.
+fn judge_failure(
+    node: &Node,
+    table: &str,
+    restarts: &mut DistrServerFailureHistory,
+    why: &str,
+    pause: &mut Option<Duration>,
+) -> ServerState {
+    match restarts.record_and_get_restart_delay(node.context.now().instant) {
+        Ok(span) => {
+            log!(warn, table, why, "a server failed and will be restarted");
+            *pause = Some(span);
+            ServerState::Restarting { why: why.to_owned() }
+        }
+        Err(failures) => {
+            log!(error, table, failures, why, "a server failed too often and will not be restarted");
+            node.router.failures.note_unclean_stop("server", table, &format!("it has given up: {why}"));
+            ServerState::GaveUp { failures, why: why.to_owned() }
+        }
+    }
+}
+
+async fn is_stopped_within(stop: &DistrServerStopSignal, span: Duration) -> bool {
+    tokio::select! {
+        biased;
+        () = stop.wait_requested() => true,
+        () = tokio::time::sleep(span) => false,
+    }
+}
+
 /// Waits until the server was asked to end and its stop grace is over.
-async fn wait_for_stop_grace_expiry<S: DistrServer>(context: &ServerContext<S>) {
-    let node = &context.cluster.node;
-    context.stop.wait_requested().await;
+async fn wait_for_stop_grace_expiry(
+    node: &Node,
+    table: &str,
+    stop: &DistrServerStopSignal,
+    on_expiry: &(dyn Fn(Duration) + Sync),
+) {
+    stop.wait_requested().await;
     let asked = tokio::time::Instant::now();
     let abort = DistrServerRegistry::of(node).abort_signal();
     // `None` means that the node is gone. Then the wait ends too.
     let aborted = tokio::time::timeout(node.timeouts.stop_grace, abort.wait_for(|abort| *abort)).await;
     let grace = aborted.map_or(node.timeouts.stop_grace, |_| asked.elapsed());
-    let table = context.table().name();
     log!(warn, table, ?grace, "a server was dropped because it did not stop within its shutdown grace period");
     node.router.failures.note_abort("server", table);
-    context.shared.record_stop_grace_exceeded(grace);
+    on_expiry(grace);
     if node.is_leaving.get() {
         DistrServerRegistry::of(node).record_aborted(table.to_owned(), grace);
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::future::poll_fn;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex, OnceLock, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
 use std::task::Waker;
 use std::time::Duration;
 
@@ -106,6 +106,11 @@ impl TopicHub {
     pub(super) fn with_state<R>(&self, act: impl FnOnce(&mut TopicHubState) -> R) -> R {
         let mut state = self.state.lock().ignore_poison();
         let result = act(&mut state);
+        self.unlock_and_wake(state);
+        result
+    }
+
+    fn unlock_and_wake(&self, mut state: MutexGuard<'_, TopicHubState>) {
         let wakeups = state.take_wakeups();
         drop(state);
         if wakeups.event_loop {
@@ -121,7 +126,6 @@ impl TopicHub {
         if wakeups.task {
             self.tick_wanted.notify_one();
         }
-        result
     }
 
     /// Brings the flows of a topic in line with the interests that this node knows now.

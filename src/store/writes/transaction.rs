@@ -43,14 +43,30 @@ impl Store {
         engine_wake: EngineWake,
         write: impl FnOnce(&mut StoreTransaction<'_>) -> Result<R, E>,
     ) -> Result<R, E> {
+        let (mut write, mut result) = (Some(write), None);
+        self.run_transaction(now, engine_wake, &mut |writer| {
+            if let Some(write) = write.take() {
+                result = Some(write(writer));
+            }
+        })?;
+        result.expect("a transaction that is not refused has run")
+    }
+
+    /// Calls `write` once, unless it fails. It is not generic, so that no application compiles it.
+    pub(crate) fn run_transaction(
+        &self,
+        now: Now,
+        engine_wake: EngineWake,
+        write: &mut dyn FnMut(&mut StoreTransaction<'_>),
+    ) -> Result<(), StoreWriteError> {
         if !self.is_ready() {
-            return Err(StoreWriteError::NotReady.into());
+            return Err(StoreWriteError::NotReady);
         }
         self.run_local_write_with(now, engine_wake, |core| {
             let mut writer = StoreTransaction { store: self, core, now, rows: Vec::new(), creation: None };
-            let result = write(&mut writer);
-            (result, writer.rows)
-        })?
+            write(&mut writer);
+            ((), writer.rows)
+        })
     }
 }
 

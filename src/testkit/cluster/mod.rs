@@ -187,7 +187,14 @@ impl TestCluster {
         names: [&str; N],
         setup: impl Fn(Builder) -> Builder + 'static,
     ) -> Result<[Cluster; N], StartError> {
-        let setup: NodeSetup = Rc::new(setup);
+        self.start_all_with(names, Rc::new(setup)).await
+    }
+
+    async fn start_all_with<const N: usize>(
+        &self,
+        names: [&str; N],
+        setup: NodeSetup,
+    ) -> Result<[Cluster; N], StartError> {
         let mut started = Vec::with_capacity(N);
         for name in names {
             started.push(self.start_with(name, Rc::clone(&setup)).await?);

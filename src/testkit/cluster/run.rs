@@ -1,9 +1,10 @@
 //! Runs a test body on virtual time.
 
 use std::future::Future;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
+
+use futures_util::future::LocalBoxFuture;
 
 use super::TestCluster;
 use super::shared_simulation::SharedSimulation;
@@ -40,10 +41,7 @@ impl TestCluster {
     /// assert_eq!(elapsed.as_secs(), 10);
     /// ```
     pub fn run<F: Future>(seed: u64, body: impl FnOnce(Self) -> F) -> F::Output {
-        let repeat = PrintSeedOnPanic { seed, is_selectable_by_env: false };
-        let output = run_on_virtual_time(seed, body);
-        std::mem::forget(repeat);
-        output
+        run_for_output(seed, Box::new(|cluster| Box::pin(body(cluster))))
     }
 
     /// Runs a test body once per seed, like [`TestCluster::run`]. With `UNISONO_SEED=17` in the environment, runs only
@@ -53,30 +51,39 @@ impl TestCluster {
     ///
     /// Panics like [`TestCluster::run`], at the first seed that fails.
     pub fn run_seeds<F: Future<Output = ()>>(seeds: impl IntoIterator<Item = u64>, mut body: impl FnMut(Self) -> F) {
-        let chosen = std::env::var(SEED_ENV_VAR).ok().map(|text| match text.parse() {
-            Ok(seed) => seed,
-            Err(_) => panic!("{SEED_ENV_VAR} is {text:?}; it has to be a number"),
-        });
-        let seeds: Vec<u64> = chosen.map_or_else(|| seeds.into_iter().collect(), |seed| vec![seed]);
-        for seed in seeds {
-            let repeat = PrintSeedOnPanic { seed, is_selectable_by_env: true };
-            run_on_virtual_time(seed, &mut body);
-            std::mem::forget(repeat);
-        }
+        run_each_seed(&mut seeds.into_iter(), &mut |cluster| Box::pin(body(cluster)));
     }
 }
 
-fn run_on_virtual_time<F: Future>(seed: u64, body: impl FnOnce(TestCluster) -> F) -> F::Output {
+/// A test body without its type, so that the runtime is compiled once, and not again for each test of an application.
+type BoxedBody<'a, 'f, T> = Box<dyn FnOnce(TestCluster) -> LocalBoxFuture<'f, T> + 'a>;
+
+fn run_for_output<T>(seed: u64, body: BoxedBody<'_, '_, T>) -> T {
+    let repeat = PrintSeedOnPanic { seed, is_selectable_by_env: false };
     let mut output = None;
     let slot = &mut output;
     run_boxed(seed, Box::new(|cluster| Box::pin(async move { *slot = Some(body(cluster).await) })));
+    std::mem::forget(repeat);
     output.expect("the body has ended, or `run_boxed` has panicked")
 }
 
-/// A test body without its type, so that the runtime is compiled once, and not again for each test of an application.
-type BoxedBody<'a> = Box<dyn FnOnce(TestCluster) -> Pin<Box<dyn Future<Output = ()> + 'a>> + 'a>;
+fn run_each_seed<'a>(
+    seeds: &mut dyn Iterator<Item = u64>,
+    body: &mut dyn FnMut(TestCluster) -> LocalBoxFuture<'a, ()>,
+) {
+    let chosen = std::env::var(SEED_ENV_VAR).ok().map(|text| match text.parse() {
+        Ok(seed) => seed,
+        Err(_) => panic!("{SEED_ENV_VAR} is {text:?}; it has to be a number"),
+    });
+    let seeds: Vec<u64> = chosen.map_or_else(|| seeds.collect(), |seed| vec![seed]);
+    for seed in seeds {
+        let repeat = PrintSeedOnPanic { seed, is_selectable_by_env: true };
+        run_boxed(seed, Box::new(|cluster| Box::pin(async { body(cluster).await })));
+        std::mem::forget(repeat);
+    }
+}
 
-fn run_boxed(seed: u64, body: BoxedBody<'_>) {
+fn run_boxed(seed: u64, body: BoxedBody<'_, '_, ()>) {
     assert!(
         tokio::runtime::Handle::try_current().is_err(),
         "there is a tokio runtime here already; make it one with `start_paused = true` and use `TestCluster::new`"

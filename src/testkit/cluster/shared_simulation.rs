@@ -209,7 +209,7 @@ impl TestClusterState {
             let (inputs, writer) = attach_volume(volume, (&plan.engine.cluster, cluster.node()), &host.store);
             inputs.for_each(|input| self.simulation.feed_engine(index.0, input));
             let writing = write_behind(&cluster, writer, clock);
-            self.disk(name).spawn_writer(cluster.node.spawner.freezer().hold_while_frozen(writing, false));
+            self.disk(name).spawn_writer(cluster.node.spawner.freezer().hold_while_frozen(Box::pin(writing), false));
         }
         self.health.watch(&cluster);
         self.processes.insert(

@@ -79,7 +79,7 @@ impl TableState {
 
     pub(super) fn decode<K: DeserializeOwned + Ord, T: TableValue>(&self) -> Result<BTreeMap<K, T::Value>, String> {
         let (name, form) = split_table_name_and_crdt_suffix(self.name_in_store.as_str());
-        if table_name_in_store::<T>(&name.into()).ok().as_ref() != Some(&self.name_in_store) {
+        if table_name_in_store(&name.into(), T::SHARES, T::SUFFIX).ok().as_ref() != Some(&self.name_in_store) {
             return Err(format!("its values have the form `{form}`, and are no {}", T::type_name()));
         }
         let shape = TableShape { form: form.to_owned(), key: Shape::of::<K>(), value: T::shape() };

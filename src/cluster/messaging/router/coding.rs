@@ -33,12 +33,21 @@ impl MessageRouter {
         decode: impl FnOnce(&mut DroppedFields) -> Result<T, DecodeError>,
     ) -> Result<T, String> {
         let mut dropped = DroppedFields::default();
-        let value = decode(&mut dropped).map_err(|error| self.report_undecoded(what, source(), error))?;
-        if !dropped.is_empty() {
-            let (subject, writer) = self.describe_source(what, source());
-            self.report_dropped_fields(subject, writer, dropped);
+        match decode(&mut dropped) {
+            Ok(value) => {
+                if !dropped.is_empty() {
+                    self.report_dropped_by(what, source(), dropped);
+                }
+                Ok(value)
+            }
+            Err(error) => Err(self.report_undecoded(what, source(), error)),
         }
-        Ok(value)
+    }
+
+    #[cold]
+    fn report_dropped_by(&self, what: &str, source: (Endpoint<'_>, ReplicaId), dropped: DroppedFields) {
+        let (subject, writer) = self.describe_source(what, source);
+        self.report_dropped_fields(subject, writer, dropped);
     }
 
     /// The subject and the writer.

@@ -165,7 +165,7 @@ impl JsonTable {
     /// As in `Table::update`, a row keeps its expiry unless the table has a ttl.
     fn update_row(&self, open: &Arc<OpenTable>, key: &[u8], update: RowUpdate) -> Result<(), WriteError> {
         let now = self.context.now_if_running()?;
-        self.handle::<Counter>(open).admit_write(now)?;
+        self.handle::<Counter>(open).writer().check_shapes(now)?;
         let permanent_row = open.check_permanent_row();
         open.store.transact(now, |writer| {
             if update.is_permanent_put(writer, &open.stored, key) {

@@ -9,6 +9,7 @@ use super::behaviour::SavedEntity;
 use super::saved_type::{SavedType, SavedTypes, states_table};
 use crate::cluster::handle::Cluster;
 use crate::cluster::role::DiskUse;
+use crate::cluster::table::TableError;
 use crate::engine::Event;
 use crate::patterns::entity::EntitySpec;
 use crate::util::log::log;
@@ -35,8 +36,12 @@ struct TypeHousekeeping {
 
 /// Opens the tables of a type on a node that has just started, and starts its housekeeping.
 pub(crate) fn host_type<E: SavedEntity>(cluster: &Cluster, spec: &EntitySpec, disk: DiskUse) {
+    host_opened_type(cluster, spec, disk, SavedType::open::<E>(cluster, spec, disk));
+}
+
+fn host_opened_type(cluster: &Cluster, spec: &EntitySpec, disk: DiskUse, opened: Result<SavedType, TableError>) {
     let name = &spec.name;
-    let saved = match SavedType::open::<E>(cluster, spec, disk) {
+    let saved = match opened {
         Ok(saved) => Arc::new(saved),
         Err(why) => {
             return log!(

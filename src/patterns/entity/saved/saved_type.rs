@@ -79,27 +79,55 @@ pub(crate) struct SavedType {
     pub(super) settle_permits: Arc<Semaphore>,
 }
 
+/// The functions of a [`SavedType`] that know the types of the application.
+struct SavedCodecs {
+    describe_key: fn(&MessageKey) -> String,
+    key_with_names: fn(&MessageKey) -> Option<Vec<u8>>,
+    state_as_json: fn(&[u8]) -> Result<String, String>,
+}
+
 impl SavedType {
     pub(super) fn open<E: SavedEntity>(
         cluster: &Cluster,
         spec: &EntitySpec,
         disk: DiskUse,
     ) -> Result<Self, TableError> {
+        guard_keys::<E::Key>(cluster, KeyOwner::SavedEntity, spec);
+        Self::open_with(
+            cluster,
+            spec,
+            disk,
+            |cluster, config| Ok(cluster.table::<E::Key, Saved<E>>(config)?.readable().into()),
+            SavedCodecs {
+                describe_key: MessageKey::describe::<E::Key>,
+                key_with_names: |key| Some(Named::bytes(&key.decode::<E::Key>().ok()?, false).ok()?.to_vec()),
+                state_as_json: |state| {
+                    Ok(to_json(&Named::value::<E>(state).map_err(|why| why.to_string())?)?.to_string())
+                },
+            },
+        )
+    }
+
+    fn open_with(
+        cluster: &Cluster,
+        spec: &EntitySpec,
+        disk: DiskUse,
+        open_states: fn(&Cluster, TableConfig) -> Result<SavedTable, TableError>,
+        SavedCodecs { describe_key, key_with_names, state_as_json }: SavedCodecs,
+    ) -> Result<Self, TableError> {
         let name = spec.name.as_str();
         let is_durable = disk != DiskUse::NoDataDir;
         // Half of the starts are left for calls.
         let max_alarms = spec.max_starting.div_ceil(2);
-        guard_keys::<E::Key>(cluster, KeyOwner::SavedEntity, spec);
         let config = TableConfig { accepted_types: spec.accepted_types.clone(), ..states_table(name) };
-        let states = cluster.table::<E::Key, Saved<E>>(if is_durable { config.durable() } else { config })?;
         Ok(Self {
             name: name.into(),
-            states: states.readable().into(),
+            states: open_states(cluster, if is_durable { config.durable() } else { config })?,
             kept: KeptVersions::open(cluster, name, is_durable)?,
             counters: SavedCounters::default(),
-            describe_key: MessageKey::describe::<E::Key>,
-            key_with_names: |key| Some(Named::bytes(&key.decode::<E::Key>().ok()?, false).ok()?.to_vec()),
-            state_as_json: |state| Ok(to_json(&Named::value::<E>(state).map_err(|why| why.to_string())?)?.to_string()),
+            describe_key,
+            key_with_names,
+            state_as_json,
             is_queue: spec.is_queue,
             waits_for_disk: spec.waits_for_disk.unwrap_or(disk == DiskUse::PromptCommits),
             batches: SaveBatches::default(),

@@ -48,8 +48,8 @@ impl<E: SavedEntity> LoadedState<E> {
 }
 
 /// Lets the type make one state of the winner and the losers. If it cannot, they stay as they are.
-pub(super) fn resolve<E: SavedEntity>(content: &mut DraftContent, store: &Store, on_panic: impl FnOnce(String)) {
-    let Ok(Some((state, alarm))) = catch_panic(|| resolved::<E>(content, store)).map_err(on_panic) else { return };
+pub(super) fn resolve(content: &mut DraftContent, store: &Store, resolved: Resolver, on_panic: &dyn Fn(String)) {
+    let Ok(Some((state, alarm))) = catch_panic(|| resolved(content, store)).map_err(on_panic) else { return };
     content.losers.clear();
     let version = &mut content.version;
     version.origins = Origins::default();
@@ -59,8 +59,13 @@ pub(super) fn resolve<E: SavedEntity>(content: &mut DraftContent, store: &Store,
     content.is_resolved = true;
 }
 
-/// The merged state and its alarm. An entity that stays deleted has neither.
-fn resolved<E: SavedEntity>(content: &DraftContent, store: &Store) -> Option<(Option<Bytes>, Option<RetryState>)> {
+/// A merged state and its alarm. An entity that stays deleted has neither.
+type Resolution = (Option<Bytes>, Option<RetryState>);
+
+/// [`resolved`] for one type.
+pub(super) type Resolver = fn(&DraftContent, &Store) -> Option<Resolution>;
+
+pub(super) fn resolved<E: SavedEntity>(content: &DraftContent, store: &Store) -> Option<Resolution> {
     let versions = || [&content.version].into_iter().chain(&content.losers);
     let timeline = store.timeline();
     let time_of = |alarm: &RetryState| alarm.due.time(&timeline).unwrap_or(WallTime::from_millis(u64::MAX));

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 
 use super::behaviour::{AppState, SavedContext, SavedEntity, TurnChanges};
 use super::call_log::DedupLookup;
@@ -13,59 +14,94 @@ use super::protocol::{Answer, CallId, Caller, Request, SavedProtocol};
 use super::saved_type::SavedTypes;
 use super::saver::Saver;
 use super::scheduler::{AlarmWork, schedule_due_work};
-use super::state::{resolve, state_not_understood};
+use super::state::state_not_understood;
 use super::terms::SavedShard;
 use super::turn::{Turn, TurnRunner};
-use crate::cluster::messaging::{Message, Receipt};
-use crate::cluster::role::{RoleContext, RoleResult};
+use crate::cluster::messaging::{KeyReceiver, Message, Receipt, ReceiverEnd};
+use crate::cluster::role::{RoleContext, RoleResult, format_error_chain};
 use crate::id::ReplicaId;
-use crate::patterns::entity::shard::RunningShard;
+use crate::patterns::entity::shard::{EntityFactory, RunningShard};
 use crate::patterns::entity::{EntityContext, EntityMailbox, EntitySpec};
 use crate::sabotage::{Rule, is_broken};
 use crate::values::entity_state::saved::{SAVED_LAYOUT, ranked_versions};
-use crate::values::{Encoding, Named, encode_key_for_layout};
+use crate::values::{Encoding, Named, RowError, encode_key_for_layout};
 use crate::wire;
 
 /// Runs a shard of saved entities until it is asked to end. `alarm_work` looks after the alarms.
-pub(crate) async fn run_saved_shard<E: SavedEntity>(
+pub(crate) fn run_saved_shard<E: SavedEntity>(
     spec: Arc<EntitySpec>,
     app_state: Option<AppState>,
     alarm_work: AlarmWork,
     context: RoleContext,
-) -> RoleResult {
-    let saved =
-        SavedTypes::of(&context.cluster().node).get(&spec.name).ok_or("the tables of this entity type are not open")?;
-    saved.states.admit_host()?;
-    saved.configure_pending_effects(context.cluster());
-    let running = RunningShard::attach::<E::Key>(Arc::clone(&spec), context);
-    let shard = Arc::new(SavedShard::new(&spec, saved, Arc::clone(&running)));
-    let of_entities = Arc::clone(&shard);
-    let factory = move |entity| run_entity::<E>(Arc::clone(&of_entities), app_state.clone(), entity);
-    running.run(Arc::new(factory), shard.hold_terms(), schedule_due_work(&shard, alarm_work)).await
+) -> BoxFuture<'static, RoleResult> {
+    run_shard(spec, app_state, alarm_work, context, RunningShard::attach::<E::Key>, start_entity::<E>)
 }
 
-async fn run_entity<E: SavedEntity>(
+/// [`start_entity`] for one type.
+type EntityStart = fn(
+    Arc<SavedShard>,
+    Option<AppState>,
+    &RunningShard,
+    KeyReceiver,
+) -> Result<BoxFuture<'static, RoleResult>, ReceiverEnd>;
+
+fn run_shard(
+    spec: Arc<EntitySpec>,
+    app_state: Option<AppState>,
+    alarm_work: AlarmWork,
+    context: RoleContext,
+    attach: fn(Arc<EntitySpec>, RoleContext) -> Arc<RunningShard>,
+    start: EntityStart,
+) -> BoxFuture<'static, RoleResult> {
+    Box::pin(async move {
+        let saved = SavedTypes::of(&context.cluster().node).get(&spec.name);
+        let saved = saved.ok_or("the tables of this entity type are not open")?;
+        saved.states.admit_host()?;
+        saved.configure_pending_effects(context.cluster());
+        let running = attach(Arc::clone(&spec), context);
+        let shard = Arc::new(SavedShard::new(&spec, saved, Arc::clone(&running)));
+        let of_entities = Arc::clone(&shard);
+        let factory: EntityFactory =
+            Arc::new(move |running, receiver| start(Arc::clone(&of_entities), app_state.clone(), running, receiver));
+        running.run(factory, Box::pin(shard.hold_terms()), Box::pin(schedule_due_work(&shard, alarm_work))).await
+    })
+}
+
+fn start_entity<E: SavedEntity>(
     shard: Arc<SavedShard>,
     app_state: Option<AppState>,
-    entity: EntityContext<E::Key>,
-) -> RoleResult {
+    running: &RunningShard,
+    receiver: KeyReceiver,
+) -> Result<BoxFuture<'static, RoleResult>, ReceiverEnd> {
+    let entity = running.context_for::<E::Key>(receiver)?;
     let mailbox = entity.mailbox::<SavedProtocol>();
     let EntityContext { key, token, cluster, receiver, .. } = entity;
-    let table_key = encode_key_for_layout(&key, Some(SAVED_LAYOUT))?.to_vec();
+    let failed = |error: RowError| ReceiverEnd::Failed(format_error_chain(&error));
+    let table_key = encode_key_for_layout(&key, Some(SAVED_LAYOUT)).map_err(failed)?.to_vec();
+    let named_key = Named::bytes(&key, false).map_err(failed)?.to_vec();
     let entity = Arc::clone(&shard.saved.name);
-    let saver = Saver::new(shard, table_key, Named::bytes(&key, false)?.to_vec());
     let context = SavedContext { key, token, cluster, entity, app_state, changes: TurnChanges::default() };
-    let task = EntityTask::<E> { saver: &saver, turns: TurnRunner::new(context, receiver) };
-    saver.run_beside(pin!(task.run(mailbox))).await;
-    Ok(())
+    let turns = TurnRunner::new::<E>(context, receiver);
+    Ok(run_entity(Saver::new(shard, table_key, named_key), turns, mailbox))
 }
 
-struct EntityTask<'a, E: SavedEntity> {
+fn run_entity(
+    saver: Saver,
+    turns: TurnRunner,
+    mailbox: EntityMailbox<SavedProtocol>,
+) -> BoxFuture<'static, RoleResult> {
+    Box::pin(async move {
+        saver.run_beside(pin!(EntityTask { saver: &saver, turns }.run(mailbox))).await;
+        Ok(())
+    })
+}
+
+struct EntityTask<'a> {
     saver: &'a Saver,
-    turns: TurnRunner<E>,
+    turns: TurnRunner,
 }
 
-impl<E: SavedEntity> EntityTask<'_, E> {
+impl EntityTask<'_> {
     async fn run(mut self, mut mailbox: EntityMailbox<SavedProtocol>) {
         let mut has_callers = false;
         while let Some((message, Receipt { from, span })) = mailbox.next_with_receipt().await {
@@ -188,7 +224,7 @@ impl<E: SavedEntity> EntityTask<'_, E> {
             if !content.losers.is_empty() && !is_by_operator {
                 let node = &shard.context().cluster().node;
                 let on_panic = |why: String| node.router.failures.note("entity", shard.entity(), &why);
-                resolve::<E>(&mut content, &node.context.store, on_panic);
+                self.turns.resolve(&mut content, &node.context.store, &on_panic);
             }
             draft.content = Some(content);
         }

@@ -1,8 +1,10 @@
 //! [`TurnRunner`]: runs a call or the alarm of the application, and puts what it has changed into the draft.
 
 use std::future::poll_fn;
+use std::pin::{Pin, pin};
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use xxhash_rust::xxh3::xxh3_64;
@@ -11,13 +13,14 @@ use super::behaviour::{SavedContext, SavedEntity, TurnChanges};
 use super::draft::DraftContent;
 use super::protocol::{Answer, CallId};
 use super::saver::Saver;
-use super::state::LoadedState;
+use super::state::{LoadedState, Resolver, resolve, resolved};
 use crate::cluster::messaging::{EndpointKind, KeyReceiver};
 use crate::cluster::role::{RoleError, format_error_chain};
-use crate::driver::panic_guard::catch_future_panic;
+use crate::driver::panic_guard::CatchPanic;
 use crate::engine::MAX_APP_MESSAGE;
 use crate::id::ReplicaId;
 use crate::roles::QUEUE_PREFIX;
+use crate::store::Store;
 use crate::time::Stamp;
 use crate::values::ValueUsage;
 use crate::values::codec::dropped_fields::DroppedFields;
@@ -37,8 +40,29 @@ pub(super) enum Turn<'a> {
     Alarm,
 }
 
+/// Runs the turns of one entity. It knows no types of the application, so it is compiled once.
+pub(super) struct TurnRunner(Box<dyn EntityBehaviour>);
+
+/// What [`TurnRunner`] needs from a [`TypedEntity`].
+trait EntityBehaviour: Send {
+    fn changes(&mut self) -> &mut TurnChanges;
+
+    /// The next turn decodes the state again.
+    fn unload(&mut self);
+
+    fn run<'a>(
+        &'a mut self,
+        generation: u64,
+        stored: Option<Bytes>,
+        turn: Turn<'a>,
+        is_awaited: bool,
+    ) -> BoxFuture<'a, Result<FinishedTurn, Answer>>;
+
+    fn resolver(&self) -> Resolver;
+}
+
 /// The application's part of an entity.
-pub(super) struct TurnRunner<E: SavedEntity> {
+struct TypedEntity<E: SavedEntity> {
     context: SavedContext<E>,
     receiver: KeyReceiver,
     /// `None` after a turn has failed: it may have left half of its changes.
@@ -52,9 +76,14 @@ struct FinishedTurn {
     saves: Option<Option<Bytes>>,
 }
 
-impl<E: SavedEntity> TurnRunner<E> {
-    pub(super) fn new(context: SavedContext<E>, receiver: KeyReceiver) -> Self {
-        Self { context, receiver, loaded: None }
+impl TurnRunner {
+    pub(super) fn new<E: SavedEntity>(context: SavedContext<E>, receiver: KeyReceiver) -> Self {
+        Self(Box::new(TypedEntity { context, receiver, loaded: None }))
+    }
+
+    /// Lets the application merge the conflicting versions of a draft.
+    pub(super) fn resolve(&self, content: &mut DraftContent, store: &Store, on_panic: &dyn Fn(String)) {
+        resolve(content, store, self.0.resolver(), on_panic);
     }
 
     /// Returns the answer. A call with an id is remembered. Fails if the draft was discarded meanwhile, or if a
@@ -69,23 +98,23 @@ impl<E: SavedEntity> TurnRunner<E> {
         let (stored, alarm) = saver.with_content(generation, |content| {
             (content.version.state.clone(), content.version.pending_effects.alarm.clone())
         })?;
-        self.context.changes =
-            TurnChanges { alarm, is_alarm_turn: matches!(turn, Turn::Alarm), ..TurnChanges::default() };
-        let outcome = catch_future_panic(self.run_application(generation, stored, turn, id.is_some())).await;
+        let cluster = saver.shard.context().cluster();
+        *self.0.changes() = TurnChanges { alarm, is_alarm_turn: matches!(turn, Turn::Alarm), ..TurnChanges::default() };
+        let outcome = CatchPanic::new(self.0.run(generation, stored, turn, id.is_some())).await;
         if let Err(panic) = &outcome {
-            self.context.cluster().node.router.failures.note("entity", saver.shard.entity(), panic);
+            cluster.node.router.failures.note("entity", saver.shard.entity(), panic);
         }
         let outcome = outcome.unwrap_or_else(|panic| Err(Answer::Failed(panic)));
         if let Err(Answer::StateNotUnderstood(why)) = &outcome {
             saver.shard.saved.states.note_undecodable(why);
         }
-        let mut changes = std::mem::take(&mut self.context.changes);
+        let mut changes = std::mem::take(self.0.changes());
         // The first attempt of a repeated call may have been executed, so only a new call can be refused.
         if id.is_some_and(|id| !id.is_repeat)
             && matches!(outcome, Ok(FinishedTurn { saves: Some(_), .. }))
-            && let Some(why) = saver.shard.saved.overdue_disk_error(self.context.cluster())
+            && let Some(why) = saver.shard.saved.overdue_disk_error(cluster)
         {
-            self.loaded = None;
+            self.0.unload();
             return Err(Answer::Failed(format!("the state was not saved, because the host's disk is failing: {why}")));
         }
         if let Some(id) = id {
@@ -95,11 +124,37 @@ impl<E: SavedEntity> TurnRunner<E> {
         let now = if changes.outbox.is_empty() { Stamp::default() } else { saver.now() };
         let answer = saver.with_content(generation, |content| record(content, outcome, changes, id, now))?;
         if !matches!(answer, Answer::Reply(_)) {
-            self.loaded = None;
+            self.0.unload();
         }
         Ok(answer)
     }
+}
 
+impl<E: SavedEntity> EntityBehaviour for TypedEntity<E> {
+    fn changes(&mut self) -> &mut TurnChanges {
+        &mut self.context.changes
+    }
+
+    fn unload(&mut self) {
+        self.loaded = None;
+    }
+
+    fn run<'a>(
+        &'a mut self,
+        generation: u64,
+        stored: Option<Bytes>,
+        turn: Turn<'a>,
+        is_awaited: bool,
+    ) -> BoxFuture<'a, Result<FinishedTurn, Answer>> {
+        Box::pin(self.run_application(generation, stored, turn, is_awaited))
+    }
+
+    fn resolver(&self) -> Resolver {
+        resolved::<E>
+    }
+}
+
+impl<E: SavedEntity> TypedEntity<E> {
     /// A caller that waits is told if its value would be lost. The library's calls to a queue may always grow.
     fn decode_call(&self, bytes: &[u8], from: ReplicaId, is_awaited: bool) -> Result<E::Call, Answer> {
         let entity = &*self.context.entity;
@@ -132,12 +187,13 @@ impl<E: SavedEntity> TurnRunner<E> {
         };
         let failed = |error: RoleError| Answer::Failed(format_error_chain(error.as_ref()));
         let reply = if let Some(call) = call {
-            let reply =
-                unless_aborted(&self.receiver, loaded.value.call(call, &mut self.context)).await.map_err(failed)?;
+            let reply = unless_aborted(&self.receiver, pin!(loaded.value.call(call, &mut self.context)))
+                .await
+                .map_err(failed)?;
             encode_reply(&reply, self.context.cluster.node.router.are_members_upgraded()).map_err(Answer::Failed)?
         } else {
             self.context.clear_alarm();
-            unless_aborted(&self.receiver, loaded.value.alarm(&mut self.context)).await.map_err(failed)?;
+            unless_aborted(&self.receiver, pin!(loaded.value.alarm(&mut self.context))).await.map_err(failed)?;
             Bytes::new()
         };
         let changes = &mut self.context.changes;
@@ -155,7 +211,7 @@ impl<E: SavedEntity> TurnRunner<E> {
 
 async fn unless_aborted<R>(
     receiver: &KeyReceiver,
-    turn: impl Future<Output = Result<R, RoleError>>,
+    turn: Pin<&mut (dyn Future<Output = Result<R, RoleError>> + Send)>,
 ) -> Result<R, RoleError> {
     tokio::select! {
         biased;
