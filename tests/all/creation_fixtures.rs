@@ -11,7 +11,7 @@ use crate::data_dirs::{copy_fixture, save_fixture};
 use crate::support::scratch::ScratchDir;
 use crate::workloads::LONG;
 
-const RELEASES: [&str; 3] = ["0.1.4", "0.1.5", "0.1.6"];
+const RELEASES: [&str; 4] = ["0.1.4", "0.1.5", "0.1.6", "0.2.0"];
 
 /// Creates its table with this price for the keys 1 to 3.
 struct Prices(u32);

@@ -31,7 +31,7 @@ const YEAR: Duration = Duration::from_secs(365 * 86_400);
 
 const LABEL_FILE: &str = "unisono.json";
 const DATA_FILE: &str = "rows.redb";
-const LOG_FILE: &str = "rows.log";
+pub(crate) const LOG_FILE: &str = "rows.log";
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 struct Car {
@@ -100,14 +100,14 @@ pub(crate) fn copy_fixture(fixture: &Path, directory: &Path) {
     }
 }
 
-async fn start(directory: &Path) -> Cluster {
+pub(crate) async fn start(directory: &Path) -> Cluster {
     let builder = Cluster::builder().name("fixture").node("larry").bind("127.0.0.1").port(0).role_kind("gate", idle);
     let cluster = builder.data_dir(directory).start().await.unwrap();
     cluster.wait_ready(TIMEOUT).await.unwrap();
     cluster
 }
 
-fn durable<T: TableValue>(cluster: &Cluster, name: &str) -> Table<u8, T> {
+pub(crate) fn durable<T: TableValue>(cluster: &Cluster, name: &str) -> Table<u8, T> {
     cluster.table(TableConfig::new(name).durable()).unwrap()
 }
 
@@ -127,7 +127,7 @@ async fn token_of_gate(cluster: &Cluster) -> FencingToken {
 
 /// Writes every kind of table. There are two runs of the node, so that values have the shares of two replicas. The
 /// last one is still running.
-async fn write_directory(directory: &Path) -> Cluster {
+pub(crate) async fn write_directory(directory: &Path) -> Cluster {
     let mut run = 0;
     loop {
         run += 1;
@@ -158,7 +158,7 @@ async fn write_directory(directory: &Path) -> Cluster {
     }
 }
 
-async fn check_directory(directory: &Path) {
+pub(crate) async fn check_directory(directory: &Path) {
     let larry = start(directory).await;
     assert_eq!(larry.storage().unwrap().set_aside, None);
     assert!(larry.table::<u8, Lww<String>>("lww").unwrap().is_durable());

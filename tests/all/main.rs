@@ -41,6 +41,8 @@ mod idle;
 mod jobs;
 mod joining;
 mod keys;
+#[cfg(feature = "storage")]
+mod killed_fixtures;
 mod logs;
 mod messages;
 mod no_agreement;

@@ -21,7 +21,7 @@ use crate::support::scratch::ScratchDir;
 use crate::workloads::LONG;
 use crate::workloads::jobs::holds_within;
 
-const RELEASES: [&str; 4] = ["0.1.3", "0.1.4", "0.1.5", "0.1.6"];
+const RELEASES: [&str; 5] = ["0.1.3", "0.1.4", "0.1.5", "0.1.6", "0.2.0"];
 const CENTURY: Duration = Duration::from_secs(100 * 365 * 86_400);
 /// The fixture names gary's address. No test listens at this port.
 const PORT_OF_GARY: u16 = 13_999;

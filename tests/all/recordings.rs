@@ -25,7 +25,7 @@ use unisono::recorder::{RecordingEnd, ReplayError, ReplayedStep, replay};
 use crate::support::scratch::ScratchDir;
 
 /// The name of each recording, and the version that it names. Release 0.1.1 calls itself 0.1.0.
-const RECORDINGS: [(&str, &str); 8] = [
+const RECORDINGS: [(&str, &str); 9] = [
     ("0.1.0", "0.1.0 (format 1)"),
     ("format-2", "0.1.0 (format 2)"),
     ("0.1.1", "0.1.0 (format 2)"),
@@ -34,6 +34,7 @@ const RECORDINGS: [(&str, &str); 8] = [
     ("0.1.4", "0.1.4 (format 2)"),
     ("0.1.5", "0.1.5 (format 2)"),
     ("0.1.6", "0.1.6 (format 2)"),
+    ("0.2.0", "0.2.0 (format 2)"),
 ];
 
 fn fixture(name: &str, extension: &str) -> PathBuf {

@@ -19,7 +19,7 @@ use crate::support::scratch::ScratchDir;
 use crate::workloads::LONG;
 use crate::workloads::jobs::holds_within;
 
-const RELEASES: [&str; 5] = ["0.1.2", "0.1.3", "0.1.4", "0.1.5", "0.1.6"];
+const RELEASES: [&str; 6] = ["0.1.2", "0.1.3", "0.1.4", "0.1.5", "0.1.6", "0.2.0"];
 /// The beginning of the year 2200.
 const FAR_FUTURE: WallTime = WallTime::from_millis(7_258_118_400_000);
 
@@ -65,7 +65,7 @@ fn account_spec() -> EntitySpec {
     EntitySpec::new("account").shards(2)
 }
 
-fn in_directory(directory: &Path) -> StorageConfig {
+pub(crate) fn in_directory(directory: &Path) -> StorageConfig {
     let mut storage = StorageConfig::default();
     storage.data_dir = Some(directory.to_owned());
     storage
@@ -92,11 +92,10 @@ async fn write_conflict(directory: &Path) {
     larry.leave().await.unwrap();
 }
 
-/// The queue `mails` does not exist here, so its job stays in the outbox.
-async fn write_fixtures(release: &str) {
-    let directory = ScratchDir::new("saved-fixture-writer");
-    write_conflict(&directory).await;
-    let mut storage = in_directory(&directory);
+/// The queue `mails` does not exist here, so its job stays in the outbox. The returned node is still running.
+pub(crate) async fn write_directory(directory: &Path) -> Cluster {
+    write_conflict(directory).await;
+    let mut storage = in_directory(directory);
     // The fixture must not name the port that gary had.
     storage.detach = true;
     let refuse = |_: String, _: JobContext| async { Err("out of paper".into()) };
@@ -108,6 +107,13 @@ async fn write_fixtures(release: &str) {
     prints.enqueue_with(&"calendar".to_owned(), JobOptions::new().key("later").at(FAR_FUTURE)).await.unwrap();
     prints.enqueue_with(&"invoice".to_owned(), JobOptions::new().key("jammed")).await.unwrap();
     assert!(holds_within(LONG, || prints.status().unwrap().failed == 1).await);
+    larry.wait_durable(LONG).await.unwrap();
+    larry
+}
+
+async fn write_fixtures(release: &str) {
+    let directory = ScratchDir::new("saved-fixture-writer");
+    let larry = write_directory(&directory).await;
     let (backup, _) = larry.export(Vec::new(), &[]).await.unwrap();
     larry.leave().await.unwrap();
     assert!(!fixture(release).exists(), "release {release} has its files");
@@ -116,7 +122,7 @@ async fn write_fixtures(release: &str) {
 }
 
 /// Starts a node whose queues send each job to the result.
-async fn start_reader(storage: StorageConfig) -> (Cluster, mpsc::UnboundedReceiver<String>) {
+pub(crate) async fn start_reader(storage: StorageConfig) -> (Cluster, mpsc::UnboundedReceiver<String>) {
     let (sender, done) = mpsc::unbounded_channel();
     let work = move |job: String, _: JobContext| std::future::ready(sender.send(job).map_err(RoleError::from));
     let builder = builder("larry", storage).job_queue(queue_spec("prints"), work.clone());
@@ -141,6 +147,12 @@ async fn check(node: &Cluster, done: &mut mpsc::UnboundedReceiver<String>) {
     assert_eq!(tokio::time::timeout(LONG, done.recv()).await.unwrap().unwrap(), "invoice");
 }
 
+pub(crate) async fn check_directory(directory: &Path) {
+    let (larry, mut done) = start_reader(in_directory(directory)).await;
+    check(&larry, &mut done).await;
+    larry.leave().await.unwrap();
+}
+
 #[tokio::test]
 async fn the_data_directory_of_each_release_has_its_entities_and_jobs() {
     if let Ok(release) = std::env::var("UNISONO_RELEASE") {
@@ -149,9 +161,7 @@ async fn the_data_directory_of_each_release_has_its_entities_and_jobs() {
     for release in RELEASES {
         let copy = ScratchDir::new("saved-fixture");
         copy_fixture(&fixture(release), &copy);
-        let (larry, mut done) = start_reader(in_directory(&copy)).await;
-        check(&larry, &mut done).await;
-        larry.leave().await.unwrap();
+        check_directory(&copy).await;
     }
 }
 

@@ -16,7 +16,7 @@ use crate::workloads::folds::{UNTIL_FOLDED, add_and_leave, passages, start};
 use crate::workloads::sample;
 
 /// The committed files: one for each format, and one for each release that can export.
-const BACKUPS: [&str; 7] = ["format-1", "0.1.1", "0.1.2", "0.1.3", "0.1.4", "0.1.5", "0.1.6"];
+const BACKUPS: [&str; 8] = ["format-1", "0.1.1", "0.1.2", "0.1.3", "0.1.4", "0.1.5", "0.1.6", "0.2.0"];
 
 fn fixture(name: &str) -> String {
     format!("{}/all/backup/{name}.backup", env!("CARGO_MANIFEST_DIR"))
