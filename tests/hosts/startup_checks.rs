@@ -84,10 +84,8 @@ async fn agree_with_one_leader(stage: &mut ProcessHarness, nodes: &[&str]) -> Re
 fn an_upgrade_from_no_key_through_prefer_to_require_keeps_all_rows_and_one_leader() {
     let _alone = lock_lab();
     let Some(lab) = lab(3) else { return };
-    let (released, open): (_, Env<'_>) = match std::env::var_os("UNISONO_RELEASED_PARKING_LOT") {
-        Some(program) => (program.into(), &[("UNISONO_NET", NET)]),
-        None => (parking_lot(), &[("UNISONO_NET", NET), TRUSTED_NETWORK, BOOTSTRAP_ALONE]),
-    };
+    let released = std::env::var_os("UNISONO_RELEASED_PARKING_LOT").map_or_else(parking_lot, Into::into);
+    let open: Env<'_> = &[("UNISONO_NET", NET), TRUSTED_NETWORK, BOOTSTRAP_ALONE];
     run_async_test(async {
         let (mut stage, key, mut cars) = (ProcessHarness::new(), new_key(), 0);
         for (started, node) in (1..).zip(THREE) {
