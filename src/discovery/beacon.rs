@@ -86,7 +86,7 @@ mod tests {
         let pinned = Beacon { cluster: 0xebd8_9ff8_c7b4_bc0b, ..beacon("10.0.0.1:4871") };
         assert_eq!(pinned.encode(), expected);
         assert_eq!(Beacon::decode(&expected), Some(pinned));
-        // Release 0.1.6 announces only version 1.
+        // The 0.1 releases announce only version 1.
         expected[..10].copy_from_slice(b"un\x01\x01\x01\x00\xc7&OL");
         assert_eq!(Beacon::decode(&expected), Some(pinned));
     }

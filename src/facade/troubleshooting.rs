@@ -102,7 +102,7 @@
 //! | Problem | Remedy | Check |
 //! |---|---|---|
 //! | Two nodes share no protocol version (`NoCommonProtocol`). | Upgrade the older nodes. | `no_common_protocol` |
-//! | A member runs a release older than 0.1.6, so new nodes stop at startup (`MemberTooOld`). | Upgrade all members to 0.1.6 first. | `no_common_protocol` |
+//! | A member runs a release older than 0.2.0, so new nodes stop at startup (`MemberTooOld`). | Upgrade all members to 0.2.0 first. | `no_common_protocol` |
 //! | Changing a role's configuration or the balancing mode has no effect (`RoleSpecDiffers`, `RoleKeepsOwnArguments`, `RoleRemoved`, `BalanceDiffers`). | Use the same value on all nodes. To change a role, raise its `revision`. To change its arguments from one node, call `add_role`. | `setting_differs` |
 //! | No member declares a role any more, or its effective spec (`RolesUndeclared`). | It stops within five minutes: to keep it, call `add_role`. If a node disables `declarative_roles`, it stays until `unisono reset-role NAME`. | `role_undeclared` |
 //! | Nodes disagree on an entity type's shard count (`EntityShardsDiffer`). | Correct this node's setting. Changing the count requires a full-cluster shutdown. | `setting_differs` |

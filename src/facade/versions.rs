@@ -79,7 +79,7 @@
 //! - What follows a validated value in a tuple or a tuple variant, such as the `u32` in `(Sku, u32)` if `Sku` has a
 //!   `try_from`. The fields of a struct have no such gap.
 //! - Parts of a type beyond 28 KiB of names, or nested more than 64 levels deep.
-//! - Rows and backups that only release 0.1.6 has handled, and the rows of an evicted member that returns after its
+//! - Rows and backups that only 0.1 releases have handled, and the rows of an evicted member that returns after its
 //!   table, which is not durable, was emptied and given another type.
 //!
 //! # Messages by position

@@ -21,7 +21,7 @@ use crate::util::sync::IgnorePoison as _;
 
 const LOCK_FILE: &str = "lock";
 const LABEL_FILE: &str = "unisono.json";
-/// Release 0.1.6 would take a torn label for one of format 1, so a new one is renamed into its place.
+/// A release that knows no log would take a torn label for one of format 1, so a new one is renamed into place.
 const NEW_LABEL_FILE: &str = "unisono.new";
 const LOG_FILE: &str = "rows.log";
 const LOG_RESERVE_FILE: &str = "log-reserve";

@@ -129,7 +129,7 @@ impl DiskWriter {
                 retry_pause = None;
                 if !is_last {
                     self.compact();
-                    self.begin_or_end_log();
+                    self.begin_log();
                 }
             } else {
                 retry_pause = Some(backoff.next_pause());
@@ -138,14 +138,10 @@ impl DiskWriter {
         let _ = self.end_log();
     }
 
-    /// While a member runs the last release, a rollback of this node is likely, and needs a directory without a log.
-    fn begin_or_end_log(&mut self) {
-        let result = match (self.store.are_members_upgraded(), self.volume.as_deref(), &mut self.file) {
-            (true, Some(volume), Some(file)) => self.log.begin(volume, file),
-            (false, ..) if self.log.is_active() => self.end_log(),
-            _ => Ok(()),
-        };
-        if result.is_err() {
+    /// A node has no log until it has joined.
+    fn begin_log(&mut self) {
+        let (Some(volume), Some(file)) = (self.volume.as_deref(), &mut self.file) else { return };
+        if self.store.is_open() && self.log.begin(volume, file).is_err() {
             self.check_file_in_next_round();
         }
     }

@@ -223,7 +223,6 @@ mod tests {
             balance,
             calm: true,
             makes_room: true,
-            is_upgraded: true,
         };
         given.highest_token_of_ended_instance(&input, outside, &assign_roles(&input), "r").map(|token| token.stamp.0)
     }

@@ -72,9 +72,6 @@ pub struct PlacementInput<'a> {
     pub calm: bool,
     /// Whether instances move to make room for one that is kept apart from them. False only within that search.
     pub makes_room: bool,
-    /// Whether all candidates run release 0.2. Only then do surplus removal and displacement respect the pins of tasks
-    /// and cordons, and only then are the displacements of a failing role delayed.
-    pub is_upgraded: bool,
 }
 
 impl<'a> PlacementInput<'a> {

@@ -197,8 +197,6 @@ pub struct OwnedPlacementInput {
     /// Recordings hash the other fields by position.
     #[serde(skip)]
     makes_room: bool,
-    #[serde(skip)]
-    is_upgraded: bool,
 }
 
 impl OwnedPlacementInput {
@@ -212,12 +210,11 @@ impl OwnedPlacementInput {
             balance: input.balance,
             calm: input.calm,
             makes_room: input.makes_room,
-            is_upgraded: input.is_upgraded,
         }
     }
 
     pub(crate) fn as_input(&self) -> PlacementInput<'_> {
-        let Self { candidates, roles, holdings, roster, balance, calm, makes_room, is_upgraded } = self;
+        let Self { candidates, roles, holdings, roster, balance, calm, makes_room } = self;
         PlacementInput {
             candidates,
             roles,
@@ -226,7 +223,6 @@ impl OwnedPlacementInput {
             balance: *balance,
             calm: *calm,
             makes_room: *makes_room,
-            is_upgraded: *is_upgraded,
         }
     }
 

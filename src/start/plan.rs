@@ -190,7 +190,6 @@ impl ClusterHandleParts {
             statuses: driver.status(),
             gone: local.node_gone_signal(),
             end: driver.shutdown_state(),
-            are_members_upgraded: local.store.members_upgraded_flag(),
             pause_gate: PauseGate::new(Arc::clone(local.store.pause_fence()), clock.clone()),
         };
         let router = MessageRouter::new(here, driver.messaging(), clock);

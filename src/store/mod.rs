@@ -161,7 +161,6 @@ pub struct Store {
     /// While set, only the system writes.
     holds_application: AtomicBool,
     has_known_disk: AtomicBool,
-    are_members_upgraded: Arc<AtomicBool>,
     pause_fence: Arc<PauseFence>,
     timeline: state::clock_jump_table::SharedTimeline,
     published_time: Arc<state::published_time::PublishedTime>,
@@ -211,7 +210,6 @@ impl Store {
             acked_writes: AtomicU64::new(0),
             holds_application: AtomicBool::new(false),
             has_known_disk: AtomicBool::new(false),
-            are_members_upgraded: Arc::default(),
             pause_fence: Arc::default(),
             timeline: Arc::clone(&core.gaps.shared),
             published_time: Arc::clone(&core.published_time),
@@ -360,12 +358,6 @@ impl Store {
     /// The replicas with a gap: a known write after an unknown one.
     pub fn gaps(&self) -> Vec<ReplicaId> {
         self.lock().context.replicas_with_gaps().collect()
-    }
-
-    /// Whether a write of another replica is known. That stays so after its eviction.
-    pub(crate) fn knows_other_authors(&self) -> bool {
-        let core = self.lock();
-        core.context.replicas().any(|replica| replica != core.replica)
     }
 
     /// A hash of the known writes of all authors but the `present` members. Equal on replicas that know the same ones.

@@ -3,8 +3,6 @@
 //! The store does not read their rows. `src/values/shape/DESIGN.md` has the rules.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::Store;
 use super::rows::row::{Row, TableName};
@@ -16,30 +14,16 @@ use crate::time::Now;
 use crate::util::sync::IgnorePoison as _;
 
 impl Store {
-    /// Whether every member, also each that is Down, runs release 0.2 or a later one. False until this node has joined.
-    pub(crate) fn are_members_upgraded(&self) -> bool {
-        self.are_members_upgraded.load(Ordering::Acquire)
-    }
-
-    /// The same, for a holder that must not keep the rows in memory.
-    pub(crate) fn members_upgraded_flag(&self) -> Arc<AtomicBool> {
-        Arc::clone(&self.are_members_upgraded)
-    }
-
     /// Whether this is the store of the local tables.
     pub(crate) fn is_local(&self) -> bool {
         !self.config.sends
-    }
-
-    pub(crate) fn set_members_upgraded(&self, are_upgraded: bool) {
-        self.are_members_upgraded.store(are_upgraded, Ordering::Release);
     }
 
     /// Whether a missing earlier write of a delta's author may be the record without which the row is misread. That
     /// holds for the first row of an open table, and for an author's first row if a record is new or the author was
     /// just Down: it may have recorded another shape before it saw that record.
     pub(in crate::store) fn may_overtake_shape(&self, now: Now, core: &StoreState, row: &Row) -> bool {
-        if !row.table.has_application_rows() || !self.are_members_upgraded() || !follows_gap(row, &core.context) {
+        if !row.table.has_application_rows() || !self.is_open() || !follows_gap(row, &core.context) {
             return false;
         }
         let tables = self.tables.read().ignore_poison();

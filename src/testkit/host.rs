@@ -206,7 +206,7 @@ impl NodeOptions {
     #[doc(hidden)]
     #[must_use]
     pub fn last_release(self) -> Self {
-        self.features(Features::BASELINE).protocol(1, 1)
+        self.features(Features::BASELINE).protocol(1, 2)
     }
 
     /// Sets the protocol features that this node announces.

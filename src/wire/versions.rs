@@ -2,10 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The lowest protocol version that this build speaks.
+/// The lowest protocol version that this build speaks. Release 0.2.0 writes datagrams and beacons in version 1.
 pub const MIN_PROTOCOL_VERSION: u8 = 1;
 
-/// The highest protocol version that this build speaks. Version 2 adds the refusal `Restarting`. It also lets a later
+/// The highest protocol version that this build speaks. Both versions have the same messages. Version 2 lets a later
 /// release refuse the 0.1 releases in the handshake.
 pub const MAX_PROTOCOL_VERSION: u8 = 2;
 

@@ -275,3 +275,21 @@ fn counters_are_folded_across_stops_of_all_and_never_count_twice() {
         }
     });
 }
+
+/// Only a replicated counter needs a record of the totals that its removal saw.
+#[test]
+fn the_removal_of_a_local_counter_leaves_no_record() {
+    TestCluster::run(1, |cluster| async move {
+        let starts = |node: &Cluster| node.table::<u8, Counter>(TableConfig::new("starts").local().durable()).unwrap();
+        let node = start(&cluster, "n1").await;
+        starts(&node).add(&0, 1).unwrap();
+        node.leave().await.unwrap();
+        let node = start(&cluster, "n1").await;
+        assert_eq!(starts(&node).add(&0, 1), Ok(2));
+        starts(&node).remove(&0).unwrap();
+        cluster.advance(LONG).await;
+        let mut tables = durable::store_of(&cluster, "n1").unsent().all_tables();
+        tables.retain(|table| table.name().as_str() == "starts|counter");
+        assert_eq!(Vec::from_iter(tables.iter().map(|table| table.len())), [0]);
+    });
+}

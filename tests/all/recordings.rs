@@ -80,10 +80,9 @@ fn a_recording_of_an_earlier_build_lists_all_its_steps() {
     }
 }
 
-/// In step 282 of 292, that release announced itself again to larry, which had left. This one backs off.
 #[test]
-fn a_recording_of_the_last_release_replays_until_a_member_has_left() {
-    assert_eq!(lists_all_steps(&fixture("0.1.6", "run"), "0.1.6", "0.1.6 (format 2)"), Some(282));
+fn a_recording_of_the_last_release_replays_to_its_end() {
+    assert_eq!(lists_all_steps(&fixture("0.2.0", "run"), "0.2.0", "0.2.0 (format 2)"), None);
 }
 
 #[test]

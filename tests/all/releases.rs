@@ -11,8 +11,8 @@ use unisono::{Builder, Cluster, Lww, RoleSpec, Table};
 
 use crate::workloads::{LONG, SECOND, idle};
 
-/// The rows of features of the releases 0.1.1 to 0.1.5.
-const TOO_OLD: [u64; 5] = [63, 2_047, 32_767, 0xcf_ffff, 0x78cf_ffff];
+/// The rows of features of the releases 0.1.1 to 0.1.6.
+const TOO_OLD: [u64; 6] = [63, 2_047, 32_767, 0xcf_ffff, 0x78cf_ffff, 0xf8cf_ffff];
 
 fn with_leader(builder: Builder) -> Builder {
     builder.role_kind("leader", idle).role(RoleSpec::new("leader").partition(PartitionPolicy::Majority))
@@ -20,7 +20,7 @@ fn with_leader(builder: Builder) -> Builder {
 
 fn announce(cluster: &TestCluster, name: &str, bits: u64) {
     let features: Features = wire::decode(&wire::encode(&bits)).unwrap();
-    cluster.set_engine_options(name, NodeOptions::named(name).last_release().features(features));
+    cluster.set_engine_options(name, NodeOptions::named(name).features(features).protocol(1, 1));
 }
 
 fn cars(node: &Cluster) -> Table<u8, Lww<u8>> {
@@ -28,7 +28,7 @@ fn cars(node: &Cluster) -> Table<u8, Lww<u8>> {
 }
 
 #[test]
-fn a_node_that_finds_a_member_older_than_0_1_6_stops_and_costs_that_cluster_nothing() {
+fn a_node_that_finds_a_member_older_than_0_2_0_stops_and_costs_that_cluster_nothing() {
     for bits in TOO_OLD {
         TestCluster::run(bits, async |cluster| {
             announce(&cluster, "old", bits);
@@ -39,7 +39,7 @@ fn a_node_that_finds_a_member_older_than_0_1_6_stops_and_costs_that_cluster_noth
             assert!(matches!(&error, WaitError::MemberTooOld { node, .. } if node.as_str() == "old"), "{error:?}");
             assert_eq!(
                 error.to_string(),
-                "member old runs a release older than 0.1.6; upgrade all members to 0.1.6 first"
+                "member old runs a release older than 0.2.0; upgrade all members to 0.2.0 first"
             );
             assert_eq!(new.wait_ended().await, Err(Ended::MemberTooOld));
             cluster.advance(5 * SECOND).await;
@@ -53,11 +53,11 @@ fn an_old_member_that_joins_later_is_reported_and_keeps_new_nodes_out_until_it_i
     TestCluster::run(1, async |cluster| {
         let first = cluster.start("first", |builder| builder).await.unwrap();
         cluster.settle().await.unwrap();
-        announce(&cluster, "old", TOO_OLD[4]);
+        announce(&cluster, "old", TOO_OLD[5]);
         cluster.start("old", |builder| builder).await.unwrap();
         cluster.advance(15 * SECOND).await;
         assert_eq!(first.active_nodes().len(), 2);
-        assert_eq!(first.story().to_string().matches("member old runs a release older than 0.1.6").count(), 1);
+        assert_eq!(first.story().to_string().matches("member old runs a release older than 0.2.0").count(), 1);
         assert!(first.doctor().await.unwrap().iter().any(|finding| finding.check == Check::NoCommonProtocol));
         let refused = cluster.builder("refused").start().await.unwrap();
         assert_eq!(refused.wait_ended().await, Err(Ended::MemberTooOld));
@@ -79,7 +79,7 @@ fn a_refused_node_keeps_the_rows_of_its_disk_to_itself_and_for_later() {
         new.wait_ready(LONG).await.unwrap();
         durable(&new).insert(&1, &1).unwrap();
         new.leave().await.unwrap();
-        announce(&cluster, "old", TOO_OLD[4]);
+        announce(&cluster, "old", TOO_OLD[5]);
         let old = cluster.start("old", |builder| builder).await.unwrap();
         cluster.settle().await.unwrap();
         assert_eq!(cluster.restart("new").await.unwrap().wait_ended().await, Err(Ended::MemberTooOld));
@@ -90,6 +90,38 @@ fn a_refused_node_keeps_the_rows_of_its_disk_to_itself_and_for_later() {
         let new = cluster.restart("new").await.unwrap();
         new.wait_ready(LONG).await.unwrap();
         assert_eq!(durable(&new).get(&1), Some(1));
+    });
+}
+
+/// A rollback after a crash needs no `unisono merge-log`, because the last release reads the log.
+#[cfg(feature = "storage")]
+#[test]
+fn a_node_keeps_its_log_beside_the_last_release() {
+    TestCluster::run(1, async |cluster| {
+        cluster.set_engine_options("old", NodeOptions::named("old").last_release());
+        let [_, new] = cluster.start_all(["old", "new"], |builder| builder.data_dir("/data")).await.unwrap();
+        cluster.settle().await.unwrap();
+        new.wait_durable(LONG).await.unwrap();
+        assert!(cluster.disk("new").files().contains(&"/data/rows.log".into()));
+    });
+}
+
+#[test]
+fn a_down_member_that_is_too_old_delays_no_record_of_a_shape() {
+    TestCluster::run(1, async |cluster| {
+        let first = cluster.start("first", |builder| builder).await.unwrap();
+        cluster.settle().await.unwrap();
+        announce(&cluster, "old", TOO_OLD[5]);
+        cluster.start("old", |builder| builder).await.unwrap();
+        cluster.advance(5 * SECOND).await;
+        cluster.crash("old");
+        cluster.advance(10 * SECOND).await;
+        cars(&first).insert(&1, &1).unwrap();
+
+        let late = cluster.start("late", |builder| builder).await.unwrap();
+        late.wait_ready(LONG).await.unwrap();
+        let error = late.table::<u8, Lww<String>>("cars").unwrap_err();
+        assert!(error.to_string().contains("have changed"), "{error}");
     });
 }
 

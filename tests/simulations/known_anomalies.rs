@@ -72,8 +72,6 @@ known_anomalies! {
     ROW_WAS_IN_MEMORY = "row-was-in-memory", STORAGE,
         "A removed row can reappear permanently if it was written before its table was durable on all disks";
     STALE_DISK = "stale-disk", STORAGE, "its data file is quarantined, if the cluster ran for ten days without it.";
-    COUNTER_DURING_UPGRADE = "counter-during-upgrade", "CHANGELOG.md",
-        "Once all members run 0.2, removing, clearing or restoring a counter subtracts exactly what it saw.";
     CONCURRENT_SHARE = "concurrent-share", GUIDE, "value can reappear with a concurrent update on another node.";
 
     // Wrong clocks.

@@ -126,19 +126,3 @@ fn a_slow_node_notices_that_it_is_late_although_former_holders_are_down() {
         assert!(seconds <= 20, "{seconds} s");
     });
 }
-
-/// Shapes are recorded only once all members are upgraded.
-#[test]
-fn a_former_holder_of_the_last_release_delays_no_new_form() {
-    with_one_history(async |site| {
-        site.cluster.set_engine_options("c", NodeOptions::named("c").last_release());
-        site.open(&NAMES).await;
-        let prices = site.cluster.node("a").table::<u8, Lww<u32>>("prices").unwrap();
-        prices.insert(&1, &1).unwrap();
-        site.cluster.unplug("c");
-        let successor = start_with_volume_of(site, "c", "d").await;
-        site.cluster.advance(20 * SECOND).await;
-        let error = successor.table::<u8, Lww<i64>>("prices").unwrap_err();
-        assert!(error.to_string().contains("have changed"), "{error}");
-    });
-}

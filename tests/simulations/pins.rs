@@ -105,17 +105,6 @@ fn a_cordoned_node_gives_up_its_copies() {
     }
 }
 
-#[test]
-fn beside_the_last_release_its_rule_for_duplicates_applies() {
-    TestCluster::run(1, async |cluster| {
-        cluster.set_engine_options("b", NodeOptions::named("b").last_release());
-        let [a, ..] = open(&cluster, Balance::Even, |spec| spec.kind("idle")).await;
-        cut_off_c(&cluster).await;
-        assert_eq!(instances(&a).len(), 30);
-        assert!((0..30).any(|number| cluster.running(&format!("session-{number}"))[0].as_str() == "c"));
-    });
-}
-
 /// Roles run on two hosts, which `indexer` needs, and could move to a third one. Returns where `indexer` starts.
 async fn host_of_indexer(cluster: &TestCluster, blockers: [(&str, usize); 2], cordoned: Option<&str>) -> String {
     let mut specs = Vec::new();

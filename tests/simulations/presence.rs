@@ -39,7 +39,7 @@ fn a_presence_may_be_larger_than_a_system_table() {
 
 #[test]
 fn the_delta_limit_of_system_tables_does_not_apply_to_a_presence() {
-    for (table, refused) in [("@claims", 1), ("@online|live", 0), ("@online|live1", 0)] {
+    for (table, refused) in [("@claims", 1), ("@online|live", 0)] {
         let table = TableName::new(table).unwrap();
         let [owner, member] = [1, 2].map(|id| Store::new(StoreConfig::new(ReplicaId(id), 0)));
         member.set_roster(&[ReplicaId(1), ReplicaId(2)].into(), 1);

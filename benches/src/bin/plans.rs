@@ -96,7 +96,6 @@ fn main() -> Result<(), unisono::error::NodeIdError> {
             balance: Balance::Even,
             calm: true,
             makes_room: false,
-            is_upgraded: true,
         };
         let holdings = running_claims(&empty);
         let inputs = [false, true].map(|makes_room| PlacementInput { holdings: &holdings, makes_room, ..empty });

@@ -273,7 +273,7 @@ pub(crate) enum LocalCliCommand {
     },
     /// Generate and print a new cluster key
     Keygen,
-    /// Merge the log of a data directory into its data file, so that release 0.1.6 can open the directory
+    /// Merge the log of a data directory into its data file
     ///
     /// A node does this itself when it shuts down gracefully. Run it after a crash, while no node uses the directory.
     MergeLog {

@@ -27,7 +27,7 @@ impl Cluster {
     ///
     /// - [`WaitError::NameTaken`] as soon as a member reports that a live node has this node's name, which takes less
     ///   than two seconds.
-    /// - [`WaitError::MemberTooOld`] if a live member runs a release older than 0.1.6.
+    /// - [`WaitError::MemberTooOld`] if a live member runs a release older than 0.2.0.
     /// - [`WaitError::TypesDiffer`] if a table, entity type or presence that is already open would misread the data
     ///   that this node got from its disk or from the cluster.
     /// - [`WaitError::Timeout`] if the timeout expires, or [`WaitError::Stopped`] if this node has stopped.

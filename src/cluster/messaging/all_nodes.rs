@@ -93,7 +93,7 @@ impl AllNodes {
     {
         let status = self.router.local_node.status();
         let members = status.iter().flat_map(|status| &status.members).filter(|member| member.in_view);
-        let request = self.router.encoder(self.is_named, None).encode_unchecked(request).map(Bytes::from);
+        let request = MessageRouter::encoder(self.is_named, None).encode_unchecked(request).map(Bytes::from);
         let mut calls = JoinSet::new();
         for name in members.map(|member| member.node.clone()) {
             let node = NodeRef::new(Arc::clone(&self.router), name.clone());

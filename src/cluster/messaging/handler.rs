@@ -183,7 +183,7 @@ async fn handle_call(item: InboxItem, handler: Arc<NamedHandler>, unpolled: Opti
     // The handler is called within the guard, so that its panic affects only this call.
     let handled = catch_future_panic(async {
         let request = MessageParts::split(&request);
-        let encoder = handler.router.encoder(request.encoding != MessageEncoding::Positions, None);
+        let encoder = MessageRouter::encoder(request.encoding != MessageEncoding::Positions, None);
         let begin = |dropped: &mut _| (handler.function)(request, from, encoder, dropped);
         Ok(handler.router.receive("calls to", || (endpoint, from), begin)?.await)
     });

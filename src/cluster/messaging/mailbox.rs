@@ -88,7 +88,7 @@ impl<P: RoleProtocol> Mailbox<P> {
     pub(crate) fn forward_to_successor(&self, cast: &P::Cast) {
         let mut encoded = None;
         if self.control.is_stop_requested() {
-            let encoder = self.router.encoder(P::NAMED, None);
+            let encoder = MessageRouter::encoder(P::NAMED, None);
             encoded = catch_panic(|| encode_cast::<P>(cast, encoder, &MessageSpan::default()).ok()).ok().flatten();
         }
         self.router.queue_cast_for_successor(&self.role, encoded);
@@ -205,7 +205,7 @@ impl<P: RoleProtocol> Message<P> {
         let InboxItem { body, caller, from, trace, .. } = item;
         let span = trace.map(|trace| MessageSpan::receive(&trace, caller.is_some(), Endpoint::of_role(role)));
         let receipt = Receipt { from, span: span.unwrap_or_default() };
-        let encoder = router.encoder(body.has_names(), None);
+        let encoder = MessageRouter::encoder(body.has_names(), None);
         let source = || (Endpoint::of_role(role), from);
         match caller {
             Some(caller) => match router.receive("calls to", source, |dropped| body.decode(dropped)) {

@@ -116,7 +116,7 @@ impl NodeRef {
         Q: Serialize + ?Sized,
         R: DeserializeOwned + Send + 'static,
     {
-        let request = self.router.encoder(self.is_named, None).encode_unchecked(request);
+        let request = MessageRouter::encoder(self.is_named, None).encode_unchecked(request);
         let call = self.prepare(handler, request.map(Bytes::from));
         self.send(handler, call, timeout).await
     }

@@ -264,8 +264,7 @@ impl<P: RoleProtocol> RoleRef<P> {
     ///
     /// Like a call, this method waits for an instance and for mailbox capacity, which gives the sender backpressure.
     /// Each cast to another node takes a network round trip. Once queued, the message is treated like one sent with
-    /// [`RoleRef::cast`]. A node running a release that predates this method receives an ordinary cast, and does not
-    /// acknowledge it.
+    /// [`RoleRef::cast`].
     ///
     /// # Errors
     ///

@@ -72,7 +72,7 @@ impl Route {
     }
 
     pub(super) fn encoder(&self, is_named: bool) -> MessageEncoder {
-        self.router.encoder(is_named, self.key())
+        MessageRouter::encoder(is_named, self.key())
     }
 
     pub(super) fn is_located(&self) -> bool {

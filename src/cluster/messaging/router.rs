@@ -5,7 +5,6 @@ mod incoming;
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, OnceLock, RwLock, Weak};
 use std::time::Duration;
 
@@ -44,7 +43,6 @@ pub(crate) struct LocalNodeView {
     pub(crate) gone: WatchReceiver<bool>,
     pub(crate) end: NodeShutdownState,
     pub(crate) pause_gate: PauseGate,
-    pub(crate) are_members_upgraded: Arc<AtomicBool>,
 }
 
 impl LocalNodeView {

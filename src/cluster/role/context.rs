@@ -336,7 +336,7 @@ impl RoleContext {
     /// Returns [`MessageError::TooLarge`] if the encoded value is larger than [`RoleContext::MAX_HANDED_OVER`], or
     /// [`MessageError::NotUnderstood`] if the value cannot be serialized.
     pub fn hand_over_named<T: Serialize + DeserializeOwned>(&self, state: &T) -> Result<(), MessageError> {
-        let state = MessageEncoder::new(true, self.cluster().node.router.are_members_upgraded(), Self::MAX_HANDED_OVER)
+        let state = MessageEncoder::new(true, Self::MAX_HANDED_OVER)
             .encode(state, ValueUsage::DecodedMessage)
             .map_err(|why| MessageError::NotUnderstood { why })?;
         self.hand_over(state.into_vec())

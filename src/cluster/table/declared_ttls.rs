@@ -13,7 +13,7 @@ use crate::util::sync::IgnorePoison as _;
 /// No table's name begins so. It sorts behind the usual names, which therefore stay if the declarations are cut.
 const TTL_PREFIX: char = '|';
 
-/// A TTL is declared as a table of this name, which release 0.1.6 ignores. It is short, since all must fit into a row.
+/// A TTL is declared as a table of this name. It is short, since all must fit into a row.
 pub(super) fn ttl_declaration(table: &str) -> String {
     format!("{TTL_PREFIX}{:010x}", xxh3_64(table.as_bytes()) >> 24)
 }

@@ -167,9 +167,9 @@ pub enum WaitError {
         /// The address of the other node.
         address: SocketAddr,
     },
-    /// This node has stopped before it became ready, because a live member runs a release older than 0.1.6.
+    /// This node has stopped before it became ready, because a live member runs a release older than 0.2.0.
     #[error(
-        "member {node} runs a release older than 0.1.6; upgrade all members to 0.1.6 first",
+        "member {node} runs a release older than 0.2.0; upgrade all members to 0.2.0 first",
         node = Escaped(.node)
     )]
     #[non_exhaustive]

@@ -187,13 +187,13 @@ impl ShapeGuard {
         self.record_before_write(store, now, creation.upgrade())
     }
 
-    /// Release 0.1.6 records nothing, and shows the records as hidden rows of the table.
+    /// Only a disk can bring rows of other types to a local table. A node that has not joined can write no row.
     #[inline]
     fn may_record(&self, store: &Store) -> bool {
         if store.is_local() {
             return store.is_durable(self.records.name().application_name());
         }
-        store.are_members_upgraded() || self.records.name().is_owner()
+        store.is_open() || self.records.name().is_owner()
     }
 
     #[cold]
@@ -216,7 +216,7 @@ impl ShapeGuard {
         } else if own.is_some() && creation.is_some() {
             return Ok(());
         }
-        self.check_recordable(store).map_err(RowError::from)?;
+        self.check_with_defaults().map_err(RowError::from)?;
         if self.records.name().is_owner() {
             store.put_own(now, self.records.name(), &self.row_key, &self.types.record.encode())?;
             return Ok(());
@@ -234,14 +234,6 @@ impl ShapeGuard {
         !self.has_written_record.load(Ordering::Acquire) && store.is_new_record_of_peer(record, now)
     }
 
-    fn check_recordable(&self, store: &Store) -> Result<(), Box<TypeMismatch>> {
-        self.check_with_defaults()?;
-        match self.appended_fields().fewest.filter(|_| !self.may_record(store)) {
-            Some(index) => Err(self.refuse_new_field(index, "cannot be read by release 0.1.6", "upgrade all members")),
-            None => Ok(()),
-        }
-    }
-
     fn put_record(&self, writer: &mut StoreTransaction<'_>) -> Result<(), StoreWriteError> {
         writer.put(&self.records, &self.row_key, &self.types.record.encode(), None)?;
         self.has_written_record.store(true, Ordering::Release);
@@ -252,7 +244,7 @@ impl ShapeGuard {
         let (rows, _) = self.rows.as_ref()?;
         if !store.table(rows).is_empty() {
             let is_due = self.own_record(store).is_none() && self.may_record(store);
-            return (is_due && self.check_recordable(store).is_ok()).then_some(Upkeep::Record);
+            return (is_due && self.check_with_defaults().is_ok()).then_some(Upkeep::Record);
         }
         let name = self.records.name().application_name();
         let is_used_elsewhere =

@@ -34,7 +34,7 @@ pub enum Ended {
     /// The node's data directory is a copy of a live member's directory; see
     /// [`Event::DirectoryCopied`](crate::Event::DirectoryCopied).
     DirectoryCopied,
-    /// A member runs a release older than 0.1.6, so the node did not become ready.
+    /// A member runs a release older than 0.2.0, so the node did not become ready.
     /// [`Cluster::wait_ready`](crate::Cluster::wait_ready) and the log name that member.
     MemberTooOld,
 }
@@ -48,7 +48,7 @@ impl std::fmt::Display for Ended {
             Self::DirectoryCopied => {
                 "the node's data directory is a copy of a live member's directory; see `storage.detach`"
             }
-            Self::MemberTooOld => "a member runs a release older than 0.1.6; upgrade all members to 0.1.6 first",
+            Self::MemberTooOld => "a member runs a release older than 0.2.0; upgrade all members to 0.2.0 first",
             Self::Runtime => "the node's tokio runtime was shut down",
             Self::Panicked => "the node's event loop panicked (see the log for details)",
         })

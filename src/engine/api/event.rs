@@ -652,8 +652,7 @@ pub enum Event {
         /// The number of losing versions that are retained for an operator to review.
         kept: u64,
     },
-    /// The planned move of a shard from this node was cancelled, because an entity is handling a long call, or because
-    /// a job is running while some members run an earlier unisono release.
+    /// The planned move of a shard from this node was cancelled, because an entity is handling a long call.
     RoleStays {
         /// The name of the shard's role.
         role: String,
@@ -792,7 +791,7 @@ pub enum Event {
         /// The name of one affected entity type or job queue.
         entity: String,
     },
-    /// A live member runs a release older than 0.1.6, which this release does not support. The two may disagree on
+    /// A live member runs a release older than 0.2.0, which this release does not support. The two may disagree on
     /// majorities, and fail to read each other's messages.
     #[non_exhaustive]
     MemberTooOld {

@@ -318,13 +318,13 @@ impl Event {
                 EventDescription::new(WARN, problem).with_remedy(remedy)
             }
             Self::MemberTooOld { node, ends } => {
-                let problem = format!("member {node} runs a release older than 0.1.6");
+                let problem = format!("member {node} runs a release older than 0.2.0");
                 let description = if *ends {
                     EventDescription::new(WARN, "this node is shutting down").because(problem)
                 } else {
                     EventDescription::new(WARN, problem)
                 };
-                description.with_remedy("upgrade all members to 0.1.6 first")
+                description.with_remedy("upgrade all members to 0.2.0 first")
             }
             Self::DiskListLags { waited } => {
                 let problem = format!(

@@ -8,13 +8,10 @@ use crate::engine::admission::name_succession::{
 use crate::engine::members::FormerNameHolder;
 use crate::engine::net_context::net;
 use crate::engine::protocol::message::{Hello, HelloRefusal, StreamMessage, StreamPurpose};
-use crate::engine::protocol::restart::{DISK_REPORT_VERSION, DiskReport};
+use crate::engine::protocol::restart::DiskReport;
 use crate::engine::transport::stream_table::{Stream, StreamPhase};
 use crate::engine::{Engine, StreamId};
 use crate::membership::{Identity, MemberRecord};
-
-/// The first protocol version that knows [`StreamMessage::RetainedTombstones`].
-const RETAINED_TOMBSTONES_VERSION: u8 = 2;
 
 impl Engine {
     /// Handles a hello. If a joining node wants a name that is in use,
@@ -64,8 +61,7 @@ impl Engine {
     }
 
     fn refusal_before_cluster(&self, hello: &Hello) -> HelloRefusal {
-        let takes_report = hello.purpose == StreamPurpose::Join && hello.common_versions.has(DISK_REPORT_VERSION);
-        match self.recovered.as_ref().filter(|_| takes_report) {
+        match self.recovered.as_ref().filter(|_| hello.purpose == StreamPurpose::Join) {
             Some(disk) => HelloRefusal::Restarting(Box::new(self.restart.report(&self.cx, &self.members, disk))),
             None => HelloRefusal::NotFormed,
         }
@@ -90,8 +86,6 @@ impl Engine {
         let Some(state) = self.streams.open.get_mut(&stream) else { return };
         state.peer = Some(peer);
         state.purpose = hello.purpose;
-        state.takes_retained_tombstones =
-            hello.purpose == StreamPurpose::Join && version >= RETAINED_TOMBSTONES_VERSION;
         state.phase = match hello.purpose {
             StreamPurpose::Join => StreamPhase::AwaitingPull(Some(Box::new((hello.identity, proved)))),
             StreamPurpose::Repair => StreamPhase::AwaitingPull(None),

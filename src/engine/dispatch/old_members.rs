@@ -1,4 +1,4 @@
-//! Members of a release older than 0.1.6. They speak protocol 1 as that release does, so no handshake refuses them.
+//! Members of a release older than 0.2.0. That release still speaks their protocol 1, so no handshake refuses them.
 
 use crate::engine::{Engine, Event};
 use crate::id::NodeId;
@@ -12,7 +12,7 @@ impl Engine {
         true
     }
 
-    /// Those that have joined this node's cluster. They stay in the view, because members of 0.1.6 count them too.
+    /// Those that have joined this node's cluster. They stay in the view, because members of 0.2.0 count them too.
     pub(super) fn too_old_member_problems(&self) -> impl Iterator<Item = Event> {
         self.too_old_members().map(|node| Event::MemberTooOld { node, ends: false })
     }

@@ -50,7 +50,7 @@ impl Engine {
         cx.founding.unreplaced_damaged_file = summary.damaged_file.filter(|_| summary.checkpoint.is_none());
         recovered.directory = summary.directory;
         recovered.adopt_stale = summary.adopt_stale;
-        // Release 0.1.6 keeps them, and does not update them.
+        // They are outdated if release 0.1.6 has written the disk since: it keeps them, and does not update them.
         let down = summary.down_disks.filter(|down| Some(down.writer) == recovered.writer_of_own_row());
         restart.on_disk_loaded(cx, down.map(|down| down.directories).unwrap_or_default());
         for address in summary.checkpoint.iter().flat_map(|checkpoint| &checkpoint.addresses) {

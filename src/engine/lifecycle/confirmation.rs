@@ -6,8 +6,7 @@
 //!                                                  └─ 60 s among unconfirmed members ─────────┘
 //! ```
 //!
-//! An unconfirmed node has an owner row that says so. A node without that row counts as confirmed, so nodes of releases
-//! that do not know the row do too.
+//! An unconfirmed node has an owner row that says so. A node without that row counts as confirmed.
 
 use std::time::Duration;
 

@@ -29,7 +29,6 @@ pub(in crate::engine) struct RoleAssignmentInput {
     pub(in crate::engine) queue_hosts: Arc<[QueueHost]>,
     pub(in crate::engine) balance: Balance,
     pub(in crate::engine) allows_rebalance: bool,
-    pub(in crate::engine) is_upgraded: bool,
     pub(in crate::engine) fingerprint: Fingerprint,
     pub(in crate::engine) cached_assignment: RoleAssignmentCache,
     pub(in crate::engine) fingerprints: PlacementFingerprints,
@@ -37,10 +36,10 @@ pub(in crate::engine) struct RoleAssignmentInput {
 
 impl RoleAssignmentInput {
     pub(in crate::engine) fn placement_input(&self) -> PlacementInput<'_> {
-        let Self { ref candidates, ref roles, ref holdings, balance, allows_rebalance, is_upgraded, .. } = *self;
+        let Self { ref candidates, ref roles, ref holdings, balance, allows_rebalance, .. } = *self;
         let roster = self.roster;
         let makes_room = !is_broken(Rule::NoRoomMade);
-        PlacementInput { candidates, roles, holdings, roster, balance, calm: allows_rebalance, makes_room, is_upgraded }
+        PlacementInput { candidates, roles, holdings, roster, balance, calm: allows_rebalance, makes_room }
     }
 
     pub(in crate::engine) fn assignment(&self) -> &Assignment {
@@ -77,12 +76,10 @@ impl RoleAssignmentInput {
         roster: usize,
         balance: Balance,
         is_calm: bool,
-        is_upgraded: bool,
     ) -> bool {
         let is_same = (!self.has_majority_roles() || self.roster == roster)
             && self.balance == balance
             && self.allows_rebalance == is_calm
-            && self.is_upgraded == is_upgraded
             && self.candidates.len() == candidates.len()
             && self.candidates.iter().zip(&candidates).all(|(one, other)| one.is_equal_except_for_load(other));
         if self.candidates.iter().zip(&candidates).any(|(one, other)| one.load != other.load) {
@@ -92,7 +89,6 @@ impl RoleAssignmentInput {
         self.roster = roster;
         self.balance = balance;
         self.allows_rebalance = is_calm;
-        self.is_upgraded = is_upgraded;
         is_same
     }
 

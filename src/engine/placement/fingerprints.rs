@@ -199,7 +199,6 @@ mod tests {
                 balance: Balance::Even,
                 calm: false,
                 makes_room: true,
-                is_upgraded: true,
             };
             fingerprints.update_input(&input, affected, affected);
             fingerprints.fingerprint()

@@ -17,15 +17,12 @@ impl Features {
     /// Stands for a missing row.
     pub const NONE: Self = Self(0);
 
-    /// The protocol of release 0.1.6, which every member must know. That release asks for each of these bits, and
-    /// silently falls back to an older rule beside a member that lacks one.
-    pub const BASELINE: Self = Self(0xf8cf_ffff);
+    /// The protocol of release 0.2.0, which every member must know. Keep announcing all of these bits: that release
+    /// refuses a member without the low ones, and silently falls back to older rules beside a member without bit 33.
+    pub const BASELINE: Self = Self(0x2_f8cf_ffff);
 
-    /// All protocol behaviour that release 0.2 adds.
-    pub const RELEASE_0_2: Self = Self(1 << 33);
-
-    /// The features of this build.
-    pub const OURS: Self = Self::BASELINE.union(Self::RELEASE_0_2);
+    /// The features of this build. All protocol behaviour that a release adds shares one bit; the next free one is 35.
+    pub const OURS: Self = Self::BASELINE;
 
     /// A state of the member: it is set not to vote.
     pub(in crate::engine) const IS_NON_VOTER: Self = Self(1 << 20);

@@ -249,7 +249,7 @@ pub(in crate::engine) enum StreamMessage {
         /// The responder has collected tombstones up to this stamp. No new write may have a lower one.
         floor: Stamp,
     },
-    /// Before the rows of an initial sync, in protocol version 2.
+    /// Before the rows of an initial sync.
     RetainedTombstones(RetainedTombstonesPart),
     /// The responder's context, sent before the last row. This breaks a rule on purpose.
     #[cfg(feature = "sabotage")]

@@ -8,9 +8,6 @@ use crate::crdt::codec;
 use crate::id::NodeId;
 use crate::wire::MAX_MEMBERS;
 
-/// The first protocol version that knows a [`DiskReport`].
-pub(in crate::engine) const DISK_REPORT_VERSION: u8 = 2;
-
 /// So many names fit the first frame of a stream.
 pub(in crate::engine) const MAX_REPORTED_NODES: usize = 16;
 

@@ -456,7 +456,7 @@ impl Replication {
                 }
             }
         };
-        if state.takes_retained_tombstones {
+        if state.purpose == StreamPurpose::Join {
             serve.retained_tombstones = net.cx.store.retained_tombstones(net.cx.now);
         }
         state.phase = StreamPhase::Serving(Box::new(serve));

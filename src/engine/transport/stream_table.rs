@@ -52,8 +52,6 @@ pub(in crate::engine) struct Stream {
     pub(in crate::engine) is_with_island: bool,
     /// Whether the session repairs a difference that keeps changing.
     pub(in crate::engine) has_changing_difference: bool,
-    /// Whether the other end joins, and knows that message.
-    pub(in crate::engine) takes_retained_tombstones: bool,
     pub(in crate::engine) reassembler: RosterReassembler,
     /// The other end's evictions of Down members. They apply only after its rows.
     pub(in crate::engine) deferred_evictions: Roster,
@@ -85,7 +83,6 @@ impl Stream {
             is_with_island: false,
             deferred_evictions: Roster::new(),
             has_changing_difference: false,
-            takes_retained_tombstones: false,
             reassembler: RosterReassembler::default(),
         }
     }

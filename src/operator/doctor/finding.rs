@@ -149,7 +149,7 @@ pub enum Check {
     /// different encoding than the table now uses.
     SchemaDiffers,
     /// A node seen in the last 150 s has no protocol version in common with this node, or a member runs a release
-    /// older than 0.1.6.
+    /// older than 0.2.0.
     NoCommonProtocol,
     /// The cluster key file is unreadable or invalid.
     KeyFile,

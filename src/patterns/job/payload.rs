@@ -17,12 +17,9 @@ const MAX_JOB_BYTES: usize = 60 << 10;
 pub(crate) struct Payload(Bytes);
 
 impl Payload {
-    pub(super) fn encode<J: Serialize + DeserializeOwned>(
-        job: &J,
-        are_members_upgraded: bool,
-    ) -> Result<Self, JobError> {
+    pub(super) fn encode<J: Serialize + DeserializeOwned>(job: &J) -> Result<Self, JobError> {
         let too_large = |bytes| JobError::TooLarge { bytes, limit: MAX_JOB_BYTES };
-        match encode_state(job, are_members_upgraded) {
+        match encode_state(job) {
             Ok(bytes) if bytes.len() > MAX_JOB_BYTES => Err(too_large(bytes.len())),
             Ok(bytes) => Ok(Self(Bytes::copy_from_slice(&bytes))),
             Err(RowError::ValueTooLong { bytes }) => Err(too_large(bytes)),
@@ -31,7 +28,7 @@ impl Payload {
     }
 
     fn from_json(json: &serde_json::Value) -> Result<Self, String> {
-        let Self(bytes) = Self::encode(json, false).map_err(|why| why.to_string())?;
+        let Self(bytes) = Self::encode(json).map_err(|why| why.to_string())?;
         let mut value = rmpv::decode::read_value(&mut &*bytes).map_err(|why| why.to_string())?;
         put_tags_first(&mut value);
         let mut ordered = Vec::with_capacity(bytes.len());

@@ -362,7 +362,7 @@ impl<E: SavedEntity> SavedContext<E> {
         let entity = checked_entity_type(queue)?;
         let span = MessageSpan::send(|| EndpointKind::Queue.named(queue));
         let (id, new) = span.finish(new_job(self.cluster(), &entity, job, options, &span))?;
-        let call = MessageEncoder::encode_unmarked(&JobCall::Post(new), ValueUsage::Message, false);
+        let call = MessageEncoder::encode_unmarked(&JobCall::Post(new), ValueUsage::Message);
         let call = call.map_err(|why| MessageError::NotUnderstood { why })?.into();
         let entry = OutboxEntry { id: new_number(&self.cluster().node), entity, key: id.clone(), call };
         self.changes.outbox.push(entry);
@@ -413,7 +413,7 @@ fn new_job<J: Serialize + DeserializeOwned>(
 ) -> Result<(String, NewJob), JobError> {
     let JobOptions { key, start } = options;
     let trace_context = span.context().cloned();
-    let job = Payload::encode(job, cluster.node.router.are_members_upgraded())?;
+    let job = Payload::encode(job)?;
     let new = NewJob { job, start, has_key: key.is_some(), trace_context };
     let id = key.unwrap_or_else(|| new_job_id(&cluster.node, entity));
     encode_key_for_layout(&id, Some(SAVED_LAYOUT))?;

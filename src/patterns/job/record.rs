@@ -157,10 +157,9 @@ impl JobRecord {
         }
     }
 
-    /// Release 0.1.6 cannot keep a moved one, and a full queue has no room for the new job.
+    /// A full queue has no room for the new job.
     fn movable_dead_letter(&self, queue: &HostedQueue, context: &RecordContext) -> Option<DeadLetter> {
-        let is_movable = context.alarm().is_none() && context.cluster().node.router.are_members_upgraded();
-        let job = self.job.clone().filter(|_| is_movable && !is_full(queue))?;
+        let job = self.job.clone().filter(|_| context.alarm().is_none() && !is_full(queue))?;
         let error = self.error.clone().unwrap_or_default();
         Some(DeadLetter {
             key: context.key().clone(),

@@ -27,7 +27,7 @@ pub(crate) struct OwnerChange {
     pub(crate) is_gained: bool,
 }
 
-/// The sink of the tables of a presence.
+/// The sink of the table of a presence.
 pub(super) struct PresenceIndex {
     /// Weak, because the store holds its sinks.
     store: Weak<Store>,

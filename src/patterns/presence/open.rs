@@ -40,8 +40,7 @@ pub(crate) struct OpenPresence {
     pub(super) reader: RowReader,
     /// Not set in a presence of the library.
     pub(super) check_entry: OnceLock<EntryCheck>,
-    /// This node writes only to the first.
-    tables: Vec<Arc<StoredTable>>,
+    table: Arc<StoredTable>,
     statuses: WatchReceiver<Arc<Status>>,
     spawner: NodeSpawner,
     next_number: AtomicU64,
@@ -74,15 +73,15 @@ impl OpenPresence {
         node: &Node,
         config: PresenceConfig,
         schema: String,
-        tables: &[TableName],
+        table: &TableName,
         guard: Option<Arc<ShapeGuard>>,
     ) -> Arc<Self> {
         let store = &node.context.store;
         let statuses = node.status_receiver();
         let visibility = OwnerVisibility::new(config.linger_or_default(), statuses.get().node.clone());
         let index = Arc::new(PresenceIndex::new(Arc::downgrade(store), visibility));
-        let tables: Vec<_> = tables.iter().map(|name| store.table(name)).collect();
-        tables.iter().for_each(|table| store.watch_with_existing_rows(table, Arc::clone(&index) as _));
+        let table = store.table(table);
+        store.watch_with_existing_rows(&table, Arc::clone(&index) as _);
         let mut reader = RowReader::new(&format!("@{}", config.name), node.spawner.clone());
         reader.shapes = guard;
         let presence = Arc::new(Self {
@@ -92,7 +91,7 @@ impl OpenPresence {
             context: Arc::clone(&node.context),
             index,
             check_entry: OnceLock::new(),
-            tables,
+            table,
             statuses,
             spawner: node.spawner.clone(),
             next_number: AtomicU64::new(0),
@@ -168,7 +167,7 @@ impl OpenPresence {
         }
         let name = encode_row_name(number, group);
         let now = self.admit_write(size_of::<u64>() + name.len() + value.len())?;
-        self.context.store.put_own(now, self.tables[0].name(), &name, value)?;
+        self.context.store.put_own(now, self.table.name(), &name, value)?;
         Ok(PresenceEntryGuard { presence: Arc::clone(self), number, name })
     }
 
@@ -201,7 +200,7 @@ impl OpenPresence {
         }
         let (needed, bytes, quota) = (growth as u64, self.bytes(), self.config.quota_or_default());
         if needed > 0 && bytes + needed > quota {
-            return Err(StoreWriteError::Quota { table: self.tables[0].name().clone(), needed, bytes, quota }.into());
+            return Err(StoreWriteError::Quota { table: self.table.name().clone(), needed, bytes, quota }.into());
         }
         Ok(now)
     }
@@ -209,12 +208,12 @@ impl OpenPresence {
     fn remove(&self, name: &[u8]) {
         // This fails only if the node has ended or leaves. Then the members delete all its rows.
         if let Ok(now) = self.context.now_if_running() {
-            let _ = self.context.store.remove_own(now, self.tables[0].name(), name);
+            let _ = self.context.store.remove_own(now, self.table.name(), name);
         }
     }
 
     fn bytes(&self) -> u64 {
-        self.tables.iter().map(|table| table.bytes()).sum()
+        self.table.bytes()
     }
 
     /// Visits each replica that has an entry in a group, in the order of their ids. Allocates nothing.
@@ -248,7 +247,7 @@ impl OpenPresence {
             watchers: state.watcher_count(),
             bytes: self.bytes(),
             quota: self.config.quota_or_default(),
-            tombstones: self.tables.iter().map(|table| table.tombstones()).sum(),
+            tombstones: self.table.tombstones(),
             skipped: self.reader.undecodable_row_count(),
         }
     }
@@ -277,10 +276,10 @@ impl PresenceEntryGuard {
 
     pub(super) fn update(&self, value: &[u8]) -> Result<(), WriteError> {
         let key = encode_owner_row_key(self.id().replica, &self.name);
-        let former = self.presence.tables[0].get(&key).map_or(value.len(), |former| former.len());
+        let former = self.presence.table.get(&key).map_or(value.len(), |former| former.len());
         let now = self.presence.admit_write(value.len().saturating_sub(former))?;
         // The row of a unique entry that has lost must not return.
-        Ok(self.presence.context.store.replace_own(now, self.presence.tables[0].name(), &self.name, value)?)
+        Ok(self.presence.context.store.replace_own(now, self.presence.table.name(), &self.name, value)?)
     }
 }
 

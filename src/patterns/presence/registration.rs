@@ -68,7 +68,7 @@ impl<G, V: Serialize + DeserializeOwned + 'static> Presence<G, V> {
         G: BorrowKey<Q>,
         Q: Serialize + ?Sized,
     {
-        let value = encode_value(value, self.is_named, &self.shared)?;
+        let value = encode_value(value, self.is_named)?;
         let (guard, has_lost) = self.shared.register(&encode_group(key)?, &value)?;
         Ok(Registration { entry: Tracked::new(guard, self.is_named), has_lost })
     }

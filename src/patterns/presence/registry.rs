@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use super::config::PresenceConfig;
 use super::error::{MAX_PRESENCES, PresenceError};
 use super::open::{OpenPresence, PresenceSummary};
-use super::row::table_names;
+use super::row::table_name;
 use super::typed::Presence;
 use crate::cluster::handle::Cluster;
 use crate::cluster::node::Extension;
@@ -105,7 +105,7 @@ impl Cluster {
             return Ok(Arc::clone(first));
         }
         let name = config.name.clone();
-        let tables = table_names(&name).map_err(|_| PresenceError::Name { name: name.clone() })?;
+        let table = table_name(&name).map_err(|_| PresenceError::Name { name: name.clone() })?;
         guard.map_or(Ok(()), |guard| guard.check())?;
         if !is_system_name(&name) {
             if open.keys().filter(|name| !is_system_name(name)).count() >= MAX_PRESENCES {
@@ -113,7 +113,7 @@ impl Cluster {
             }
             self.node.context.store.declare(&format!("@{name}"), &schema);
         }
-        let presence = OpenPresence::attach(&self.node, config, schema, &tables, guard.cloned());
+        let presence = OpenPresence::attach(&self.node, config, schema, &table, guard.cloned());
         open.insert(name, Arc::clone(&presence));
         Ok(presence)
     }

@@ -1,14 +1,12 @@
-//! How entries are stored: the names of the tables, and the keys of the rows.
+//! How entries are stored: the name of the table, and the keys of the rows.
 //!
 //! ```text
-//!   table   @NAME|live, then @NAME|live1 to @NAME|live7
+//!   table   @NAME|live
 //!   key     owner (8 bytes) | number (8 bytes) | encoded group
 //!   value   the encoded value
 //! ```
 //!
-//! The number of a unique entry is a stamp with the highest bit set. Release 0.1.6 shows it as an ordinary entry.
-//!
-//! Only release 0.1.6 writes to the numbered tables, once the first one has 4,096 rows.
+//! The number of a unique entry is a stamp with the highest bit set.
 
 use serde::{Deserialize, Serialize};
 
@@ -20,8 +18,6 @@ pub(super) const MAX_PRESENCE_NAME_BYTES: usize = TableName::MAX_BYTES - 8;
 pub(super) const MAX_GROUP_BYTES: usize = MAX_KEY - size_of::<ReplicaId>() - size_of::<u64>();
 
 pub(super) const FIRST_UNIQUE_NUMBER: u64 = 1 << 63;
-
-const TABLES_PER_PRESENCE: usize = 8;
 
 /// The cluster-wide identifier of one entry in a [`Presence`](super::Presence) collection.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
@@ -41,11 +37,9 @@ impl PresenceId {
     }
 }
 
-/// The names of the tables of a presence.
-pub(super) fn table_names(presence: &str) -> Result<Vec<TableName>, TableNameError> {
-    let first = format!("@{presence}{}", TableName::PRESENCE_SUFFIX);
-    let others = (1..TABLES_PER_PRESENCE).map(|place| TableName::new(format!("{first}{place}")));
-    [TableName::new(&first)].into_iter().chain(others).collect()
+/// The name of the table of a presence.
+pub(super) fn table_name(presence: &str) -> Result<TableName, TableNameError> {
+    TableName::new(format!("@{presence}{}", TableName::PRESENCE_SUFFIX))
 }
 
 /// The key of a row without its owner, which the store adds.

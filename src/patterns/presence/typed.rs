@@ -76,15 +76,11 @@ pub(super) fn encode_group(group: &(impl Serialize + ?Sized)) -> Result<Vec<u8>,
     }
 }
 
-pub(super) fn encode_value<V: Serialize + DeserializeOwned>(
-    value: &V,
-    is_named: bool,
-    presence: &OpenPresence,
-) -> Result<Vec<u8>, RowError> {
+pub(super) fn encode_value<V: Serialize + DeserializeOwned>(value: &V, is_named: bool) -> Result<Vec<u8>, RowError> {
     if !is_named {
         return encode_compact_checked(value).map(mark_if_ambiguous);
     }
-    let bytes = MessageEncoder::new(true, presence.context.store.are_members_upgraded(), MAX_VALUE)
+    let bytes = MessageEncoder::new(true, MAX_VALUE)
         .encode(value, ValueUsage::DecodedMessage)
         .map_err(|why| RowError::Encode { what: "value", why })?;
     if bytes.len() > MAX_VALUE {
@@ -129,7 +125,7 @@ impl<G, V: Serialize + DeserializeOwned + 'static> Presence<G, V> {
         Q: Serialize + ?Sized,
     {
         let group = encode_group(group)?;
-        let guard = self.shared.track(&group, &encode_value(value, self.is_named, &self.shared)?)?;
+        let guard = self.shared.track(&group, &encode_value(value, self.is_named)?)?;
         Ok(Tracked::new(guard, self.is_named))
     }
 
@@ -226,7 +222,7 @@ impl<V: Serialize + DeserializeOwned> Tracked<V> {
     ///
     /// Returns the same errors as [`Presence::track`]. After an error, the entry keeps its previous value.
     pub fn update(&self, value: &V) -> Result<(), WriteError> {
-        self.guard.update(&encode_value(value, self.is_named, &self.guard.presence)?)
+        self.guard.update(&encode_value(value, self.is_named)?)
     }
 }
 

@@ -181,8 +181,7 @@ impl<T> Topic<T> {
 
 impl<T: Serialize> Topic<T> {
     fn encode(&self, message: &T, span: &MessageSpan) -> Result<Vec<u8>, TopicError> {
-        let are_members_upgraded = self.cluster.node.router.are_members_upgraded();
-        let encoder = MessageEncoder::new(self.is_named, are_members_upgraded, MAX_TOPIC_MESSAGE_BYTES);
+        let encoder = MessageEncoder::new(self.is_named, MAX_TOPIC_MESSAGE_BYTES);
         let encoded = self.encode_checked.unwrap_or(MessageEncoder::encode_unchecked)(encoder, message);
         let bytes = encoded.map_err(|why| TopicError::Encode { why })?;
         if bytes.len() > MAX_TOPIC_MESSAGE_BYTES {

@@ -36,7 +36,7 @@ impl DataFile {
         }
     }
 
-    /// Release 0.1.6 would keep the position, and write rows that are newer than the log.
+    /// The position is outdated if release 0.1.6 has written the file since: it keeps the entry, and writes newer rows.
     pub(super) fn read_log_position(&self) -> Option<LogPosition> {
         let header = self.database.begin_read().ok()?.open_table(HEADER).ok()?;
         let (writer, position) = postcard::from_bytes(header.get(LOG_KEY).ok()??.value()).ok()?;

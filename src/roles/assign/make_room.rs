@@ -41,16 +41,15 @@ impl PlacementPlanner<'_> {
             }
         }
         // The search is bounded, and a pin must not cost another role its instance.
-        for row in short.into_iter().filter(|_| input.is_upgraded) {
+        for row in short {
             while self.rows[row].lacks_node() && self.displace_conflicting_role(row, PinnedBlocker::Displace) {}
         }
         self.clear_held_nodes();
     }
 
-    /// A role that has failed may fail again. Release 0.1.6 has no delay for that, and gives such a role no search.
+    /// A role that has failed may fail again, so its displacements are delayed.
     pub(super) fn may_search_for_room(&self, row: usize) -> bool {
-        let role = &self.rows[row];
-        if self.is_upgraded { !role.is_displacement_delayed } else { role.excluded_nodes == 0 }
+        !self.rows[row].is_displacement_delayed
     }
 
     /// The roles with a fixed count that could have another instance but for anti-affinity, in the order of placement.

@@ -154,7 +154,7 @@ impl PlacementPlanner<'_> {
             let in_zone = self.instances_in_zone(row, &counts, candidate_index);
             let order = InstanceDisplacementCost {
                 runs: host.is_incumbent(),
-                is_cordoned: self.is_upgraded && self.is_cordoned(candidate_index),
+                is_cordoned: self.is_cordoned(candidate_index),
                 is_pinned_by_task: host.is_pinned_by_task,
                 turn: self.turn_after_failure(row, candidate_index).map(|turn| (in_zone, turn)),
                 is_pinned: host.pinned,

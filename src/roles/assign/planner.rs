@@ -51,8 +51,6 @@ pub(super) struct PlacementPlanner<'a> {
     pub(super) balance: Balance,
     /// See [`PlacementInput::makes_room`].
     pub(super) makes_room: bool,
-    /// See [`PlacementInput::is_upgraded`].
-    pub(super) is_upgraded: bool,
     pub(super) held_nodes: Vec<HeldNode>,
     /// Whether a running instance makes way for a role on every node that had yielded its node to it.
     pub(super) has_reclaimed_node: bool,
@@ -120,7 +118,6 @@ impl<'a> PlacementPlanner<'a> {
             pools: pools.into_iter().collect(),
             balance: input.balance,
             makes_room: input.makes_room,
-            is_upgraded: input.is_upgraded,
             held_nodes: Vec::new(),
             has_reclaimed_node: false,
             uneven: false,

@@ -52,7 +52,7 @@ impl PlacementPlanner<'_> {
             let is_original = older < self.rows[row].wanted;
             let rank = if is_original && host.is_pinned_by_task {
                 DuplicateRank::PinnedOriginal
-            } else if !is_original && self.is_upgraded && self.is_cordoned(*candidate_index) {
+            } else if !is_original && self.is_cordoned(*candidate_index) {
                 DuplicateRank::CopyOnCordonedNode
             } else {
                 DuplicateRank::Ordinary

@@ -15,7 +15,6 @@ pub(super) struct PlacedInstance {
     pub(super) started: InstanceId,
     pub(super) why: PlacementReason,
     pub(super) pinned: bool,
-    /// Always `false` beside a member of release 0.1.6.
     pub(super) is_pinned_by_task: bool,
     /// See [`PlacementInput::awaited_start`].
     pub(super) start: Option<StartAge>,
@@ -53,7 +52,7 @@ pub(super) struct RolePlacementPlan<'a> {
     pub(super) wanted: usize,
     /// The number of suitable nodes that are not eligible, because they gave the role up.
     pub(super) excluded_nodes: usize,
-    /// The candidate that gave it up last. Always `None` beside a member of release 0.1.6.
+    /// The candidate that gave it up last.
     pub(super) last_failed: Option<CandidateIndex>,
     /// Whether it keeps failing, and must wait before it stops running instances again.
     pub(super) is_displacement_delayed: bool,
@@ -105,7 +104,7 @@ pub(super) fn role_plan_from_claims<'a>(
     policy_block: bool,
 ) -> RolePlacementPlan<'a> {
     let failed = claims.iter().filter(|holding| holding.claim.has_failed());
-    let youngest = failed.clone().max_by_key(|holding| holding.claim.started).filter(|_| input.is_upgraded);
+    let youngest = failed.clone().max_by_key(|holding| holding.claim.started);
     let excluded: Vec<CandidateIndex> = failed.filter_map(|holding| seat_of.get(&holding.holder).copied()).collect();
     let able = if excluded.is_empty() {
         suited.clone()
@@ -127,7 +126,7 @@ pub(super) fn role_plan_from_claims<'a>(
                     started,
                     why: PlacementReason::Incumbent,
                     pinned,
-                    is_pinned_by_task: input.is_upgraded && holding.claim.is_pinned_by_task(),
+                    is_pinned_by_task: holding.claim.is_pinned_by_task(),
                     start: input.awaited_start(spec, &holding.claim),
                 },
             );
@@ -157,7 +156,7 @@ pub(super) fn role_plan_from_claims<'a>(
         spec,
         excluded_nodes: suited.nodes - able.nodes,
         last_failed: youngest.and_then(|holding| seat_of.get(&holding.holder).copied()),
-        is_displacement_delayed: input.is_upgraded && claims.iter().any(|it| it.claim.delays_displacement()),
+        is_displacement_delayed: claims.iter().any(|it| it.claim.delays_displacement()),
         eligible: able,
         lowest_load: 0,
         wanted,

@@ -51,7 +51,6 @@ impl InputFixture {
             balance: *balance,
             calm: *calm,
             makes_room: true,
-            is_upgraded: true,
         };
         let mut piece = |section, piece: &[u8]| pieces.push((section, piece.to_vec()));
         input.fingerprint_view(&mut piece);
@@ -144,7 +143,6 @@ fn an_instance_is_surplus_only_if_each_assigned_host_keeps_one() {
             balance,
             calm,
             makes_room: true,
-            is_upgraded: true,
         };
         (input.has_surplus_instances("r"), input.is_surplus_instance("r", larry, hosts))
     };

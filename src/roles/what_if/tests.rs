@@ -29,7 +29,6 @@ fn stable_cluster(nodes: u64, roles: usize) -> OwnedPlacementInput {
         balance: Balance::Even,
         calm: true,
         makes_room: true,
-        is_upgraded: true,
     };
     let assignment = assign_roles(&cluster.as_input());
     cluster.apply_assignment(&assignment);

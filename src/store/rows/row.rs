@@ -64,7 +64,7 @@ impl TableName {
     /// The maximum length of a table name, in bytes of UTF-8.
     pub const MAX_BYTES: usize = 128;
 
-    /// Follows the name of a presence in the names of its owner tables.
+    /// Follows the name of a presence in the name of its owner table.
     pub(crate) const PRESENCE_SUFFIX: &str = "|live";
 
     /// Follows the name of a table in the name of the table that records its shapes.
@@ -133,11 +133,11 @@ impl TableName {
         Self::new(format!("{name}{}", Self::SHAPE_SUFFIX)).ok()
     }
 
-    /// Whether the library decides how many rows the table has. The tables of a presence have reserved names, but the
-    /// application fills them, and the engine does not read them.
+    /// Whether the library decides how many rows the table has. The table of a presence has a reserved name, but the
+    /// application fills it, and the engine does not read it.
     #[inline]
     pub(in crate::store) fn is_system(&self) -> bool {
-        self.is_reserved() && !(self.is_owner() && self.0.contains(Self::PRESENCE_SUFFIX))
+        self.is_reserved() && !(self.is_owner() && self.0.ends_with(Self::PRESENCE_SUFFIX))
     }
 }
 

@@ -262,8 +262,9 @@ impl StoreTransaction<'_> {
         self.core.is_present(replica)
     }
 
-    pub(crate) fn are_members_upgraded(&self) -> bool {
-        self.store.are_members_upgraded()
+    /// Whether this writes to the store of the local tables.
+    pub(crate) fn is_local(&self) -> bool {
+        self.store.is_local()
     }
 
     /// Whether a process is known to have ended.

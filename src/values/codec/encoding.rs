@@ -145,11 +145,8 @@ pub(crate) fn decode_named<V: DeserializeOwned>(
 }
 
 /// Encodes a saved state or a job.
-pub(crate) fn encode_state<V>(value: &V, are_members_upgraded: bool) -> Result<Vec<u8>, RowError>
-where
-    V: Serialize + DeserializeOwned,
-{
-    let extensions = AllowedExtTypes::NestedNulls.if_upgraded(are_members_upgraded);
+pub(crate) fn encode_state<V: Serialize + DeserializeOwned>(value: &V) -> Result<Vec<u8>, RowError> {
+    let extensions = AllowedExtTypes::NestedNulls;
     let mut bytes = EncodedBytes::new();
     encode_row_value::<V, MessagePack>(value, EncodeRules { extensions, ..ValueUsage::Stored.into() }, &mut bytes)?;
     Ok(bytes.into_vec())

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! Plain binary would not do for the list: under `tag`, `untagged` and `flatten`, serde does not read it as a `Vec`.
-//! Saved states and jobs hold type 117, so its form is fixed. Release 0.1.6 reads neither type.
+//! Saved states and jobs hold type 117, so its form is fixed.
 
 use bytes::Bytes;
 use serde::de::value::SeqDeserializer;
@@ -27,13 +27,6 @@ pub(crate) enum AllowedExtTypes {
     NestedNulls,
     /// For messages.
     All,
-}
-
-impl AllowedExtTypes {
-    /// None are used while a member may run release 0.1.6.
-    pub(crate) fn if_upgraded(self, are_members_upgraded: bool) -> Self {
-        if are_members_upgraded { self } else { Self::None }
-    }
 }
 
 pub(super) fn write_nested_null<S: Serializer>(serializer: S, depth: u8) -> Result<S::Ok, S::Error> {

@@ -204,7 +204,7 @@ mod tests {
     #[test]
     fn the_bytes_between_nodes_stay() {
         assert_eq!(POSITIONS.encode_unchecked(&300_u32).unwrap(), [0xac, 2]);
-        let named = MessageEncoder::new(true, false, usize::MAX).encode_unchecked(&Ok::<_, ()>(7_u32)).unwrap();
+        let named = MessageEncoder::new(true, usize::MAX).encode_unchecked(&Ok::<_, ()>(7_u32)).unwrap();
         assert_eq!(named, b"\x80\x00\xd7uNi\xb5\x01\x00\x00\x81\xa2Ok\x07");
         let traced = MessageParts { encoding: Positions, trace_context: b"abc", value: &[7] };
         assert_eq!(traced.join(), b"\x80\x00\xd7uNi\xb5\x00\x03\x00abc\x07");

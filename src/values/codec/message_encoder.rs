@@ -33,19 +33,17 @@ const HOW_TO_GET_NAMES: &str = "remove `.positional()`, or `const NAMED: bool = 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct MessageEncoder {
     is_named: bool,
-    extensions: AllowedExtTypes,
     /// The sender itself refuses a larger message.
     max_bytes: usize,
 }
 
 impl MessageEncoder {
     /// For the library's own types.
-    pub(crate) const POSITIONS: Self =
-        Self { is_named: false, extensions: AllowedExtTypes::None, max_bytes: usize::MAX };
+    pub(crate) const POSITIONS: Self = Self { is_named: false, max_bytes: usize::MAX };
 
     #[inline]
-    pub(crate) fn new(is_named: bool, are_members_upgraded: bool, max_bytes: usize) -> Self {
-        Self { is_named, extensions: AllowedExtTypes::All.if_upgraded(are_members_upgraded), max_bytes }
+    pub(crate) fn new(is_named: bool, max_bytes: usize) -> Self {
+        Self { is_named, max_bytes }
     }
 
     /// For a message whose size does not matter, because it stays on its node.
@@ -60,7 +58,7 @@ impl MessageEncoder {
     where
         T: Serialize + DeserializeOwned,
     {
-        let rules = EncodeRules { usage, extensions: self.extensions, is_strict: self.is_named };
+        let rules = EncodeRules { usage, extensions: AllowedExtTypes::All, is_strict: self.is_named };
         let mut bytes = EncodedBytes::new();
         match write_marked(value, self.is_named, rules, &mut bytes) {
             Ok(()) if !self.is_named || bytes.len() <= self.max_bytes => Ok(bytes),
@@ -101,15 +99,11 @@ impl MessageEncoder {
     }
 
     /// Encodes a value by names and without a mark, for a reader that takes nothing else.
-    pub(crate) fn encode_unmarked<T>(
-        value: &T,
-        usage: ValueUsage,
-        are_members_upgraded: bool,
-    ) -> Result<Vec<u8>, String>
+    pub(crate) fn encode_unmarked<T>(value: &T, usage: ValueUsage) -> Result<Vec<u8>, String>
     where
         T: Serialize + DeserializeOwned,
     {
-        let rules = EncodeRules { extensions: AllowedExtTypes::All.if_upgraded(are_members_upgraded), ..usage.into() };
+        let rules = EncodeRules { extensions: AllowedExtTypes::All, ..usage.into() };
         let mut bytes = EncodedBytes::new();
         let result = encode_checked::<T, MessagePack>(value, rules, &mut bytes);
         result.map_err(|error| describe_refusal(type_name::<T>(), &error))?;
@@ -136,9 +130,9 @@ impl MessageEncoder {
     fn encode_names_unchecked<T: Serialize + ?Sized>(self, value: &T) -> Result<EncodedBytes, ValueError> {
         let mut bytes = EncodedBytes::new();
         let mut encoding = MessageEncoding::Names;
-        if encode_unchecked::<T, MessagePack>(value, Form::Compact, self.extensions, &mut bytes)? {
+        if encode_unchecked::<T, MessagePack>(value, Form::Compact, AllowedExtTypes::All, &mut bytes)? {
             let mut readable = EncodedBytes::new();
-            encode_unchecked::<T, MessagePack>(value, Form::Readable, self.extensions, &mut readable)?;
+            encode_unchecked::<T, MessagePack>(value, Form::Readable, AllowedExtTypes::All, &mut readable)?;
             encoding = self.choose_forms(&mut bytes, &readable);
         }
         encoding.mark(&mut bytes);

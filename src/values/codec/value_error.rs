@@ -56,8 +56,7 @@ impl ValueError {
                 )
             }
             ValueCause::NullInOption => {
-                "`Some(None)`, `Some(())` or `Some(Value::Null)` would be deserialized as `None`; use an enum, or, \
-                 outside a table, finish the upgrade from release 0.1.6"
+                "`Some(None)`, `Some(())` or `Some(Value::Null)` would be deserialized as `None`; use an enum"
                     .to_owned()
             }
             ValueCause::Differs => {

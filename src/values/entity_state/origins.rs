@@ -1,7 +1,7 @@
 //! [`Origins`]: the versions in which the state and the alarm of a saved entity last changed.
 //!
-//! The format of a version has no field for them, and release 0.1.6 must read it. So they follow its ancestors, behind
-//! a tag. That release may copy them into a version of its own, so the tag names the writer for which they hold.
+//! The stored form of a version has no field for them, so they follow its ancestors, behind a tag. Release 0.1.6 may
+//! have copied them into a version of its own, so the tag names the writer for which they hold.
 
 use crate::id::ReplicaId;
 use crate::time::Stamp;

@@ -36,7 +36,7 @@ pub struct ReplicaShareLineage {
     gone: bool,
     /// The shares that it replaces, by author.
     replaced: BTreeMap<ReplicaId, ReplacedReplicaShares>,
-    /// Only in a counter. It is encoded as a replaced share of [`NO_REPLICA`], which release 0.1.6 ignores.
+    /// Only in a counter. It is encoded as a replaced share of [`NO_REPLICA`]: the stored form has no field for it.
     #[serde(skip)]
     pub(super) removed: Removed,
 }

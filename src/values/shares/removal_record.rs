@@ -46,7 +46,6 @@ enum RecordUpkeep {
 
 impl ReplicaSharesOfKey {
     /// Records the removal of all live shares of a counter, unless no later share and no fold can bring any back.
-    /// Release 0.1.6 subtracts nothing, so totals are recorded only once all members are upgraded.
     ///
     /// # Errors
     /// Those of encoding and writing a row.
@@ -66,6 +65,10 @@ impl ReplicaSharesOfKey {
         key: &[u8],
         (table, writer): (&StoredTable, &mut StoreTransaction<'_>),
     ) -> Result<Option<NewRecord>, RowError> {
+        // No share of a local table can arrive later.
+        if writer.is_local() {
+            return Ok(None);
+        }
         let is_durable = writer.is_durable_and_replicated(table);
         let mut removed = Vec::new();
         let mut seen = SeenShares::new();
@@ -76,7 +79,7 @@ impl ReplicaSharesOfKey {
             let is_gone = !writer.is_member(author) && writer.has_ended(author) && writer.has_departed(author);
             // The disk of an ended author may hold a later share.
             let is_final = author == writer.replica() || (is_gone && !is_durable);
-            let total = seen_share(row, value, end.is_some()).filter(|_| writer.are_members_upgraded() && !is_final);
+            let total = seen_share(row, value, end.is_some()).filter(|_| !is_final);
             if total.is_some() || (is_durable && end.is_none()) {
                 removed.push((author, lineage.version()));
                 seen.extend(total.map(|total| (author, total)));
@@ -86,9 +89,7 @@ impl ReplicaSharesOfKey {
         for row in self.folds.rows().filter(|_| is_durable) {
             removed.push((row.author, row.version));
             removed.extend(row.fold.absorbed.iter().map(|(author, absorbed)| (*author, absorbed.version)));
-            if writer.are_members_upgraded() {
-                add_later_shares(&mut seen, seen_in_fold(&row.fold));
-            }
+            add_later_shares(&mut seen, seen_in_fold(&row.fold));
             expires = expires.max(Some(writer.end_of_grace()));
         }
         if removed.is_empty() {

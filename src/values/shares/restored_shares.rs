@@ -4,8 +4,8 @@
 //! author, a counter would count a share twice if its author adds to it meanwhile, or if two nodes restore at once.
 //! One of the new shares replaces those of all other authors, also within folds that this node has not seen.
 //!
-//! Once all members are upgraded, a counter's authors that may still add keep their rows for that. Their amounts in the
-//! backup go to a fixed author, and a removal record subtracts what was present.
+//! A counter's authors that may still add keep their rows for that. Their amounts in the backup go to a fixed author,
+//! and a removal record subtracts what was present.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -94,7 +94,7 @@ pub(crate) fn restore_shares(
     let backup = merged(wanted);
     let may_add = |author| {
         let has_share = replica_share_row_key(key, &[], author).is_ok_and(|row| present.live.contains_key(&row));
-        writer.are_members_upgraded() && holds::<Counter>(table.name()) && (has_share || writer.is_member(author))
+        holds::<Counter>(table.name()) && (has_share || writer.is_member(author))
     };
     let mut shares = shares_by_author(&backup, wanted, &may_add)?;
     if shares.is_empty() && present.live.is_empty() {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use unisono::internal::testkit::Rng;
 use unisono::storage::SetAsideReason;
-use unisono::testkit::{DiskFault, NodeOptions, TestCluster};
+use unisono::testkit::{DiskFault, TestCluster};
 use unisono::{Cluster, Lww, Table, TableConfig};
 
 use crate::workloads::durable::{settings, start};
@@ -42,27 +42,6 @@ fn a_leave_merges_the_log_and_deletes_it() {
         node_with_logged_rows(&cluster).await.leave().await.unwrap();
         assert_eq!(cluster.disk("n1").files(), [PathBuf::from("/data/rows.redb")]);
         assert!(has_logged_rows(&start(&cluster, "n1").await));
-    });
-}
-
-#[test]
-fn a_node_has_no_log_while_a_member_runs_the_last_release() {
-    TestCluster::run(1, |cluster| async move {
-        let node = node_with_logged_rows(&cluster).await;
-        cluster.set_engine_options("old", NodeOptions::named("old").last_release());
-        let old = start(&cluster, "old").await;
-        cluster.settle().await.unwrap();
-        commit(&node, 20, 1).await;
-        cluster.advance(MS).await;
-        assert!(!has_file(&cluster, "rows.log"));
-        old.leave().await.unwrap();
-        cluster.settle().await.unwrap();
-        for key in 21..24 {
-            commit(&node, key, 1).await;
-        }
-        assert!(has_file(&cluster, "rows.log"));
-        cluster.unplug("n1");
-        assert_eq!(settings(&start(&cluster, "n1").await).len(), 24);
     });
 }
 

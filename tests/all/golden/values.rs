@@ -115,7 +115,7 @@ fn system() -> Vec<Sample> {
         Sample::value("row.role.removed", &(None::<RoleSpec>, Stamp(14), false)),
         Sample::value("row.token", &Stamp(15)),
         Sample::value("row.fingerprint", &Fingerprint(0x0102_0304_0506_0708_090a_0b0c_0d0e_0f10)),
-        // Release 0.1.6 silently falls back to older rules beside a member that lacks one of these bits.
+        // Release 0.2.0 refuses a member that lacks one of these bits, or silently falls back to older rules beside it.
         Sample::value("row.features.baseline", &Features::BASELINE),
         Sample::value("row.features", &Features::OURS),
         Sample::value(

@@ -166,28 +166,23 @@ fn a_cleared_field_stays_cleared_in_calls_states_and_jobs() {
 }
 
 #[test]
-fn what_fitted_by_position_still_arrives_with_and_without_a_member_of_the_last_release() {
+fn what_fitted_by_position_still_arrives() {
     #[derive(Clone, Default, Serialize, Deserialize)]
     struct Upload {
         is_checked: Option<()>,
         bytes: Vec<u8>,
         patches: Vec<OldPatch>,
     }
-    for has_old_member in [false, true] {
-        TestCluster::run(1, async |cluster| {
-            if has_old_member {
-                as_last_release(&cluster, "old");
-            }
-            join(&cluster, "old", host::<Upload>).await;
-            join(&cluster, "new", |it| it).await;
-            for upload in [
-                Upload { is_checked: Some(()), ..Upload::default() },
-                Upload { bytes: vec![200; 60_000], ..Upload::default() },
-                Upload { patches: vec![OldPatch::default(); 20_000], ..Upload::default() },
-            ] {
-                let expected = show(&upload);
-                assert!(send::<Upload, Upload>(&cluster, &upload).await.iter().all(|arrived| *arrived == expected));
-            }
-        });
-    }
+    TestCluster::run(1, async |cluster| {
+        join(&cluster, "old", host::<Upload>).await;
+        join(&cluster, "new", |it| it).await;
+        for upload in [
+            Upload { is_checked: Some(()), ..Upload::default() },
+            Upload { bytes: vec![200; 60_000], ..Upload::default() },
+            Upload { patches: vec![OldPatch::default(); 20_000], ..Upload::default() },
+        ] {
+            let expected = show(&upload);
+            assert!(send::<Upload, Upload>(&cluster, &upload).await.iter().all(|arrived| *arrived == expected));
+        }
+    });
 }

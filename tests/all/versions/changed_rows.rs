@@ -10,7 +10,6 @@ use unisono::{Lww, Table, TableConfig};
 
 use super::*;
 use crate::workloads::backups::export;
-use crate::workloads::durable::store_of;
 
 macro_rules! orders {
     ($($version:ident { $($fields:tt)* })*) => {$(
@@ -268,22 +267,6 @@ fn the_first_rows_of_a_new_table_need_no_repair() {
         open::<Lww<u32>>(&b).insert_many((0..600).map(|key| (key, 4))).unwrap();
         cluster.advance(SECOND / 100).await;
         assert_eq!(table.len(), 600);
-    });
-}
-
-#[test]
-fn rows_of_the_last_release_get_their_shape_once_it_has_left() {
-    TestCluster::run(1, async |cluster| {
-        as_last_release(&cluster, "old");
-        let (_old, new) = deploy(&cluster).await;
-        let table = open::<Lww<v1::Order>>(&new);
-        table.insert(&0, &ORDER).unwrap();
-        cluster.advance(5 * SECOND).await;
-        let tables = store_of(&cluster, "old").all_tables();
-        assert!(tables.iter().all(|table| table.is_empty() || !table.name().as_str().ends_with("|shape")));
-        cluster.node("old").leave().await.unwrap();
-        cluster.advance(5 * SECOND).await;
-        refusal::<Lww<swapped::Order>>(&join(&cluster, "later", |it| it).await);
     });
 }
 

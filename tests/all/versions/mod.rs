@@ -16,7 +16,7 @@ mod values;
 use serde::{Deserialize, Serialize};
 use unisono::doctor::{Check, Finding};
 use unisono::error::MessageError;
-use unisono::testkit::{NodeOptions, TestCluster};
+use unisono::testkit::TestCluster;
 use unisono::{Builder, Cluster};
 
 use self::app::{App, Version};
@@ -89,11 +89,6 @@ async fn join(cluster: &TestCluster, name: &str, setup: impl Fn(Builder) -> Buil
     let node = cluster.start(name, setup).await.unwrap();
     cluster.settle().await.unwrap();
     node
-}
-
-/// The node of this name will announce the features of release 0.1.6.
-fn as_last_release(cluster: &TestCluster, name: &str) {
-    cluster.set_engine_options(name, NodeOptions::named(name).last_release());
 }
 
 async fn undecodable(node: &Cluster) -> Vec<Finding> {

@@ -44,7 +44,7 @@ const WARNINGS: &[(&str, &str)] = &[
     ("EntityShardsDiffer", "keeps its 4 shards"),
     ("SchemaDiffers", "neither node reads"),
     ("NoCommonProtocol", "speaks protocol"),
-    ("MemberTooOld", "runs a release older than 0.1.6"),
+    ("MemberTooOld", "runs a release older than 0.2.0"),
     ("NameTaken", "the same name or address"),
     ("DirectoryCopied", "copies of the same data directory"),
     ("NotAuthentic", "which this node lacks"),

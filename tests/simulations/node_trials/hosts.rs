@@ -269,7 +269,6 @@ impl World {
         let mut options = NodeOptions::named(NAMES[host]).departed_authors(self.setup.departed_authors);
         if host == 0 && self.setup.has_released_node {
             options = options.last_release();
-            self.tables.history.has_had_released_node = true;
         }
         self.cluster.set_engine_options(&self.hosts[host].machine, options);
         let mut founding = FoundingConfig::default();

@@ -65,7 +65,6 @@ pub(super) struct History {
     pub(super) writes: Vec<Write>,
     /// When a node last started from a disk that may lack [`Kind::Late`].
     pub(super) last_start_without_late: Duration,
-    pub(super) has_had_released_node: bool,
     /// The sum of the errors of the clocks that were set.
     pub(super) clock_errors: Duration,
     /// Since the time of a cluster was wrong: until when nodes may have had different times, at a founding or as
@@ -128,9 +127,6 @@ impl History {
             !is_copied || removal.context.includes(&write.context.of_replica(write.author))
         };
         match kind {
-            Kind::Counter => {
-                (self.has_had_released_node && !of_key.all(was_seen)).then_some(known_anomalies::COUNTER_DURING_UPGRADE)
-            }
             Kind::Merge => {
                 (!of_key.all(|write| was_seen(write) && had_share(write))).then_some(known_anomalies::CONCURRENT_SHARE)
             }

@@ -271,27 +271,6 @@ fn an_evicted_node_brings_back_no_removed_counter_or_element() {
 }
 
 #[test]
-fn rows_come_back_and_are_counted_if_only_a_node_of_the_last_release_has_joined_since_their_removal() {
-    TestCluster::run(1, |cluster| async move {
-        let [first, evicted] = cluster.start_all(["first", "evicted"], wan).await.unwrap();
-        park(&cluster, &first, 0..20).await;
-        cluster.freeze("evicted");
-        cluster.advance(MINUTE).await;
-        first.forget(evicted.node()).await.unwrap();
-        remove(&first, 0..10);
-        cluster.advance(MINUTE).await;
-        cluster.set_engine_options("pod-0", unisono::testkit::NodeOptions::named("pod-0").last_release());
-        let heir = start_pod(&cluster, 0).await;
-        first.leave().await.unwrap();
-        cluster.resume("evicted");
-        cluster.settle().await.unwrap();
-        let host = cluster.index("pod-0");
-        assert_eq!(cluster.with_simulation(|simulation| simulation.engine(host).unwrap().stats().resurrected), 10);
-        assert_all_hold(&[heir, evicted], 0..20);
-    });
-}
-
-#[test]
 fn the_return_of_an_evicted_node_is_no_conflict() {
     TestCluster::run(1, |cluster| async move {
         let [a, b] = cluster.start_all(["a", "b"], with_roles).await.unwrap();

@@ -146,23 +146,14 @@ fn an_alarm_fires_once_if_the_save_that_set_it_is_written_again() {
     });
 }
 
-/// Release 0.1.6 names a version as an ancestor even if it has ruled it out.
 #[test]
-fn a_save_that_is_written_again_yields_to_its_heir_but_not_beside_the_last_release() {
-    for has_released_node in [false, true] {
-        TestCluster::run(1, async |cluster| {
-            if has_released_node {
-                cluster.set_engine_options("c", NodeOptions::named("c").last_release());
-            }
-            let partition = cut_off_during(&cluster, ReminderCall::Edit).await;
-            assert_eq!(remind(cluster.node("b"), ReminderCall::Edit).await.edits, 3);
-            partition.heal();
-            assert_eq!(
-                outcome(&cluster).await,
-                (Reminder { edits: 3, rings: 0, repeats: false }, has_released_node.into())
-            );
-        });
-    }
+fn a_save_that_is_written_again_yields_to_its_heir() {
+    TestCluster::run(1, async |cluster| {
+        let partition = cut_off_during(&cluster, ReminderCall::Edit).await;
+        assert_eq!(remind(cluster.node("b"), ReminderCall::Edit).await.edits, 3);
+        partition.heal();
+        assert_eq!(outcome(&cluster).await, (Reminder { edits: 3, rings: 0, repeats: false }, 0));
+    });
 }
 
 /// The founder has begun its term alone, so its versions are fresh.

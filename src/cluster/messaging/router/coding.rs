@@ -1,7 +1,5 @@
 //! How the messages of this node are encoded, and what the doctor learns when they are decoded.
 
-use std::sync::atomic::Ordering;
-
 use super::MessageRouter;
 use crate::cluster::messaging::endpoint::Endpoint;
 use crate::cluster::messaging::message_key::MessageKey;
@@ -13,14 +11,10 @@ use crate::values::codec::message::DecodeError;
 use crate::values::codec::message_encoder::MessageEncoder;
 
 impl MessageRouter {
-    pub(crate) fn are_members_upgraded(&self) -> bool {
-        self.local_node.are_members_upgraded.load(Ordering::Acquire)
-    }
-
     /// For a message to a role or a handler, or a reply. The key shares the body with the value.
-    pub(in crate::cluster::messaging) fn encoder(&self, is_named: bool, key: Option<&MessageKey>) -> MessageEncoder {
+    pub(in crate::cluster::messaging) fn encoder(is_named: bool, key: Option<&MessageKey>) -> MessageEncoder {
         let max_bytes = MAX_BODY_BYTES - key.map_or(0, MessageKey::prefix_len);
-        MessageEncoder::new(is_named, self.are_members_upgraded(), max_bytes)
+        MessageEncoder::new(is_named, max_bytes)
     }
 
     /// Runs `decode`, and notes a failure or dropped fields for the doctor. The error is the text for the sender.

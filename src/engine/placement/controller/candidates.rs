@@ -68,7 +68,6 @@ impl PlacementController {
     ) -> ViewChange {
         let next = View::of_live_members(cx, members, parts.system);
         if parts.voters.update_non_voters(cx, members, parts.system, &next) {
-            parts.system.note_whether_members_are_upgraded(cx);
             parts.local.on_down_members_changed(cx, members, parts.system);
         }
         let had_majority_only_with_joiners = parts.voters.has_majority_only_with_joiners();
@@ -87,9 +86,7 @@ impl PlacementController {
             candidates.iter().filter_map(|candidate| queue_host(parts.system, candidate)).collect();
         let roster = parts.voters.electorate().protocol_size();
         let balance = lowest_balance(parts.system, &next).unwrap_or(cx.config.balance);
-        let is_upgraded =
-            next.members().all(|it| parts.system.protocol_features_of(it).contains(Features::RELEASE_0_2));
-        let has_same_plan = self.input.replace_candidates(candidates, roster, balance, is_calm, is_upgraded);
+        let has_same_plan = self.input.replace_candidates(candidates, roster, balance, is_calm);
         parts.view.publish(cx, members, next);
 
         if !has_same_rules {

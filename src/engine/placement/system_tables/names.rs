@@ -13,7 +13,7 @@ pub(in crate::engine) const ROLE_VOTES_ROW_KEY: &[u8] = b"votes";
 /// The name of the table of evicted nodes that still count for a majority. The key is the name.
 const EVICTED_VOTERS_TABLE: &str = "_absent";
 
-/// The value of such a row. Release 0.1.6 lets all members vote while a row is empty.
+/// The value of such a row, as all releases write it.
 pub(in crate::engine) const ABSENT_ROW_VALUE: &[u8] = &[1];
 
 /// The name of the table of members that have [lost their vote](crate::engine::placement::voters). The key is the

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use crate::engine::Features;
 use crate::engine::context::Context;
 use crate::engine::placement::system_tables::decoded_rows::{ChangedRoles, DecodedSystemRows};
 use crate::engine::placement::system_tables::{StaleRows, SystemTables};
@@ -29,10 +28,6 @@ impl SystemTables {
         }
         let store = &cx.store;
         let mut declaring = Vec::new();
-        let have_members_changed = match &self.stale_rows {
-            StaleRows::Rows(rows) => rows.iter().any(|(table, _)| *table == self.tables.members),
-            StaleRows::All => true,
-        };
         let known = &mut self.seen_tokens;
         let unobserved = &mut self.unobserved_tokens;
         let mut see = |role: &str, token: FencingToken, started: InstanceId| {
@@ -70,9 +65,6 @@ impl SystemTables {
         if self.has_disk() {
             store.note_known_disk();
         }
-        if have_members_changed && cx.has_joined_or_founded_cluster() {
-            self.note_whether_members_are_upgraded(cx);
-        }
         for member in declaring {
             if cx.may_features_be_late(member) {
                 self.decoded.members.remove(&member);
@@ -83,13 +75,6 @@ impl SystemTables {
             // `Store::start_over` drops the rows of an interrupted join without notice.
             self.stale_rows = StaleRows::All;
         }
-    }
-
-    /// Tells the store whether all members that count can read the forms of release 0.2.
-    pub(in crate::engine) fn note_whether_members_are_upgraded(&self, cx: &Context) {
-        let counted = self.decoded.features.iter().filter(|(member, _)| cx.counts_member(**member));
-        let mut features = counted.map(|(_, features)| features).chain([&cx.config.features]);
-        cx.store.set_members_upgraded(features.all(|features| features.contains(Features::RELEASE_0_2)));
     }
 
     /// Whether the decoded rows still match the store, in the tables that only engines write. Reads all their rows.

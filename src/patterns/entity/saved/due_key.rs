@@ -40,7 +40,7 @@ impl SavedShard {
     /// Makes a call that may be carried out several times. `None` if it has failed, or if the shard ends first.
     pub(crate) async fn call<E: SavedEntity>(&self, key: &[u8], call: E::Call) -> Option<E::Reply> {
         let key = MessageKey::from_encoded(Bytes::copy_from_slice(key));
-        let call = Bytes::from(MessageEncoder::encode_unmarked(&call, ValueUsage::Message, false).ok()?);
+        let call = Bytes::from(MessageEncoder::encode_unmarked(&call, ValueUsage::Message).ok()?);
         let reply = self.request(&key, || Request::Idempotent(call.clone())).await?;
         decode_by_name(&reply, &mut DroppedFields::default()).ok()
     }

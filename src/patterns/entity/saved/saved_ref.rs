@@ -210,7 +210,7 @@ impl<E: SavedEntity> SavedRef<E> {
     /// If the future is dropped, the call changes the state once or not at all.
     pub async fn call_within(&self, call: E::Call, timeout: Duration) -> Result<E::Reply, MessageError> {
         let shard = &self.target.entity.shard;
-        let call = self.encode(&call, ValueUsage::Message)?;
+        let call = Self::encode(&call, ValueUsage::Message)?;
         let span = MessageSpan::call(|| shard.endpoint());
         let answer = self.target.call(call, timeout.min(MAX_REPEAT_TIME), &span).await;
         let (reply, host) = span.finish(answer.map_err(|error| self.target.explain(error)))?;
@@ -219,7 +219,7 @@ impl<E: SavedEntity> SavedRef<E> {
 
     /// Makes a call that may be carried out several times, so the entity does not remember it. Its reply is current.
     pub(crate) async fn call_idempotent(&self, call: &E::Call) -> Result<E::Reply, MessageError> {
-        let call = self.encode(call, ValueUsage::Message)?;
+        let call = Self::encode(call, ValueUsage::Message)?;
         let shard = &self.target.entity.shard;
         let timeout = RoleRef::<SavedProtocol>::CALL_TIMEOUT;
         let until = Instant::now() + timeout;
@@ -249,11 +249,11 @@ impl<E: SavedEntity> SavedRef<E> {
     ///
     /// Returns a [`MessageError`] if the message certainly will not arrive.
     pub fn cast(&self, call: E::Call) -> Result<(), MessageError> {
-        self.target.entity.cast(self.encode(&call, ValueUsage::DecodedMessage)?)
+        self.target.entity.cast(Self::encode(&call, ValueUsage::DecodedMessage)?)
     }
 
-    fn encode(&self, call: &E::Call, usage: ValueUsage) -> Result<Bytes, MessageError> {
-        let encoded = MessageEncoder::encode_unmarked(call, usage, self.target.context.store.are_members_upgraded());
+    fn encode(call: &E::Call, usage: ValueUsage) -> Result<Bytes, MessageError> {
+        let encoded = MessageEncoder::encode_unmarked(call, usage);
         encoded.map(Bytes::from).map_err(|why| MessageError::NotUnderstood { why })
     }
 

@@ -20,7 +20,6 @@ use crate::engine::{PendingReply, Verdict};
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Stamp;
 use crate::util::sync::IgnorePoison as _;
-use crate::values::entity_state::origins::Origins;
 use crate::values::entity_state::saved::{Ballot, sole_version_id};
 
 /// With this many answers in the draft, the entity takes no further call.
@@ -224,14 +223,10 @@ impl Saver {
         let ShardTerm { takeover, lost_member } = term;
         let now = self.now();
         let saved = &self.shard.saved;
-        let names_origins = self.may_name_origins(writer);
         let mut draft = self.draft();
         let content = draft.content_of(generation).ok_or(SaveFailure::Replaced)?;
         if self.shard.may_forget_calls() {
             content.calls.forget_expired(now);
-        }
-        if !names_origins {
-            content.version.origins = Origins::default();
         }
         content.finish_version(takeover, writer, now);
         if let Some(member) = lost_member {
@@ -256,13 +251,6 @@ impl Saver {
             saved.counters.resolved.fetch_add(1, Ordering::Relaxed);
         }
         Ok(std::mem::take(&mut content.save_waiters))
-    }
-
-    /// Release 0.1.6 names a version as an ancestor even if it has ruled it out, and so lacks its changes. It also
-    /// takes origins for ancestors, so the version of a node that has missed its cluster would not be fresh.
-    fn may_name_origins(&self, writer: Ballot) -> bool {
-        let store = &self.shard.context().cluster().node.context.store;
-        store.are_members_upgraded() && (!writer.members.has_only(writer.token.replica) || store.knows_other_authors())
     }
 
     /// Waits until all writes of this node are safe. Returns `false` if the members have changed: a version names those

@@ -24,16 +24,16 @@ pub(super) struct LoadedState<E> {
 }
 
 impl<E: SavedEntity> LoadedState<E> {
-    pub(super) fn decode(generation: u64, stored: Option<Bytes>, store: &Store) -> Result<Self, Answer> {
+    pub(super) fn decode(generation: u64, stored: Option<Bytes>) -> Result<Self, Answer> {
         let value = decode_state::<E>(stored.as_ref()).map_err(|why| state_not_understood(&why))?;
         // A new field may have made it too large. A call can still shrink or delete it.
-        let encoded = encode(&value, store).unwrap_or_default();
+        let encoded = encode(&value).unwrap_or_default();
         Ok(Self { generation, value, stored, encoded })
     }
 
     /// Brings `stored` up to date, and returns whether it has changed. With `must_exist`, `Default` is stored too.
-    pub(super) fn encode_changes(&mut self, must_exist: bool, store: &Store) -> Result<bool, Answer> {
-        let encoded = encode(&self.value, store).map_err(state_not_saved)?;
+    pub(super) fn encode_changes(&mut self, must_exist: bool) -> Result<bool, Answer> {
+        let encoded = encode(&self.value).map_err(state_not_saved)?;
         if encoded == self.encoded && (self.stored.is_some() || !must_exist) {
             return Ok(false);
         }
@@ -73,8 +73,8 @@ pub(super) fn resolved<E: SavedEntity>(content: &DraftContent, store: &Store) ->
         Some((decode_state(version.state.as_ref()).ok()?, version.pending_effects.alarm.as_ref().map(time_of)))
     });
     let (state, time) = E::resolve_with_alarms(decoded.collect::<Option<_>>()?)?;
-    let encoded = encode(&state, store).ok()?;
-    if versions().any(|version| version.state.is_none()) && encoded == encode(&E::default(), store).ok()? {
+    let encoded = encode(&state).ok()?;
+    if versions().any(|version| version.state.is_none()) && encoded == encode(&E::default()).ok()? {
         return Some((None, None));
     }
     // The alarm of a version keeps its failures, and stays a delay that clock corrections do not change.
@@ -91,8 +91,8 @@ fn decode_state<E: SavedEntity>(stored: Option<&Bytes>) -> Result<E, RowError> {
     stored.map_or_else(|| Ok(E::default()), |stored| Named::value(stored))
 }
 
-fn encode<E: SavedEntity>(state: &E, store: &Store) -> Result<Bytes, RowError> {
-    encode_state(state, store.are_members_upgraded()).map(|bytes| Bytes::copy_from_slice(&bytes))
+fn encode<E: SavedEntity>(state: &E) -> Result<Bytes, RowError> {
+    encode_state(state).map(|bytes| Bytes::copy_from_slice(&bytes))
 }
 
 /// An encoded state together with the fields of `stored` that `E` does not know, unless they make it too large.

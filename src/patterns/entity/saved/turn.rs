@@ -183,14 +183,14 @@ impl<E: SavedEntity> TypedEntity<E> {
         };
         let mut loaded = match self.loaded.take() {
             Some(loaded) if loaded.generation == generation => loaded,
-            _ => LoadedState::decode(generation, stored, &self.context.cluster.node.context.store)?,
+            _ => LoadedState::decode(generation, stored)?,
         };
         let failed = |error: RoleError| Answer::Failed(format_error_chain(error.as_ref()));
         let reply = if let Some(call) = call {
             let reply = unless_aborted(&self.receiver, pin!(loaded.value.call(call, &mut self.context)))
                 .await
                 .map_err(failed)?;
-            encode_reply(&reply, self.context.cluster.node.router.are_members_upgraded()).map_err(Answer::Failed)?
+            encode_reply(&reply).map_err(Answer::Failed)?
         } else {
             self.context.clear_alarm();
             unless_aborted(&self.receiver, pin!(loaded.value.alarm(&mut self.context))).await.map_err(failed)?;
@@ -202,7 +202,7 @@ impl<E: SavedEntity> TypedEntity<E> {
             changes.alarm = None;
             return Ok(FinishedTurn { reply, saves: (must_save || loaded.stored.is_some()).then_some(None) });
         }
-        let has_changed = loaded.encode_changes(changes.alarm.is_some(), &self.context.cluster.node.context.store)?;
+        let has_changed = loaded.encode_changes(changes.alarm.is_some())?;
         let saves = (must_save || has_changed).then(|| loaded.stored.clone());
         self.loaded = Some(loaded);
         Ok(FinishedTurn { reply, saves })
@@ -255,8 +255,8 @@ fn record(
 }
 
 /// A reply that cannot reach its caller must fail its call before the state is saved.
-fn encode_reply<R: Serialize + DeserializeOwned>(reply: &R, are_members_upgraded: bool) -> Result<Bytes, String> {
-    let bytes = MessageEncoder::encode_unmarked(reply, ValueUsage::DecodedMessage, are_members_upgraded)?;
+fn encode_reply<R: Serialize + DeserializeOwned>(reply: &R) -> Result<Bytes, String> {
+    let bytes = MessageEncoder::encode_unmarked(reply, ValueUsage::DecodedMessage)?;
     if bytes.len() > MAX_REPLY_BYTES {
         return Err(format!("the reply has {} bytes, which exceeds the limit of {MAX_REPLY_BYTES}", bytes.len()));
     }

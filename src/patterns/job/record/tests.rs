@@ -5,7 +5,7 @@ use crate::values::to_json;
 
 #[test]
 fn the_stored_forms_stay() {
-    let job = Payload::encode(&7_u8, false).unwrap();
+    let job = Payload::encode(&7_u8).unwrap();
     let record = JobRecord { job: Some(job.clone()), has_key: true, attempts: 2, run: Some(3), ..JobRecord::default() };
     let stored = b"\x85\xa3job\xc4\x01\x07\xa7has_key\xc3\xa8attempts\x02\xa3run\x03\xa5error\xc0";
     assert_eq!(*Named::bytes(&record, true).unwrap(), *stored);

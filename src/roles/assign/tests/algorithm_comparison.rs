@@ -54,7 +54,6 @@ fn assign_with_balance(
         balance,
         calm,
         makes_room: true,
-        is_upgraded: true,
     });
     roles.iter().map(|spec| (spec.name.clone(), assignment.hosts(&spec.name)[0])).collect()
 }

@@ -149,7 +149,6 @@ fn no_role_makes_room_with_balance_off_on_a_stalled_node_or_during_its_delay() {
     let mut failed = [&holdings[..], &[claim("c", 3, 10, failed_state())]].concat();
     let input = PlacementInput { candidates: &three, roles: &roles, ..input };
     assert!(moves(PlacementInput { holdings: &failed, ..input }));
-    assert!(!moves(PlacementInput { holdings: &failed, is_upgraded: false, ..input }));
     failed[2].claim.handed = Some(Claim::DELAYS_DISPLACEMENT);
     assert!(!moves(PlacementInput { holdings: &failed, ..input }));
 }

@@ -28,7 +28,6 @@ const EMPTY_STICKY_INPUT: PlacementInput<'static> = PlacementInput {
     balance: Balance::Sticky,
     calm: true,
     makes_room: true,
-    is_upgraded: true,
 };
 
 fn candidate(n: u64, kinds: &[&str]) -> Candidate {

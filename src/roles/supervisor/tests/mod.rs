@@ -89,7 +89,6 @@ impl SupervisorHarness {
             balance: Balance::Sticky,
             calm: true,
             makes_room: true,
-            is_upgraded: true,
         };
         let (now, stamp) = (self.now(), &mut self.stamp);
         let mut draw = || {
@@ -184,7 +183,6 @@ impl SupervisorHarness {
             balance: Balance::Sticky,
             calm: true,
             makes_room: true,
-            is_upgraded: true,
         };
         self.supervisor.on_task_report(self.now(), event, &without_free_host);
         self.drain_outputs()

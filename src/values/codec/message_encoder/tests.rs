@@ -14,15 +14,15 @@ use crate::values::codec::message::{MessageParts, decode_by_name, decode_message
 
 const LIMIT: usize = 4_096;
 
-fn encoder(are_members_upgraded: bool) -> MessageEncoder {
-    MessageEncoder::new(true, are_members_upgraded, LIMIT)
+fn encoder() -> MessageEncoder {
+    MessageEncoder::new(true, LIMIT)
 }
 
 /// Checks that both encoders keep the value and agree. Returns whether it has names, and its length.
 #[track_caller]
-fn send<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: &T, are_members_upgraded: bool) -> (bool, usize) {
-    let checked = encoder(are_members_upgraded).encode(value, ValueUsage::DecodedMessage).unwrap().into_vec();
-    let unchecked = encoder(are_members_upgraded).encode_unchecked(value).unwrap();
+fn send<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: &T) -> (bool, usize) {
+    let checked = encoder().encode(value, ValueUsage::DecodedMessage).unwrap().into_vec();
+    let unchecked = encoder().encode_unchecked(value).unwrap();
     let has_names = |bytes| MessageParts::split(bytes).encoding != MessageEncoding::Positions;
     assert_eq!(has_names(&checked), has_names(&unchecked));
     for bytes in [&checked, &unchecked] {
@@ -74,20 +74,17 @@ fn nested_options_and_bytes_keep_their_value_and_size_also_where_serde_buffers()
         #[serde(flatten)]
         patch: Patch,
     }
-    for (has_names, len) in [
-        send(&patch(), true),
-        send(&Tagged::Patch(patch()), true),
-        send(&Untagged::Patch(patch()), true),
-        send(&Flat { patch: patch() }, true),
-    ] {
+    for (has_names, len) in
+        [send(&patch()), send(&Tagged::Patch(patch())), send(&Untagged::Patch(patch())), send(&Flat { patch: patch() })]
+    {
         assert!(has_names && len < 1_120, "{len}");
     }
-    assert!(send(&Some(None::<u8>), true).0 && send(&Some(Value::Null), true).0 && send(&vec![200_u8; 16], true).0);
+    assert!(send(&Some(None::<u8>)).0 && send(&Some(Value::Null)).0 && send(&vec![200_u8; 16]).0);
 }
 
 #[test]
 fn other_types_read_a_list_of_bytes() {
-    let bytes = encoder(true).encode_unchecked(&vec![200_u8; 16]).unwrap();
+    let bytes = encoder().encode_unchecked(&vec![200_u8; 16]).unwrap();
     assert_eq!(decode_message(&bytes), Ok(bytes::Bytes::from(vec![200; 16])));
     assert_eq!(decode_message(&bytes), Ok([200_u8; 16]));
     assert_eq!(decode_message(&bytes), Ok(vec![200_u64; 16]));
@@ -100,11 +97,10 @@ fn what_names_cannot_carry_goes_by_position() {
     struct Point {
         longitude: u8,
     }
-    assert!(!send(&patch(), false).0, "release 0.1.6 has no form for `Some(None)`");
-    assert!(!send(&vec![200_u8; 3_000], false).0 && send(&vec![200_u8; 3_000], true).0);
+    assert!(send(&vec![200_u8; 3_000]).0);
     let points = |count| (0..count).map(|_| Point { longitude: 1 }).collect::<Vec<_>>();
-    assert!(send(&points(100), true).0 && !send(&points(1_000), true).0);
-    let too_large = encoder(true).encode(&points(5_000), ValueUsage::Message).unwrap();
+    assert!(send(&points(100)).0 && !send(&points(1_000)).0);
+    let too_large = encoder().encode(&points(5_000), ValueUsage::Message).unwrap();
     assert_eq!(MessageParts::split(&too_large).encoding, MessageEncoding::Names);
 }
 
@@ -118,7 +114,7 @@ fn a_type_that_writes_other_names_than_it_reads_loses_nothing() {
     }
     // The first one would come back equal, and hide the loss in the second.
     for item_count in [0, 5] {
-        let bytes = encoder(true).encode(&Order { item_count }, ValueUsage::Message).unwrap();
+        let bytes = encoder().encode(&Order { item_count }, ValueUsage::Message).unwrap();
         assert_eq!(decode_message(&bytes), Ok(Order { item_count }));
     }
 }
@@ -145,17 +141,14 @@ fn a_visitor_gets_the_integer_type_that_it_has_asked_for() {
         }
     }
     for cents in [-5, 5, i64::MAX] {
-        assert!(send(&Cents(cents), true).0);
+        assert!(send(&Cents(cents)).0);
     }
 }
 
 #[test]
 fn the_forms_of_the_extensions_stay() {
-    let encoded =
-        MessageEncoder::encode_unmarked(&(Some(Some(None::<u8>)), vec![200_u8; 16]), ValueUsage::Message, true);
+    let encoded = MessageEncoder::encode_unmarked(&(Some(Some(None::<u8>)), vec![200_u8; 16]), ValueUsage::Message);
     assert_eq!(encoded.unwrap(), [&b"\x92\xd4\x75\x02\xd8\x76"[..], &[200; 16]].concat());
-    let refused = MessageEncoder::encode_unmarked(&Some(None::<u8>), ValueUsage::Message, false);
-    assert!(refused.unwrap_err().contains("would be deserialized as `None`"));
 }
 
 /// What the decoder sees, and the field whose data would be lost.

@@ -186,10 +186,7 @@ fn an_address_in_the_call_of_a_handler_does_not_turn_an_id_into_text() {
         Id(Lenient<bytes::Bytes>),
     }
     let call = (Host::Ip(IP), Who::Id(Lenient(bytes::Bytes::from_static(b"\xff"))));
-    assert_eq!(
-        decode_message(&MessageEncoder::new(true, false, usize::MAX).encode_unchecked(&call).unwrap()),
-        Ok(call)
-    );
+    assert_eq!(decode_message(&MessageEncoder::new(true, usize::MAX).encode_unchecked(&call).unwrap()), Ok(call));
 }
 
 #[test]
