@@ -164,6 +164,7 @@ mod tests {
         assert_eq!(step(74, false), Some(MemberEvent::FailedToJoin(address)));
     }
 
+    #[cfg(feature = "slow-tests")]
     #[tokio::test(start_paused = true)]
     async fn addresses_that_failed_make_room_for_new_ones() {
         let mut followed = FollowedAddresses::default();

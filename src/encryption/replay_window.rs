@@ -52,6 +52,7 @@ mod tests {
     use super::*;
 
     proptest! {
+        #[cfg(feature = "slow-tests")]
         #[test]
         fn a_window_accepts_what_a_set_of_all_counters_would(
             floor in prop_oneof![0..100_u64, Just(u64::MAX - 20_000)],

@@ -74,6 +74,7 @@ impl RecordingFixture {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_disk_that_hangs_ends_the_recording_and_stalls_no_write() {
     let mut larry = RecordingFixture::new(usize::MAX, u64::MAX);

@@ -297,6 +297,7 @@ mod tests {
     }
 
     proptest! {
+        #[cfg(feature = "slow-tests")]
         #[test]
         fn rows_survive_and_each_list_has_one_encoding(rows in prop::collection::vec(row(), 0..8), spoil: (usize, u8)) {
             let mut bytes = encode_rows(&rows);

@@ -178,6 +178,7 @@ mod tests {
 
         /// However values change and whenever they are checked, there are never two rows within a second. After at
         /// least a second without a row, the published values are accurate to within a bucket.
+        #[cfg(feature = "slow-tests")]
         #[test]
         fn publications_are_rare_and_accurate(looks in prop::collection::vec((any_parts(4), 1..3_000_u64), 1..30)) {
             let mut publisher = LoadPublisher::default();

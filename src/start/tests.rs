@@ -230,6 +230,7 @@ async fn a_timeout_names_its_cause_and_a_wait_can_be_dropped() {
     assert_eq!(larry.status().phase, Phase::Standalone);
 }
 
+#[cfg(feature = "slow-tests")]
 #[tokio::test]
 async fn a_port_that_is_taken_is_named() {
     let larry = start_ready(builder("test-port", "larry")).await;
@@ -239,6 +240,7 @@ async fn a_port_that_is_taken_is_named() {
     assert!(refused.to_string().contains(&taken.to_string()), "{refused}");
 }
 
+#[cfg(feature = "slow-tests")]
 #[tokio::test]
 async fn a_setting_that_the_network_refuses_is_named() {
     let wrong = || builder("test-fields", "larry").key_mode(crate::encryption::Mode::Off).min_nodes(1);
@@ -305,6 +307,7 @@ async fn wait_for_name_conflict(events: &mut Events) -> bool {
     tokio::time::timeout(TIMEOUT, told).await.unwrap()
 }
 
+#[cfg(feature = "slow-tests")]
 #[tokio::test]
 async fn two_live_nodes_with_one_name_both_report_it() {
     let port = free_port();

@@ -26,6 +26,7 @@ async fn time_to_detect(cluster: &TestCluster, by: &Cluster, name: &str) -> Dura
     cluster.elapsed() - before
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn timers_that_are_set_while_a_node_runs_count_from_then_on() {
     TestCluster::run_seeds(sample(0..5), |cluster| async move {

@@ -14,6 +14,7 @@ use crate::workloads::SECOND;
 use crate::workloads::batch_readers::drained_casts;
 use crate::workloads::traffic::Clerk;
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_mailbox_that_is_drained_without_awaiting_loses_no_cast() {
     for is_entity in [false, true] {

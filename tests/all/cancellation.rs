@@ -121,6 +121,7 @@ fn block_on<T>(future: impl Future<Output = T>) -> T {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_leave_returns_under_a_foreign_executor_that_blocks_the_only_thread() {
     for was_cancelled in [false, true] {
@@ -192,6 +193,7 @@ async fn simultaneous_leaves_of_a_single_node_have_one_result() {
     assert_eq!((first.unwrap().rows, second.unwrap().rows), (1, 1));
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_leave_succeeds_although_the_runtime_of_the_caller_has_shut_down() {
     let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
@@ -252,6 +254,7 @@ fn a_role_that_finishes_during_a_leave_removes_itself() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_replaced_process_loses_only_the_rows_that_no_member_has_acknowledged() {
     for writes_late in [false, true] {
@@ -277,6 +280,7 @@ fn a_replaced_process_loses_only_the_rows_that_no_member_has_acknowledged() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_leave_completes_if_a_job_or_a_server_awaits_it() {
     for is_job in [true, false] {

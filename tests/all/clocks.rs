@@ -119,6 +119,7 @@ fn the_time_of_a_cluster_outlasts_the_nodes_with_right_clocks() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_node_that_is_cut_off_keeps_the_time_of_the_cluster() {
     for (seed, off_ms) in (0..).zip([HOUR_MS, -HOUR_MS]) {

@@ -145,6 +145,7 @@ fn the_loaders_reject_a_mangled_name_or_path_and_leave_values_in_code_alone() {
     assert_eq!(in_code.with_env([("UNISONO_NODE", "larry")]).unwrap().config.cluster, "$shop ");
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_file_has_a_size_limit() {
     let scratch = ScratchDir::new("size");

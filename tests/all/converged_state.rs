@@ -83,6 +83,7 @@ fn assert_fails(spec: RoleSpec, cause: &str) {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_broken_role_fails_the_test_with_its_cause() {
     assert_fails(gate_that("panics"), r#"role "gate" on a: panicked: no paper"#);
@@ -101,6 +102,7 @@ fn so_does_a_wrong_spec() {
     assert_fails(gate_that("").count(2), "1 of 2 instances: too few nodes can host it");
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_panics_of_all_tasks_count_also_after_their_process_has_ended() {
     TestCluster::run(1, |cluster| async move {
@@ -215,6 +217,7 @@ fn a_table_that_cannot_be_shown_is_an_error() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[tokio::test]
 async fn real_clusters_with_the_same_settings_stay_apart() {
     let rows_of_a_test = async |number: u8| {

@@ -45,6 +45,7 @@ fn a_node_that_starts_cordoned_gets_roles_only_if_no_other_can() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_cordoned_node_keeps_its_roles_until_the_cordon_ends() {
     TestCluster::run(1, |cluster| async move {

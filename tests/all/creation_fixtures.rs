@@ -61,6 +61,7 @@ async fn write_fixture(release: &str) {
     save_fixture(&directory, &fixture(release));
 }
 
+#[cfg(feature = "slow-tests")]
 #[tokio::test]
 async fn the_data_directory_of_each_release_has_its_initial_rows() {
     if let Ok(release) = std::env::var("UNISONO_RELEASE") {

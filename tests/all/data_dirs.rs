@@ -184,6 +184,7 @@ pub(crate) async fn check_directory(directory: &Path) {
     larry.wait_durable(TIMEOUT).await.unwrap();
 }
 
+#[cfg(feature = "slow-tests")]
 #[tokio::test]
 async fn directories_of_all_formats_and_releases_open_with_every_value() {
     assert!(fixture(1).exists() && ["0.1.1", "0.1.2"].iter().all(|release| fixtures().join(release).exists()));
@@ -198,6 +199,7 @@ async fn directories_of_all_formats_and_releases_open_with_every_value() {
 
 /// Release 0.1.1 wrote the files in `unset_clock` while its clock showed 1970: the row 1 of a replicated and of a local
 /// table, with a ttl of ten years. The directory `set_before` had run with a right clock before that.
+#[cfg(feature = "slow-tests")]
 #[tokio::test]
 async fn what_a_release_stored_without_a_clock_keeps_its_ttls() {
     let fixtures = fixtures().with_file_name("unset_clock");
@@ -222,6 +224,7 @@ async fn what_a_release_stored_without_a_clock_keeps_its_ttls() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[tokio::test]
 async fn the_present_format_has_a_fixture() {
     let directory = ScratchDir::new("data-dir-present");

@@ -29,6 +29,7 @@ fn key() -> Key {
     Key::from_bytes(&std::array::from_fn::<u8, 32, _>(|_| rng.next().to_be_bytes()[0])).unwrap()
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn each_fault_is_found_with_its_direction_and_only_while_it_lasts() {
     TestCluster::run_seeds(sample(0..2), |cluster| async move {
@@ -56,6 +57,7 @@ fn each_fault_is_found_with_its_direction_and_only_while_it_lasts() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn loss_delay_and_a_pause_cause_no_false_finding() {
     TestCluster::run_seeds(sample(0..12), |cluster| async move {

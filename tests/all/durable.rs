@@ -53,6 +53,7 @@ fn a_newer_value_wins_although_an_old_disk_starts_first() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn of_nodes_that_start_together_the_newest_disk_founds() {
     TestCluster::run_seeds(sample(0..4), |cluster| async move {
@@ -87,11 +88,13 @@ fn rows_of_an_author_that_is_being_forgotten_are_not_taken_for_removed() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_removed_row_stays_away_after_two_disks_forgot_its_author_separately() {
     assert_eq!(durable::author_is_forgotten_twice(1), Ok(()));
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_disk_does_not_judge_rows_that_it_never_stored() {
     assert_eq!([0, 1].map(durable::island_has_lost_its_memory), [Ok(()), Ok(())]);
@@ -133,6 +136,7 @@ fn roles_that_were_changed_at_run_time_stay_so_on_a_disk_that_joins_an_older_one
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn tokens_rise_across_a_stop_of_all_also_if_the_clocks_are_set_back() {
     TestCluster::run(1, |cluster| async move {
@@ -185,6 +189,7 @@ fn a_member_without_a_disk_shares_a_durable_table() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_recording_of_a_node_with_a_disk_replays() {
     let scratch = ScratchDir::new("durable-replay");

@@ -34,6 +34,7 @@ fn a_node_alone_is_ready_and_runs_its_roles() {
     assert!(simulation.events(nodes[0]).contains(&Event::Ready));
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn two_halves_of_four_run_one_role_each_and_one_after_the_heal() {
     for seed in sample(0..20) {
@@ -234,6 +235,7 @@ fn a_node_that_restarts_with_an_earlier_clock_replaces_itself() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn removed_rows_are_kept_for_a_dead_member_only_up_to_the_quota() {
     let (mut simulation, nodes) = cluster(1, 3, |options| options.tombstone_quota(50));

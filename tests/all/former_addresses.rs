@@ -35,6 +35,7 @@ fn the_address_of_a_member_that_left_is_tried_with_backoff_until_a_node_is_there
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_former_address_of_a_node_that_restarted_on_another_host_is_tried_with_backoff() {
     TestCluster::run(1, |cluster| async move {

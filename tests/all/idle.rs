@@ -48,6 +48,7 @@ fn an_idle_node_has_deadlines_only_for_its_probes() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn an_idle_node_sends_compact_probes_and_one_digest_a_second() {
     let mut simulation = idle_cluster(Simulation::new(1), |_, node| node.timing(Timing::lan()));

@@ -28,6 +28,7 @@ fn cluster_with_rows(seed: u64) -> (Simulation, Vec<NodeIndex>, TableName) {
 
 /// The first rows of a joining node can overtake its admission. A member that refused them would see the joining node
 /// only after the next digests, up to 200 ms later.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn all_members_see_a_joiner_within_a_few_round_trips() {
     for seed in sample(0..20) {
@@ -40,6 +41,7 @@ fn all_members_see_a_joiner_within_a_few_round_trips() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_joiner_joins_beside_members_whose_streams_fail() {
     let faults: [fn() -> NetworkRule; 5] = [
@@ -72,6 +74,7 @@ fn a_joiner_joins_beside_members_whose_streams_fail() {
 }
 
 /// Whatever the fault, a joining node does not wait permanently. When the fault ends, the two nodes form one cluster.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_joiner_is_alone_while_the_only_member_never_answers() {
     for seed in sample(0..10) {
@@ -251,6 +254,7 @@ fn hand_rows_to_restarted_seed(seed: u64, pause: Duration, misses_end: bool) -> 
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_last_holder_finds_the_successor_of_a_member_that_has_just_left() {
     let mut failures = Vec::new();

@@ -118,6 +118,7 @@ async fn run_orderly_scenario(cluster: TestCluster) -> (String, String) {
     (successor, last.to_owned())
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn each_change_is_logged_once_and_only_a_crash_is_a_warning() {
     let log = Log::default();
@@ -207,6 +208,7 @@ fn failures_of_roles_and_settings_that_are_not_in_force_are_warnings() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn members_that_leave_together_log_a_leave_for_each_other() {
     for (seed, count) in sample(0..24).zip((2..=5).cycle()) {

@@ -1,5 +1,6 @@
-//! The integration tests, by subject. They are one program, linked only once. A test that takes over a second without
-//! the optimizer needs the feature `slow-tests`.
+//! The integration tests, by subject. They are one program, linked only once. A test that takes over a quarter of a
+//! second without the optimizer needs the feature `slow-tests`. So does a module that takes long to compile, because it
+//! declares many types of rows or messages.
 //!
 //! ```text
 //! cargo test --test all         # the quick tests, with the first seed of each: see `workloads::sample`
@@ -46,6 +47,7 @@ mod killed_fixtures;
 mod logs;
 mod messages;
 mod no_agreement;
+#[cfg(feature = "slow-tests")]
 mod parking;
 mod pins;
 mod presence;
@@ -80,5 +82,6 @@ mod traces;
 #[cfg(feature = "storage")]
 #[path = "../workloads/transfers.rs"]
 mod transfer_workload;
+#[cfg(feature = "slow-tests")]
 mod versions;
 use unisono_tests::{support, workloads};

@@ -17,6 +17,7 @@ fn total_stops(simulation: &Simulation) -> usize {
     simulation.alive().into_iter().map(|node| stops_on_node(simulation, node)).sum()
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn without_agreement_missing_roles_start_and_none_stops() {
     for seed in sample(0..10) {

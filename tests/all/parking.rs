@@ -161,6 +161,7 @@ fn a_crash_of_the_attendants_host_admits_no_car_too_many() {
     fault_during_admissions(sample(0..60), Fault::Crash);
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_move_of_the_attendant_admits_no_car_too_many() {
     fault_during_admissions(sample(0..30), Fault::Leave);
@@ -203,6 +204,7 @@ async fn fill_lot_during_partition(cluster: &TestCluster, lots: &[Lot]) -> [usiz
     [smaller.0, larger.0]
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn after_a_cut_all_nodes_report_an_overfull_lot() {
     TestCluster::run_seeds(sample(0..5), |cluster| async move {
@@ -219,6 +221,7 @@ fn after_a_cut_all_nodes_report_an_overfull_lot() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn with_a_majority_policy_the_smaller_side_admits_no_car() {
     TestCluster::run_seeds(sample(0..5), |cluster| async move {
@@ -229,6 +232,7 @@ fn with_a_majority_policy_the_smaller_side_admits_no_car() {
 }
 
 /// The difficult case is a car in progress at the moment of the cut: the attendant does not know yet that it is alone.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn with_a_majority_policy_an_undetected_cut_admits_no_car_too_many() {
     TestCluster::run_seeds(sample(0..20), |cluster| async move {
@@ -260,6 +264,7 @@ fn with_a_majority_policy_an_undetected_cut_admits_no_car_too_many() {
 
 /// The cut stands for rows that are still in the process when it dies. The moments cover each step of an admission.
 #[cfg(feature = "storage")]
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_disk_of_a_dead_attendant_brings_back_no_car_too_many() {
     TestCluster::run_seeds(sample(0..30), |cluster| async move {

@@ -38,6 +38,7 @@ fn hosted(node: &Cluster, kind: &str) -> usize {
     hosts.filter(|host| host.node == *node.node()).count()
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn rebalancing_moves_other_roles_and_a_leave_still_moves_pinned_ones() {
     TestCluster::run(1, |cluster| async move {
@@ -112,6 +113,7 @@ fn the_guard_of_an_ended_task_does_not_pin_the_next_one() {
 }
 
 /// Tasks pin and unpin their instances all the time, while nodes keep joining.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn no_task_is_stopped_for_balance_while_it_holds_a_guard() {
     let seeds = if cfg!(feature = "slow-tests") { 0..8 } else { 0..1 };

@@ -73,6 +73,7 @@ fn check_the_log(log: &str) {
     assert!(count("went down") >= 4 && log.lines().count() <= 200, "{log}");
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_failed_script_names_the_expectation_and_exits_non_zero() {
     run_async_test(async {
@@ -130,6 +131,7 @@ fn no_more_cars_than_spaces_and_mistakes_are_answered_in_words() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_node_that_leaves_hands_over_its_gates_and_its_cars() {
     run_async_test(async {
@@ -145,6 +147,7 @@ fn a_node_that_leaves_hands_over_its_gates_and_its_cars() {
 }
 
 #[cfg(unix)]
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_node_that_is_sent_sigterm_leaves_in_order() {
     run_async_test(async {
@@ -185,6 +188,7 @@ fn every_question_is_answered_as_json() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_node_outlives_bad_input_and_leaves_at_quit_and_at_exit() {
     run_async_test(async {

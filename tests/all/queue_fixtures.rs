@@ -118,6 +118,7 @@ async fn check_queue(node: &Cluster, mut finished: FinishedJobs) {
     assert_eq!(jobs, BTreeMap::from(["running", "waiting"].map(|id| (id.to_owned(), invoice()))));
 }
 
+#[cfg(feature = "slow-tests")]
 #[tokio::test]
 async fn the_data_directory_of_each_release_has_its_list_of_disks_and_its_queue() {
     if let Ok(release) = std::env::var("UNISONO_RELEASE") {
@@ -136,6 +137,7 @@ async fn the_data_directory_of_each_release_has_its_list_of_disks_and_its_queue(
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[tokio::test]
 async fn the_export_of_each_release_has_its_queue() {
     for release in RELEASES {

@@ -125,6 +125,7 @@ fn a_down_member_that_is_too_old_delays_no_record_of_a_shape() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn no_datagram_is_unreadable_in_a_rolling_upgrade_and_a_rollback() {
     const NAMES: [&str; 3] = ["a", "b", "c"];

@@ -153,6 +153,7 @@ pub(crate) async fn check_directory(directory: &Path) {
     larry.leave().await.unwrap();
 }
 
+#[cfg(feature = "slow-tests")]
 #[tokio::test]
 async fn the_data_directory_of_each_release_has_its_entities_and_jobs() {
     if let Ok(release) = std::env::var("UNISONO_RELEASE") {
@@ -165,6 +166,7 @@ async fn the_data_directory_of_each_release_has_its_entities_and_jobs() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[tokio::test]
 async fn the_export_of_each_release_has_its_entities_and_jobs() {
     for release in RELEASES {

@@ -316,6 +316,7 @@ fn islands_that_only_detected_each_other_meet_at_the_next_beacon() {
 /// Two processes have one name, and the clock of the second is a minute behind. The first one must keep the name,
 /// whether the second asks the first one for admission or another member. Before the fix, a contact node did not count
 /// its own name as taken.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_second_process_with_an_earlier_clock_does_not_take_the_name() {
     for (seed, cut) in sample(0..12).flat_map(|seed| [(seed, false), (seed, true)]) {

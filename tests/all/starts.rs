@@ -22,21 +22,21 @@ macro_rules! scenarios {
 }
 
 scenarios! {
-    the_long_history_outranks_that_of_an_empty_disk: starts::empty_disk_starts_first,
     a_fresh_version_that_was_ruled_out_does_not_win: starts::founder_is_frozen_before_the_first_save,
     nodes_that_left_at_once_find_each_other_by_their_disks: addresses::all_leave_at_once,
-    a_joiner_is_on_the_other_disks_before_it_saves: starts::power_fails_just_after_a_join,
-    a_lone_survivor_outranks_the_refused_version_of_a_paused_host: starts::two_of_three_fail_before_the_first_save,
     stored_addresses_are_tried_until_they_answer: addresses::switch_is_up_after_the_hosts,
     an_address_is_stored_at_once: addresses::cluster_stops_just_after_a_join,
     a_majority_role_keeps_running_while_a_joiner_pulls: joiners::pull_outlasts_the_agreement,
-    a_majority_role_keeps_running_while_an_island_arrives: joiners::island_arrives_from_afar,
     a_majority_role_stops_when_the_joiner_is_down: joiners::joiner_freezes,
-    a_majority_role_stops_when_the_joiner_founds_a_cluster: joiners::joiner_gives_up_and_founds,
 }
 
 #[cfg(feature = "slow-tests")]
 scenarios! {
+    the_long_history_outranks_that_of_an_empty_disk: starts::empty_disk_starts_first,
+    a_joiner_is_on_the_other_disks_before_it_saves: starts::power_fails_just_after_a_join,
+    a_lone_survivor_outranks_the_refused_version_of_a_paused_host: starts::two_of_three_fail_before_the_first_save,
+    a_majority_role_keeps_running_while_an_island_arrives: joiners::island_arrives_from_afar,
+    a_majority_role_stops_when_the_joiner_founds_a_cluster: joiners::joiner_gives_up_and_founds,
     the_long_history_outranks_that_of_a_joiner: starts::joiner_is_behind_a_firewall,
     a_joiner_does_not_wait_for_the_disk_of_a_dead_member: starts::node_joins_beside_a_dead_one,
     an_island_does_not_wait_for_the_disk_of_a_dead_member: starts::waiting_node_meets_a_cluster_with_a_dead_member,

@@ -43,6 +43,7 @@ fn a_joiner_sees_a_readmitted_member() {
 }
 
 #[cfg(feature = "storage")]
+#[cfg(feature = "slow-tests")]
 #[test]
 fn an_old_disk_that_started_apart_loses_its_removed_row() {
     use crate::workloads::durable::{assert_row_is_removed, remove_a_row_that_an_old_disk_has, start};

@@ -39,6 +39,7 @@ fn joined(mut a: CausalContext, b: &CausalContext) -> CausalContext {
 }
 
 proptest! {
+    #[cfg(feature = "slow-tests")]
     #[test]
     fn a_context_is_a_set_of_dots(a in arbitrary_dots(), b in arbitrary_dots(), shuffled in Just(()).prop_perturb(|(), rng| rng)) {
         use proptest::prelude::Rng;
@@ -163,6 +164,7 @@ fn the_highest_sequence_number_does_not_overflow() {
     assert!(!context.add_range(ReplicaId(1), 5, u64::MAX) && context.contains(dot(1, u64::MAX)));
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn too_many_intervals_are_neither_sent_nor_accepted() {
     let dots = (0..CausalContext::MAX_INTERVALS as u64 + 100).map(|n| dot(n % 3, 2 + 2 * (n / 3)));

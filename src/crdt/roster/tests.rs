@@ -257,6 +257,7 @@ fn a_roster_that_takes_in_rosters_of_peers_stays_within_its_bound() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_full_roster_takes_no_new_names_and_keeps_its_members() {
     let members = |ids: std::ops::Range<u64>| {

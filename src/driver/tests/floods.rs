@@ -76,6 +76,7 @@ async fn assert_joiner_survives_flood(addresses: &[Ipv4Addr]) {
     assert_eq!(expect_frame(&mut node, stream).await, [7][..]);
 }
 
+#[cfg(feature = "slow-tests")]
 #[tokio::test]
 async fn idle_streams_of_one_address_or_many_keep_no_joiner_out() {
     assert_joiner_survives_flood(&[Ipv4Addr::LOCALHOST]).await;

@@ -177,6 +177,7 @@ async fn a_deadline_is_reported_when_it_has_passed() {
     one.expect_input("the deadline", |input| matches!(input, Input::Deadline).then_some(())).await;
 }
 
+#[cfg(feature = "slow-tests")]
 #[tokio::test]
 async fn dropping_the_driver_frees_the_port_and_closes_streams() {
     let (mut one, mut other) = start_two_nodes().await;

@@ -147,6 +147,8 @@ mod tests {
     use crate::engine::Event;
     use crate::id::ReplicaId;
 
+    // The decoder of all events is slow to compile.
+    #[cfg(feature = "slow-tests")]
     #[test]
     fn reasons_in_json_are_words_for_programs() {
         let stopped = |why| Event::RoleStopped { role: "gate".to_owned(), why };

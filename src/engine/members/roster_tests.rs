@@ -78,6 +78,7 @@ fn forged_roster(count: usize) -> Roster {
 }
 
 /// A few forged datagrams may fill the roster with members that never existed.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn many_silent_members_without_writes_stay_for_a_minute() {
     let EngineParts { mut cx, mut members, .. } = engine_parts();

@@ -324,6 +324,7 @@ fn an_address_outside_the_subnets_is_pinged_only_if_a_member_lives_outside() {
 }
 
 /// Datagrams of unknown senders have one limit together. An answer to this node does not count.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_flood_of_forged_datagrams_does_not_keep_a_joiner_out() {
     let mut larry = member_engine();

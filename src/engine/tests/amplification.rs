@@ -171,6 +171,7 @@ fn item_names_in_block(block: &str) -> Vec<&'static str> {
     names.map(|name| name.split(|c: char| !c.is_alphanumeric() && c != '_').next().unwrap()).collect()
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn no_control_message_is_amplified() {
     let mut covered = Vec::new();
@@ -219,6 +220,7 @@ pub(super) fn swim_body(source: &Identity, message: &Message<Identity>, updates:
     body
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn no_message_of_swim_is_amplified() {
     let (other, probe_number) = (phantom_named_in_datagram(), 7);

@@ -129,6 +129,7 @@ fn datagrams_change_the_roster_at_a_limited_rate() {
     assert_eq!(engine.stats().roster_changes_refused, 2_000 - 256, "what is known already does not count");
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_largest_roster_member_list_and_context_fit_their_frames() {
     let name = |number: usize| NodeId::new(format!("{number:0>width$}", width = NodeId::MAX_BYTES)).unwrap();

@@ -254,6 +254,7 @@ fn a_very_large_cluster_exchanges_member_lists_after_a_burst_and_only_for_a_miss
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_very_large_cluster_exchanges_no_member_lists_because_of_an_old_answer() {
     for (members, answered_ms, expected) in [(100, 1_000, true), (200, 1_000, false), (200, 21_000, true)] {

@@ -293,6 +293,7 @@ fn down_members_are_forgotten_permanently() {
     assert!((0..3).all(|node| network.swim(node).members().count() == 2));
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_list_is_bounded_and_dropped_records_are_counted() {
     let mut swim = Swim::new(identity(0), &SwimTiming::lan(), 1);
@@ -312,6 +313,7 @@ fn the_list_is_bounded_and_dropped_records_are_counted() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn down_members_make_room_for_new_ones() {
     let mut swim = Swim::new(identity(0), &SwimTiming::lan(), 1);

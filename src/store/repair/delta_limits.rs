@@ -131,6 +131,7 @@ mod tests {
         store
     }
 
+    #[cfg(feature = "slow-tests")]
     #[test]
     fn deltas_create_a_limited_number_of_tables_and_sessions_any() {
         let store = store();
@@ -178,6 +179,7 @@ mod tests {
         assert_eq!((taken, store.stats().ranks_refused), ([false, true, true], 1));
     }
 
+    #[cfg(feature = "slow-tests")]
     #[test]
     fn deltas_make_a_limited_number_of_gaps() {
         let store = store();

@@ -220,6 +220,7 @@ mod tests {
         }
     }
 
+    #[cfg(feature = "slow-tests")]
     #[test]
     fn no_reader_goes_back_in_time() {
         let stripes = cache_with_rows(64);

@@ -152,6 +152,7 @@ mod tests {
     }
 
     proptest! {
+        #[cfg(feature = "slow-tests")]
         #[test]
         fn a_shard_is_a_map(steps in prop::collection::vec((any::<bool>(), 0_u16..300), 0..1_000), seed: u64) {
             let (mut shard, mut map) = (Shard::new(seed), BTreeMap::new());

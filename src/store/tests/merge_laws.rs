@@ -60,6 +60,7 @@ fn recompute_bucket_hashes(store: &Arc<Store>) -> BucketHashes {
 }
 
 proptest! {
+    #[cfg(feature = "slow-tests")]
     #[test]
     fn order_and_repetition_do_not_matter(
         (rows, shuffled) in arbitrary_rows().prop_flat_map(|rows| {

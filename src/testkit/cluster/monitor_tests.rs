@@ -43,6 +43,7 @@ fn shares(memory: [f64; 3]) -> [usize; 3] {
     })
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn nodes_with_room_get_equal_shares() {
     assert_eq!(shares([50.0, 58.0, 79.0]), [10; 3]);

@@ -32,6 +32,7 @@ fn instance_counts(simulation: &Simulation) -> [usize; 2] {
     ["till", "gate"].map(|role| simulation.running(role).len())
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_lone_unconfirmed_node_confirms_itself_only_by_its_setting() {
     for confirm_alone in [false, true] {
@@ -50,6 +51,7 @@ fn a_lone_unconfirmed_node_confirms_itself_only_by_its_setting() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_group_of_unconfirmed_nodes_confirms_itself_a_minute_after_it_has_formed() {
     let mut simulation = Simulation::new(1);

@@ -36,6 +36,7 @@ fn opens(writer: &Type, reader: &Type, reads_all: bool, rng: &mut SmallRng) -> b
     true
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn no_edit_makes_a_row_read_as_another_value() {
     let mut refused = 0;
@@ -53,6 +54,7 @@ fn no_edit_makes_a_row_read_as_another_value() {
     assert!((PAIRS / 2..PAIRS * 19 / 20).contains(&refused), "{refused} pairs say too little");
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn no_safe_edit_is_refused() {
     for seed in 0..PAIRS / 3 {

@@ -25,6 +25,7 @@ pub(super) struct Modules {
     handed_on: BTreeMap<Module, Vec<Module>>,
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn no_files_import_each_other_in_a_circle() {
     let found = Modules::of_library().circles();

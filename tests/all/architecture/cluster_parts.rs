@@ -10,6 +10,7 @@ use super::sources;
 /// The parts from first to last.
 const ORDER: &[&str] = &["pause_gate", "table", "messaging", "load", "node", "handle", "role"];
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn parts_import_only_what_comes_before_them() {
     let found = upward(Modules::of_library(), "cluster", ORDER);

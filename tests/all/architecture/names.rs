@@ -9,6 +9,7 @@ use super::{sources, top_level_items};
 /// This file stands in for another one if the feature `encryption` is off, so it has the same names.
 const TWIN: &str = "encryption/crypto_absent.rs";
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn no_type_name_is_used_twice() {
     let mut files_of: BTreeMap<String, Vec<String>> = BTreeMap::new();

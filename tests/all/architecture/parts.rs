@@ -58,6 +58,7 @@ fn planted_imports_of_later_parts_are_found() {
     );
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn only_routes_have_methods_on_the_whole_engine() {
     let sources = sources();

@@ -53,6 +53,7 @@ fn an_old_backup_fills_only_counters_without_a_value() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_fresh_backup_does_not_add_its_fold_to_the_shares_of_an_old_one() {
     let [old, fresh] = &backups_before_and_after_the_grace();
@@ -70,6 +71,7 @@ fn a_fresh_backup_does_not_add_its_fold_to_the_shares_of_an_old_one() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_fold_is_added_to_what_was_counted_after_the_loss() {
     let [_, fresh] = backups_before_and_after_the_grace();

@@ -116,6 +116,7 @@ fn every_kind_of_table_comes_back() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_files_of_earlier_builds_are_imported() {
     for name in BACKUPS {
@@ -124,6 +125,7 @@ fn the_files_of_earlier_builds_are_imported() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn named_tables_travel_alone_with_their_declarations() {
     TestCluster::run(1, |cluster| async move {

@@ -148,6 +148,7 @@ fn a_row_from_the_future_is_taken_beyond_the_quota_and_can_be_overwritten() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn more_tables_than_a_node_may_open_reach_the_members() {
     let backups = [0, 1].map(|part| {

@@ -135,6 +135,7 @@ fn a_node_that_was_away_undoes_nothing() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn two_restores_at_once_count_nothing_twice() {
     TestCluster::run(1, |cluster| async move {

@@ -51,6 +51,7 @@ async fn cut_power_and_restart(cluster: &TestCluster, hosts: &[&str]) {
     cluster.settle().await.unwrap();
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn saves_that_wait_for_a_stuck_disk_share_a_commit_and_hold_up_no_other_row() {
     TestCluster::run(1, |cluster| async move {
@@ -80,6 +81,7 @@ fn saves_that_wait_for_a_stuck_disk_share_a_commit_and_hold_up_no_other_row() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_power_cut_right_after_a_reply_loses_neither_a_deposit_nor_a_job() {
     for hosts in [&HOSTS[..1], &HOSTS] {
@@ -102,6 +104,7 @@ fn a_power_cut_right_after_a_reply_loses_neither_a_deposit_nor_a_job() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn while_all_disks_are_full_calls_fail_with_their_error_and_no_shard_moves_to_a_diskless_member() {
     TestCluster::run(1, |cluster| async move {
@@ -132,6 +135,7 @@ fn while_all_disks_are_full_calls_fail_with_their_error_and_no_shard_moves_to_a_
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn while_all_disks_are_full_no_job_is_accepted_or_started_and_none_is_lost() {
     TestCluster::run(1, |cluster| async move {
@@ -156,6 +160,7 @@ fn while_all_disks_are_full_no_job_is_accepted_or_started_and_none_is_lost() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_shards_leave_a_host_whose_disk_is_stuck_and_stay_away_while_it_is_slow() {
     TestCluster::run(1, |cluster| async move {
@@ -181,6 +186,7 @@ fn the_shards_leave_a_host_whose_disk_is_stuck_and_stay_away_while_it_is_slow() 
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_type_or_a_commit_interval_opts_out() {
     let set_ups: [fn(Builder) -> Builder; 2] = [

@@ -51,6 +51,7 @@ fn after_a_power_cut_a_file_has_the_last_commit_or_the_one_in_progress() {
     assert!((1..80).contains(&kept), "{kept} of 80 commits were kept");
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn equal_seeds_give_equal_files() {
     assert_eq!(cut_commits(1, 5), cut_commits(1, 5));
@@ -108,6 +109,7 @@ fn a_damaged_file_is_set_aside_and_its_node_joins_empty() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_seed_with_a_damaged_file_bootstraps_beside_the_disks_of_nodes_that_only_join() {
     TestCluster::run(1, |cluster| async move {
@@ -137,6 +139,7 @@ fn a_seed_with_a_damaged_file_bootstraps_beside_the_disks_of_nodes_that_only_joi
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_node_with_a_damaged_file_bootstraps_no_cluster_until_it_has_synced_or_the_file_is_gone() {
     for has_peer in [true, false] {

@@ -82,6 +82,7 @@ fn a_large_backlog_does_not_wait() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn copies_wait_only_on_nodes_that_know_that_their_type_may() {
     for waits_for_disk in [false, true] {

@@ -59,6 +59,7 @@ fn change_rows(node: &Cluster, rng: &mut Rng, round: u32) {
     texts(node).remove(&key()).unwrap();
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn commits_go_on_while_the_file_shrinks_and_are_in_the_new_file() {
     TestCluster::run_seeds(sample(0..4), |cluster| async move {
@@ -129,6 +130,7 @@ fn a_compaction_on_a_bad_disk_fails_no_caller_leaves_no_file_and_is_tried_again(
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_pause_doubles_while_compactions_fail_and_commits_go_on() {
     TestCluster::run(1, |cluster| async move {
@@ -201,6 +203,7 @@ fn large_commits_postpone_a_compaction() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_copy_that_fills_the_disk_gives_way_to_a_commit() {
     TestCluster::run(1, |cluster| async move {

@@ -3,6 +3,7 @@
 use crate::workloads::returning_disks::*;
 use crate::workloads::sample;
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_cluster_that_was_off_for_a_month_starts_with_its_rows() {
     for seed in 0..3 {
@@ -10,6 +11,7 @@ fn a_cluster_that_was_off_for_a_month_starts_with_its_rows() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn with_min_nodes_no_node_writes_or_runs_a_role_before_the_disks_are_merged() {
     for seed in sample(0..18) {
@@ -17,6 +19,7 @@ fn with_min_nodes_no_node_writes_or_runs_a_role_before_the_disks_are_merged() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_copy_is_refused_while_its_original_runs() {
     for seed in sample(0..4) {

@@ -56,6 +56,7 @@ fn each_file_that_an_earlier_process_set_aside_is_a_finding() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[tokio::test]
 async fn a_file_in_another_format_of_redb_is_set_aside_unchanged() {
     let directory = ScratchDir::new("unused-newer");

@@ -24,6 +24,7 @@ fn a_device_without_a_battery_keeps_its_ttls() {
     assert_eq!(device_without_a_battery(1), Ok(()));
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn one_boot_with_a_clock_that_is_ahead_leaves_no_error() {
     for seed in sample(0..6) {

@@ -51,6 +51,7 @@ fn an_alarm_runs_once_at_its_time_and_has_no_task_before() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn an_alarm_that_is_set_while_it_runs_stays() {
     TestCluster::run(1, |cluster| async move {
@@ -61,6 +62,7 @@ fn an_alarm_that_is_set_while_it_runs_stays() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn an_alarm_that_fails_is_reported_and_tried_again_with_backoff() {
     TestCluster::run(1, |cluster| async move {
@@ -79,6 +81,7 @@ fn an_alarm_that_fails_is_reported_and_tried_again_with_backoff() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn an_alarm_outlasts_a_crash_a_move_and_a_stop_of_all() {
     TestCluster::run_seeds(sample(0..5), |cluster| async move {
@@ -121,6 +124,7 @@ fn a_correction_of_the_clock_keeps_the_rest_of_a_delay() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn alarms_that_are_due_together_or_hang_leave_room_for_calls_and_other_alarms() {
     TestCluster::run(1, |cluster| async move {
@@ -135,6 +139,7 @@ fn alarms_that_are_due_together_or_hang_leave_room_for_calls_and_other_alarms() 
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_restore_brings_back_an_alarm_of_an_equal_state() {
     TestCluster::run(1, |cluster| async move {

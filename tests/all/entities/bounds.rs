@@ -33,6 +33,7 @@ fn an_entity_whose_caller_has_given_up_does_not_start() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_full_node_refuses_new_keys_until_an_entity_ends() {
     TestCluster::run(1, |cluster| async move {

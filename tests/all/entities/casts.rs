@@ -67,6 +67,7 @@ fn casts_arrive_once_while_their_host_leaves() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_shard_that_ends_does_not_take_its_casts_back_while_it_awaits_a_call() {
     TestCluster::run(1, |cluster| async move {

@@ -6,6 +6,7 @@ use unisono::security::Key;
 use super::*;
 use crate::workloads::entities::BROKEN_KEY;
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_first_call_starts_one_entity_that_all_nodes_reach() {
     TestCluster::run(1, |cluster| async move {
@@ -51,6 +52,7 @@ fn a_node_that_only_calls_needs_no_kind_and_may_call_while_it_joins() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn an_idle_entity_ends_and_a_busy_one_stays() {
     TestCluster::run(1, |cluster| async move {

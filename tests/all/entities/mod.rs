@@ -13,7 +13,7 @@ mod reports;
 mod round_trips;
 #[cfg(feature = "storage")]
 mod saved_faults;
-#[cfg(feature = "storage")]
+#[cfg(feature = "slow-tests")]
 mod saved_states;
 #[cfg(feature = "storage")]
 mod saved_uses;

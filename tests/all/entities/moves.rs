@@ -20,11 +20,13 @@ fn no_call_fails_runs_twice_or_meets_stale_state_while_shards_move_for_balance()
     TestCluster::run_seeds(sample(0..2), |cluster| async { move_shards_for_balance(cluster, 0.2).await.unwrap() });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_key_runs_once_on_each_side_and_is_not_stale_after_the_heal() {
     TestCluster::run_seeds(sample(0..2), split_and_heal);
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_entities_of_a_crashed_node_answer_again_with_higher_tokens() {
     TestCluster::run_seeds(sample(0..3), |cluster| async move {
@@ -57,6 +59,7 @@ async fn host_spare_and_caller(cluster: &TestCluster, counters: &Counters) -> [C
 
 /// The other instance is gone before the heal, so the two never see each other. If the older one is gone, the token of
 /// the survivor is not raised either.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn an_entity_is_not_stale_after_a_heal_if_the_other_instance_has_died() {
     for (survivor, victim) in [(0, 1), (1, 0)] {
@@ -79,6 +82,7 @@ fn an_entity_is_not_stale_after_a_heal_if_the_other_instance_has_died() {
 }
 
 /// The other instance finishes a call long after the heal, and the release of its claim overtakes that write.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn calls_wait_after_a_heal_until_the_other_instance_has_ended_and_its_writes_have_arrived() {
     TestCluster::run(1, |cluster| async move {
@@ -118,6 +122,7 @@ fn an_entity_is_not_stale_after_its_node_was_paused() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_member_that_joins_or_returns_ends_no_entity_that_ran_alone() {
     TestCluster::run(1, |cluster| async move {
@@ -132,6 +137,7 @@ fn a_member_that_joins_or_returns_ends_no_entity_that_ran_alone() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn labels_and_the_partition_policy_apply_to_all_shards() {
     TestCluster::run(1, |cluster| async move {
@@ -173,6 +179,7 @@ async fn assert_one_entity_for_each_key(counters: &Counters, one: &Cluster, othe
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_node_with_another_number_of_shards_does_not_declare_and_says_so() {
     for declared in [5, 20] {
@@ -195,6 +202,7 @@ fn a_node_with_another_number_of_shards_does_not_declare_and_says_so() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn clusters_with_different_numbers_of_shards_agree_on_one_when_they_merge() {
     for shards in [[5, 12], [12, 5]] {

@@ -4,6 +4,7 @@ use unisono::error::{Denial, OperateError};
 
 use super::*;
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn one_call_removes_a_type_and_a_rollback_runs_it_again() {
     for removes_a_shard_first in [false, true] {
@@ -32,6 +33,7 @@ fn one_call_removes_a_type_and_a_rollback_runs_it_again() {
 }
 
 #[cfg(feature = "storage")]
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_removed_type_stays_away_after_a_stop_of_all_and_with_a_disk_that_was_away() {
     TestCluster::run(1, |cluster| async move {

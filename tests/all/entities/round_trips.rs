@@ -20,6 +20,7 @@ async fn time_of(bank: &Bank, caller: &str, order: Order) -> Duration {
     times[times.len() / 2]
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_save_takes_one_round_trip() {
     for has_disks in [false, true] {

@@ -76,6 +76,7 @@ fn an_evicted_member_brings_back_a_replaced_version_and_that_is_no_conflict() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_power_cut_loses_nothing_if_the_type_waits_for_the_disk() {
     run(&[rules::oldest_disk_starts_first]);
@@ -144,6 +145,7 @@ fn a_takeover_passes_a_broken_link() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn with_a_majority_only_one_side_answers() {
     TestCluster::run_seeds(sample(0..5), |cluster| async move {
@@ -195,6 +197,7 @@ fn a_conflict_is_resolved_or_kept_and_reported_without_a_call() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn equal_deposits_on_both_sides_are_a_conflict() {
     TestCluster::run(1, |cluster| async move {

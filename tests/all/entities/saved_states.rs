@@ -211,6 +211,7 @@ fn a_renamed_field_outlasts_a_rollback_that_does_not_change_it() {
 }
 
 /// Neither name has the whole text, so no node may choose one. The cluster has no disk.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_field_that_has_changed_under_both_names_is_a_finding() {
     async fn replace<E: SavedEntity>(cluster: &TestCluster, name: &str, former: Option<Cluster>) -> Cluster {
@@ -314,6 +315,7 @@ fn a_deleted_entity_begins_anew_and_then_has_no_row() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_restore_reaches_entities_that_are_busy() {
     TestCluster::run_seeds(sample(0..10), |cluster| async move {

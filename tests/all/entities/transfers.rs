@@ -44,6 +44,7 @@ fn mutual_transfers_arrive_and_a_refused_one_is_refunded() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn neither_a_late_credit_nor_a_second_job_counts_after_the_id_is_forgotten() {
     TestCluster::run(1, |cluster| async move {

@@ -81,6 +81,7 @@ fn changes(watch: &mut Watch<u32, Lamp>) -> Vec<(u32, Option<u32>, Option<u32>)>
     changes.map(|change| (change.key, change.old.map(|it| it.level), change.new.map(|it| it.level))).collect()
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_watch_reports_changed_states_and_deletions_only() {
     TestCluster::run(1, |cluster| async move {
@@ -115,6 +116,7 @@ fn a_watch_reports_changed_states_and_deletions_only() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_watch_ends_at_the_saved_state_after_a_conflict_and_a_failover() {
     TestCluster::run_seeds(sample(0..5), |cluster| async move {
@@ -140,6 +142,7 @@ fn a_watch_ends_at_the_saved_state_after_a_conflict_and_a_failover() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_merge_chooses_the_alarm() {
     TestCluster::run(1, |cluster| async move {

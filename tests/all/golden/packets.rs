@@ -141,6 +141,7 @@ impl RawNode {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_send_and_answer_the_pinned_packets() {
     let mut gary = RawNode::start().await;

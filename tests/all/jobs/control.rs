@@ -44,6 +44,7 @@ fn the_state_of_a_job_is_read_by_its_id() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_pause_outlasts_a_stop_of_all_and_ends_no_job() {
     with_office(queue_spec(), async |cluster, third| {

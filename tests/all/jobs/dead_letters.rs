@@ -18,6 +18,7 @@ fn dead_letters(node: &Cluster) -> Vec<(String, u32)> {
     letters
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_new_job_runs_and_one_dead_letter_of_its_key_is_kept() {
     with_office(queue_spec().max_attempts(1), async |cluster, node| {
@@ -34,6 +35,7 @@ fn the_new_job_runs_and_one_dead_letter_of_its_key_is_kept() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_dead_letter_that_is_being_retried_is_not_replaced() {
     with_office(queue_spec().max_attempts(1), async |cluster, node| {

@@ -28,6 +28,7 @@ fn each_rule_holds_in_its_history() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_job_that_ends_its_process_fails_for_good() {
     with_office(queue_spec().max_attempts(2), async |cluster, third| {
@@ -48,6 +49,7 @@ fn a_job_that_ends_its_process_fails_for_good() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_leave_lets_short_jobs_finish_and_does_not_count_the_attempt_of_a_long_one() {
     with_office(queue_spec().max_attempts(1), async |cluster, third| {
@@ -61,6 +63,7 @@ fn a_leave_lets_short_jobs_finish_and_does_not_count_the_attempt_of_a_long_one()
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_node_that_leaves_begins_no_job() {
     with_office(queue_spec(), async |cluster, third| {
@@ -231,6 +234,7 @@ fn of_two_different_jobs_with_one_key_one_runs_and_one_is_kept() {
 
 /// The paused host carries out the first attempt of the call when it wakes. Members have changed, so no takeover rules
 /// that version out, and its outbox is delivered.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_call_that_two_hosts_carry_out_enqueues_its_keyed_job_once() {
     use crate::workloads::jobs::{Wish, reminder};

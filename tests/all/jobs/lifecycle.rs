@@ -90,6 +90,7 @@ fn an_attempt_fails_by_its_timeout_and_if_the_job_has_another_type() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_cancelled_job_does_not_begin_and_one_that_runs_is_aborted() {
     with_office(queue_spec(), async |cluster, third| {
@@ -104,6 +105,7 @@ fn a_cancelled_job_does_not_begin_and_one_that_runs_is_aborted() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_worker_runs_as_many_jobs_as_its_concurrency_and_a_long_job_holds_up_no_other() {
     with_office(queue_spec().shards(4).concurrency(3), async |cluster, third| {

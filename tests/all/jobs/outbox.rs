@@ -6,6 +6,7 @@ async fn post(node: &Cluster, id: u32, delay: Duration) -> Result<(), MessageErr
     reminder(node, 0).call(Wish::Post(Work::new(id), delay)).await.map(drop)
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_job_runs_if_and_only_if_the_state_is_saved() {
     with_office(queue_spec(), async |cluster, third| {

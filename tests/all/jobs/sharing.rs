@@ -146,6 +146,7 @@ fn idle_workers_rarely_ask_for_the_same_job() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_node_without_the_handler_keeps_jobs_until_a_worker_comes() {
     TestCluster::run(1, |cluster| async move {
@@ -249,6 +250,7 @@ impl unisono::role::RoleProtocol for AnyProtocol {
 }
 
 /// It still keeps its shards, and answers no call.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_shard_owner_that_hangs_holds_up_only_its_own_jobs() {
     TestCluster::run(1, |cluster| async move {

@@ -71,6 +71,7 @@ fn a_change_that_cuts_a_member_off_is_refused_unless_forced() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn consul_15325_members_say_what_is_sealed_on_the_way_from_no_key_to_require() {
     TestCluster::run_seeds(sample(0..5), |cluster| async move {

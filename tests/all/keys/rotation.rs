@@ -111,6 +111,7 @@ fn libnetwork_2462_a_node_paused_across_three_rotations_returns() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn rolling_restarts_lead_from_no_key_to_require_and_back() {
     for seed in sample(0..10) {
@@ -134,6 +135,7 @@ fn rolling_restarts_lead_from_no_key_to_require_and_back() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_cloned_machine_repeats_no_counter_once_it_has_its_own_address() {
     let mut simulation = Simulation::new(1);

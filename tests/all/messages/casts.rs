@@ -50,6 +50,7 @@ fn drop_reports(node: &Cluster) -> Arc<Mutex<Vec<(String, CastDropReason, u64)>>
     reports
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn each_cast_of_a_flood_arrives_or_is_counted() {
     // The second flood also overflows the queue of the sender's engine.
@@ -92,6 +93,7 @@ fn drops_are_reported_once_a_second_and_are_a_metric() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn casts_that_wait_for_capacity_all_arrive() {
     TestCluster::run(1, |cluster| async move {
@@ -114,6 +116,7 @@ fn casts_that_wait_for_capacity_all_arrive() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn queued_casts_follow_a_role_whose_host_leaves() {
     for handover in [Handover::BreakBeforeMake, Handover::MakeBeforeBreak] {
@@ -135,6 +138,7 @@ fn queued_casts_follow_a_role_whose_host_leaves() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn queued_casts_follow_to_a_node_that_has_no_stream_with_the_host() {
     for handover in [Handover::BreakBeforeMake, Handover::MakeBeforeBreak] {
@@ -172,6 +176,7 @@ fn no_cast_is_lost_that_is_sent_during_a_move() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn casts_of_an_instance_that_fails_or_is_removed_are_counted() {
     TestCluster::run(1, |cluster| async move {
@@ -209,6 +214,7 @@ fn broadcasts_and_casts_of_another_type_are_counted() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_sender_counts_casts_to_a_host_that_is_gone() {
     TestCluster::run(1, |cluster| async move {

@@ -54,6 +54,7 @@ fn handlers_answer_calls_of_every_node() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_handler_limits_its_running_and_waiting_calls() {
     TestCluster::run(1, |cluster| async move {
@@ -104,6 +105,7 @@ fn assert_limit(concurrency: usize) {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_handler_has_its_own_limit() {
     [0, 3, 300].into_iter().for_each(assert_limit);

@@ -31,6 +31,7 @@ async fn relayed_count(node: &Cluster) -> u64 {
     node.stats().await.unwrap().relayed
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn calls_and_casts_go_over_a_member_that_reaches_both() {
     for way in CUT_DIRECTIONS {
@@ -203,6 +204,7 @@ fn a_failed_wait_for_convergence_names_the_missing_link() {
 }
 
 /// The last frame of the caller is its answer to a ping. Nothing is due after that, so the pause is no silence.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_slow_call_after_a_pause_is_not_interrupted() {
     TestCluster::run(1, |cluster| async move {

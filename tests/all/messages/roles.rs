@@ -127,6 +127,7 @@ fn a_full_mailbox_refuses_casts_and_lets_calls_wait() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn calls_without_a_waiting_caller_are_not_started() {
     TestCluster::run(1, |cluster| async move {

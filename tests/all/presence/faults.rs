@@ -76,6 +76,7 @@ fn the_entry_of_a_paused_node_is_hidden_and_returns_without_a_write() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn linger_bridges_a_short_absence_and_ends_in_a_long_one() {
     TestCluster::run(1, |cluster| async move {
@@ -157,6 +158,7 @@ async fn split_and_heal(cluster: &TestCluster, all: [Cluster; 3], rows_on_the_sm
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn joins_updates_and_leaves_during_a_split_arrive_after_it() {
     TestCluster::run_seeds(sample(0..2), |cluster| async move {
@@ -164,6 +166,7 @@ fn joins_updates_and_leaves_during_a_split_arrive_after_it() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn sides_that_have_evicted_each_other_show_all_entries_again() {
     TestCluster::run_seeds(sample(0..2), |cluster| async move {
@@ -171,6 +174,7 @@ fn sides_that_have_evicted_each_other_show_all_entries_again() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn an_entry_follows_a_new_replica_id() {
     TestCluster::run_seeds(sample(0..3), |cluster| async move {

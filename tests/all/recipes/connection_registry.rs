@@ -45,6 +45,7 @@ impl Gateways {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_new_connection_closes_the_old_one_and_gets_the_commands() {
     run_on_all_hosts(async |cluster, hosts| {

@@ -30,6 +30,7 @@ fn the_requests_of_a_crashed_node_count_until_their_window_expires() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn each_side_of_a_partition_allows_the_limit_and_the_counts_then_add_up() {
     run_on_all_hosts(async |cluster, hosts| {

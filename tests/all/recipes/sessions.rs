@@ -7,6 +7,7 @@ use recipe::{IDLE_TIMEOUT, Sessions};
 use super::run_on_all_hosts;
 use crate::workloads::{LONG, SECOND};
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_renewal_undoes_no_logout_and_no_edit() {
     for is_split in [false, true] {

@@ -117,6 +117,7 @@ fn every_node_measures_the_true_length_of_an_overlap() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn every_node_reports_a_gap_after_a_kill_but_not_at_the_start() {
     TestCluster::run_seeds(sample(0..5), |cluster| async move {
@@ -174,6 +175,7 @@ fn measured_while_its_host_leaves(seed: u64, handover: Handover) -> Vec<Vec<Even
     })
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn only_a_break_before_make_handover_causes_a_gap() {
     for seed in sample(0..10) {

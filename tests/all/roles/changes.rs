@@ -37,6 +37,7 @@ fn now(cluster: &TestCluster) -> [Cluster; 4] {
     FOUR_NODES.map(|name| cluster.node(name))
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_count_changed_at_run_time_outlives_restarts() {
     TestCluster::run_seeds(sample(0..5), |cluster| async move {
@@ -78,6 +79,7 @@ fn is_spec_event(event: &Event) -> bool {
     matches!(event, Event::RoleSpecDiffers { .. } | Event::RoleRemoved { .. })
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_removed_role_stays_removed_until_it_is_added_again() {
     TestCluster::run_seeds(sample(0..5), |cluster| async move {
@@ -188,6 +190,7 @@ fn an_upgrade_with_the_same_revision_ends_with_the_last_start() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn after_a_restart_of_all_nodes_the_configuration_holds() {
     TestCluster::run(1, |cluster| async move {

@@ -38,6 +38,7 @@ fn tokens(node: &Cluster) -> Vec<FencingToken> {
     node.status().role("shipper").unwrap().hosts.iter().map(|host| host.token).collect()
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn instances_come_and_go_with_the_suitable_nodes_and_none_is_reported_missing() {
     TestCluster::run_seeds(sample(0..2), |cluster| async move {
@@ -68,6 +69,7 @@ fn instances_come_and_go_with_the_suitable_nodes_and_none_is_reported_missing() 
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_node_on_which_it_fails_is_missing_and_keeps_trying() {
     TestCluster::run(1, |cluster| async move {
@@ -92,6 +94,7 @@ fn a_node_on_which_it_fails_is_missing_and_keeps_trying() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_node_that_flaps_is_missing() {
     TestCluster::run(1, |cluster| async move {

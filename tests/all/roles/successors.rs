@@ -105,6 +105,7 @@ fn after_a_crash_the_successor_starts_anyway_if_it_cannot_fetch() {
     );
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn after_a_crash_the_successor_does_not_wait_for_a_row_that_no_member_has() {
     let takeover = |seed: u64, with_gap: bool| {

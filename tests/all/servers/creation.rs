@@ -59,6 +59,7 @@ fn a_server_waits_while_another_one_creates_the_table() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_creator_whose_application_hangs_is_waited_for_until_the_stall_timeout() {
     TestCluster::run(1, |cluster| async move {
@@ -109,6 +110,7 @@ fn a_cluster_that_has_the_table_does_not_create_it_again() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn rows_of_created_exist_before_any_init() {
     TestCluster::run_seeds(sample(0..20), |cluster| async move {

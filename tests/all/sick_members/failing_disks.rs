@@ -31,6 +31,7 @@ async fn start_pair(cluster: &TestCluster) -> Cluster {
     second
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_host_whose_disk_fails_gives_away_only_the_shards_that_wait_for_it() {
     for (fault, within) in
@@ -56,6 +57,7 @@ fn a_host_whose_disk_fails_gives_away_only_the_shards_that_wait_for_it() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_shards_stay_while_all_disks_are_full_and_go_to_the_first_that_works() {
     TestCluster::run(1, |cluster| async move {

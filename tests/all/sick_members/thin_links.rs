@@ -74,6 +74,7 @@ fn break_initial_sync(fault: impl AsyncFnOnce(&TestCluster) + 'static) -> (Durat
     })
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_joiner_keeps_trying_while_its_contact_node_may_be_alive() {
     let (_, has_all_rows) = break_initial_sync(async |cluster| {

@@ -29,6 +29,7 @@ async fn start_old_disk(site: &Site) -> Cluster {
     site.host("a").start().await.unwrap()
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn an_old_disk_is_not_ready_alone_and_names_the_hosts_that_it_waits_for() {
     at_site(async |site| {
@@ -47,6 +48,7 @@ fn an_old_disk_is_not_ready_alone_and_names_the_hosts_that_it_waits_for() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_first_two_hosts_to_leave_wait_for_the_last_one() {
     at_site(async |site| {
@@ -82,6 +84,7 @@ fn the_survivor_of_two_hosts_restarts_alone() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_minority_restarts_within_its_partition_but_runs_no_majority_role() {
     at_site(async |site| {
@@ -95,6 +98,7 @@ fn a_minority_restarts_within_its_partition_but_runs_no_majority_role() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn forgetting_the_lost_hosts_ends_the_wait() {
     at_site(async |site| {
@@ -106,6 +110,7 @@ fn forgetting_the_lost_hosts_ends_the_wait() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn replacements_with_the_same_names_end_the_wait() {
     at_site(async |site| {
@@ -119,6 +124,7 @@ fn replacements_with_the_same_names_end_the_wait() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn an_explicit_bound_limits_the_whole_wait() {
     at_site(async |site| {
@@ -134,6 +140,7 @@ fn an_explicit_bound_limits_the_whole_wait() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn min_nodes_applies_on_top_of_the_quorum() {
     at_site(async |site| {

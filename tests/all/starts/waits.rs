@@ -66,6 +66,7 @@ fn the_error_the_log_and_the_doctor_name_the_missing_nodes() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_bound_counts_from_the_last_disk_and_its_end_is_a_warning() {
     at_site(std::convert::identity, async |site| {
@@ -81,6 +82,7 @@ fn the_bound_counts_from_the_last_disk_and_its_end_is_a_warning() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_node_that_keeps_restarting_extends_the_wait_once() {
     at_site(std::convert::identity, async |site| {
@@ -96,6 +98,7 @@ fn a_node_that_keeps_restarting_extends_the_wait_once() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn only_forget_lets_a_minority_of_disks_go_on() {
     at_site(Site::with_majority, async |site| {
@@ -116,6 +119,7 @@ fn only_forget_lets_a_minority_of_disks_go_on() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_node_that_is_not_ready_forgets_a_listed_one() {
     at_site(Site::patient, async |site| {
@@ -191,6 +195,7 @@ fn a_disk_is_known_under_another_name_and_address() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn an_empty_disk_ends_the_wait_for_its_name() {
     at_site(
@@ -220,6 +225,7 @@ fn a_detached_copy_waits_for_no_one() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_restart_beside_running_members_waits_for_no_one() {
     at_site(Site::patient, async |site| {
@@ -343,6 +349,7 @@ fn a_rolling_restart_keeps_the_majority_while_a_disk_is_missing() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_eviction_of_a_node_that_waited_does_not_end_the_wait() {
     at_site(
@@ -375,6 +382,7 @@ fn two_members_with_copies_of_one_directory_come_to_rest() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_running_minority_regains_its_majority_by_a_new_node() {
     at_site(

@@ -10,6 +10,7 @@ use crate::workloads::returning_disks::run_on;
 use crate::workloads::tables::nodes;
 use crate::workloads::{LONG, SECOND};
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_biller_takes_each_unit_once_and_leaves_no_row() {
     TestCluster::run(1, async |cluster| {
@@ -31,6 +32,7 @@ fn a_biller_takes_each_unit_once_and_leaves_no_row() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_restore_keeps_concurrent_additions_and_nothing_else() {
     TestCluster::run(1, async |cluster| {
@@ -53,6 +55,7 @@ fn a_restore_keeps_concurrent_additions_and_nothing_else() {
 }
 
 #[cfg(feature = "storage")]
+#[cfg(feature = "slow-tests")]
 #[test]
 fn removals_of_expiring_counters_use_up_no_quota() {
     TestCluster::run(1, async |cluster| {
@@ -70,6 +73,7 @@ fn removals_of_expiring_counters_use_up_no_quota() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn an_expiring_counter_keeps_its_end() {
     TestCluster::run(1, async |cluster| {

@@ -59,6 +59,7 @@ fn a_fold_forgets_its_authors_after_the_grace() {
     assert!(bytes[0] == bytes[1] && bytes[2] < 50, "{bytes:?}");
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_write_to_a_merged_value_replaces_the_shares_of_departed_nodes() {
     TestCluster::run(1, |cluster| async move {

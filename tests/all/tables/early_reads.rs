@@ -12,6 +12,7 @@ fn cars(node: &Cluster) -> Table<u32, Lww<u32>> {
     node.table("cars").unwrap()
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_node_that_has_not_synced_does_not_say_that_a_row_is_missing() {
     TestCluster::run(1, async |cluster| {

@@ -11,6 +11,7 @@ fn expiring() -> TableConfig {
     TableConfig::new("sessions").ttl(10 * SECOND)
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn no_read_of_a_frozen_or_stopped_node_sees_an_expired_row() {
     for has_left in [false, true] {
@@ -79,6 +80,7 @@ fn a_step_of_the_wall_clock_hides_no_row() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_node_that_has_not_chosen_writes_no_permanent_row_while_a_live_member_has_a_ttl() {
     TestCluster::run(1, async |cluster| {

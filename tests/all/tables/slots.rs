@@ -22,6 +22,7 @@ fn churn(node: &Cluster, numbers: Range<u32>, settings: fn(TableConfig) -> Table
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn unused_tables_with_settings_free_their_slots() {
     let settings: [fn(TableConfig) -> TableConfig; 3] =

@@ -38,6 +38,7 @@ fn new(node: &Cluster) -> Table<u32, Lww<latter::Car, Named>> {
     node.table("cars").unwrap()
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_rolling_upgrade_leaves_no_row_unreadable() {
     TestCluster::run_seeds(sample(0..5), |cluster| async move {

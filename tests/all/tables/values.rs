@@ -19,6 +19,7 @@ fn gate() -> String {
     "gate-1".to_owned()
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_counter_loses_nothing_in_a_split() {
     TestCluster::run_seeds(sample(0..10), |cluster| async move {

@@ -28,6 +28,7 @@ fn a_visible_write_can_be_read_on_the_other_node() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn wait_replicated_takes_about_one_round_trip() {
     TestCluster::run(1, |cluster| async move {

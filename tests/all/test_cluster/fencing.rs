@@ -126,6 +126,7 @@ fn after_a_heal_the_longest_running_instance_is_accepted() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_minority_stops_and_the_next_instance_is_accepted() {
     for seed in sample(0..30) {

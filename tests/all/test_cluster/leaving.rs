@@ -165,6 +165,7 @@ fn a_role_added_at_run_time_keeps_its_stop_grace_in_a_leave() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_job_beyond_its_stop_grace_is_in_the_result_and_reported() {
     TestCluster::run(1, |cluster| async move {
@@ -243,6 +244,7 @@ fn a_deadline_costs_nothing_where_everything_ends_in_time() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_leave_under_way_can_be_hurried() {
     TestCluster::run(1, |cluster| async move {

@@ -35,6 +35,7 @@ fn the_second_node_to_leave_hands_over_the_rows_of_the_first() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_joiner_gets_all_rows_or_the_error_counts_them() {
     for (deadline, fits) in [(LONG, true), (SECOND / 2, false)] {
@@ -56,6 +57,7 @@ fn a_joiner_gets_all_rows_or_the_error_counts_them() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_joiner_whose_contact_node_leaves_joins_through_a_member_that_missed_the_leave() {
     TestCluster::run_seeds(1..5, |cluster| async move {

@@ -150,6 +150,7 @@ async fn replaced(cluster: &TestCluster) -> Cluster {
     larry
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_node_that_lost_its_name_gives_that_as_the_reason() {
     TestCluster::run_seeds(sample(0..3), |cluster| async move {

@@ -40,6 +40,7 @@ fn without_data_directories_a_timer_is_not_durable_and_begins_anew() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_disk_that_joins_later_brings_the_slot_that_a_new_node_did_not_know_of() {
     TestCluster::run(1, |cluster| async move {

@@ -79,6 +79,7 @@ fn a_slot_that_meets_an_outage_runs_late_even_if_only_a_node_without_the_role_re
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_host_that_resumes_after_a_freeze_neither_repeats_nor_misses_the_slots_of_its_successor() {
     TestCluster::run_seeds(sample(0..10), |cluster| async move {
@@ -115,6 +116,7 @@ fn a_frozen_host_without_a_successor_counts_the_slots_that_it_missed() {
 }
 
 /// The side with the older slot writes last, and has the instance that stays.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn after_a_heal_the_newest_slot_counts_and_not_the_latest_write() {
     TestCluster::run(1, |cluster| async move {
@@ -157,6 +159,7 @@ fn a_clock_that_is_ten_minutes_off_repeats_no_slot_and_skips_none() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn each_instance_of_a_role_on_every_node_gets_each_slot_and_continues_after_a_restart() {
     TestCluster::run(1, |cluster| async move {
@@ -177,6 +180,7 @@ fn each_instance_of_a_role_on_every_node_gets_each_slot_and_continues_after_a_re
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_role_that_is_cut_to_one_instance_passes_its_last_slot_on() {
     TestCluster::run(1, |cluster| async move {

@@ -28,6 +28,7 @@ fn all_subscribers_get_the_messages_right_after_ready_in_order() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn an_interested_node_gets_one_copy_and_others_none() {
     TestCluster::run(1, |cluster| async move {

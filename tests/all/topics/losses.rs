@@ -3,6 +3,7 @@
 use super::*;
 use crate::workloads::sample;
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_slow_subscriber_loses_its_oldest_messages_and_others_none() {
     TestCluster::run(1, |cluster| async move {

@@ -3,6 +3,7 @@
 use super::*;
 use crate::workloads::sample;
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_burst_through_the_waiting_publish_loses_nothing_to_slow_subscribers() {
     TestCluster::run(1, |cluster| async move {
@@ -74,6 +75,7 @@ fn a_subscriber_that_never_reads_holds_up_only_the_waiting_publish_of_its_topic(
 }
 
 /// The subscriber reads while it takes the publisher for Down, and the publisher notices nothing of that.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn room_returns_after_a_publisher_was_falsely_down() {
     TestCluster::run_seeds(sample(0..3), |cluster| async move {

@@ -37,6 +37,7 @@ fn accounts<K: Key>(builder: Builder) -> Builder {
     builder.saved_entity::<Account<K>>(EntitySpec::new("account").shards(4))
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn no_user_gets_the_state_of_another_from_a_host_or_a_caller_with_signed_keys() {
     TestCluster::run(1, async |cluster| {

@@ -161,6 +161,7 @@ fn a_table_that_is_opened_before_the_join_withholds_readiness_and_harms_no_other
 }
 
 /// Both versions write to a table that is new to them, while packets are lost and links are cut.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn no_read_returns_a_row_of_the_other_type_whatever_arrives_first() {
     TestCluster::run_seeds(sample(0..200), async |cluster| {

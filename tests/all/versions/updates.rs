@@ -104,6 +104,7 @@ fn a_cluster_gets_names_and_then_a_field_and_rolls_back_without_a_failed_message
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn without_names_a_new_field_breaks_every_way() {
     TestCluster::run(1, |cluster| async move {

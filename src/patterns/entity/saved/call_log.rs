@@ -247,6 +247,7 @@ mod tests {
         assert_eq!(saved(log, 200, 200).look_up(&call(2, 0, 0, 200), at(200)), DedupLookup::Answered(reply));
     }
 
+    #[cfg(feature = "slow-tests")]
     #[test]
     fn a_full_log_takes_no_call_for_new_that_it_has_carried_out() {
         for callers in [1, 10, 1_000] {

@@ -70,6 +70,7 @@ fn an_explanation_prints_as_a_table() {
 proptest! {
     /// The hosts in the explanation are those of the assignment, and there is a reason for every holder that
     /// loses the role.
+    #[cfg(feature = "slow-tests")]
     #[test]
     fn an_explanation_matches_the_assignment(world in super::properties::any_constrained_case(true, true, true)) {
         let assignment = assign_roles(&world.placement_input());

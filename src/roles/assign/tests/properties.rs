@@ -161,6 +161,7 @@ proptest! {
         prop_assert_eq!(assign_roles(&world.placement_input()), assign_roles(&shuffled.placement_input()));
     }
 
+    #[cfg(feature = "slow-tests")]
     #[test]
     fn the_search_only_adds_missing_instances(world in any_constrained_case(true, true, true), mode in 0_usize..4) {
         let balance = [Balance::Even, Balance::Sticky, Balance::Off, Balance::Rendezvous][mode];
@@ -172,6 +173,7 @@ proptest! {
     }
 
     /// Without roles that exclude each other, the assignment is stable at once; with them, after some steps.
+    #[cfg(feature = "slow-tests")]
     #[test]
     fn an_assignment_becomes_stable(world in any_constrained_case(false, true, true), apart in any_constrained_case(true, true, true)) {
         let first = assign_roles(&world.placement_input());
