@@ -105,11 +105,11 @@ impl Cluster {
         // From now on, calls wait for the server.
         let receiver = DistrServerMailbox::open(&shared, &node.router);
         let mut first = Some(first);
-        let mut build = move || first.take().unwrap_or_else(&mut factory);
+        let build = Box::new(move || first.take().unwrap_or_else(&mut factory));
         runtime.spawn(node.spawner.attach(async move {
             let _counted = counted;
             let _last_word = MarkStoppedOnDrop(Arc::clone(&context.shared));
-            let server = pin!(supervise_distr_server(&context, receiver, &mut build, restarts));
+            let server = pin!(supervise_distr_server(&context, receiver, build, restarts));
             in_turns(pin!(wait_for_node_end(&context.cluster.node)), server, true).await;
         }));
         Ok(LocalServer::new(shared))
@@ -135,10 +135,11 @@ async fn wait_for_node_end(node: &Node) {
     }
 }
 
+/// It owns `build`, so that what the factory has captured is dropped before the server counts as stopped.
 async fn supervise_distr_server<S: DistrServer>(
     context: &ServerContext<S>,
     mut receiver: DistrServerMailbox<S>,
-    build: &mut (dyn FnMut() -> S + Send),
+    mut build: Box<dyn FnMut() -> S + Send>,
     mut restarts: DistrServerFailureHistory,
 ) {
     let (node, table) = (&context.cluster.node, context.table().name());
@@ -148,7 +149,7 @@ async fn supervise_distr_server<S: DistrServer>(
         let mut judge = |why: &str| judge_failure(node, table, &mut restarts, why, &mut pause);
         tokio::select! {
             biased;
-            _ = run_distr_server_without_restart(context, receiver, build, &mut judge) => {}
+            _ = run_distr_server_without_restart(context, receiver, &mut *build, &mut judge) => {}
             () = wait_for_stop_grace_expiry(node, table, &context.stop, &on_expiry) => return,
         }
         let Some(pause) = pause else { return };

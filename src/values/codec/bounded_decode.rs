@@ -299,6 +299,61 @@ mod tests {
         }
     }
 
+    /// Debug builds of applications have only the reader.
+    #[cfg(feature = "slow-tests")]
+    #[test]
+    fn the_slice_decoder_and_the_reader_give_the_same_values() {
+        use std::collections::BTreeMap;
+
+        use serde_json::{Value, json};
+
+        use crate::values::codec::format::{Format as _, MessagePack};
+
+        #[derive(Deserialize, PartialEq, Debug)]
+        struct Patch {
+            a: u8,
+            b: Option<Option<String>>,
+        }
+        #[derive(Deserialize, PartialEq, Debug)]
+        #[serde(tag = "t")]
+        enum Tagged {
+            A(Patch),
+            B { x: f32 },
+        }
+        #[derive(Deserialize, PartialEq, Debug)]
+        struct Flattened {
+            #[serde(flatten)]
+            patch: Patch,
+            #[serde(flatten)]
+            rest: BTreeMap<String, Value>,
+        }
+        fn check<T: DeserializeOwned + PartialEq + fmt::Debug>(values: &Value) {
+            let mut compared = 0;
+            for value in values.as_array().unwrap() {
+                let bytes = rmp_serde::to_vec_named(value).unwrap();
+                if let Some(from_slice) = DecodeState::decode_plain_msgpack::<T>(&bytes) {
+                    let state = DecodeState::new(&bytes, Form::Compact);
+                    assert_eq!(MessagePack::read::<T>(&bytes, &state).ok(), Some(from_slice), "{value}");
+                    assert_eq!(state.offset_of_ignored_field(), None, "{value}");
+                    compared += 1;
+                }
+            }
+            assert!(compared > 0);
+        }
+        let values = json!([
+            null, 1, -1, 300, u64::MAX, 1.5, "End", "é", "x".repeat(300), [], [1, null], [[1], "x"], { "a": 1 },
+            { "a": 1, "b": "x", "z": [1, { "k": 2 }] }, { "t": "A", "a": 2 }, { "t": "B", "x": 1 }, { "Link": "End" },
+        ]);
+        check::<Patch>(&values);
+        check::<Tagged>(&values);
+        check::<Flattened>(&values);
+        check::<NestedChain>(&values);
+        check::<Value>(&values);
+        check::<Option<i16>>(&values);
+        check::<Vec<u8>>(&values);
+        check::<char>(&values);
+    }
+
     #[test]
     fn a_type_sees_no_error_in_a_valid_value() {
         struct Panicking<T>(T);

@@ -35,6 +35,32 @@ fn a_panic_is_reported_to_the_caller_and_keeps_the_table() {
     });
 }
 
+/// `stop` and `leave` wait for that state, and a destructor may still write rows.
+#[test]
+fn the_factory_is_dropped_before_the_server_counts_as_stopped() {
+    struct StateOnDrop(Arc<std::sync::OnceLock<LocalServer<Probe>>>, Log);
+    impl Drop for StateOnDrop {
+        fn drop(&mut self) {
+            self.1.record(format!("{:?}", self.0.get().unwrap().state()));
+        }
+    }
+    TestCluster::run(1, |cluster| async move {
+        let larry = cluster.start("larry", |builder| builder).await.unwrap();
+        let (handle, states) = (Arc::new(std::sync::OnceLock::new()), Log::default());
+        let observer = StateOnDrop(Arc::clone(&handle), states.clone());
+        let factory = move || {
+            let _captured = &observer;
+            Probe::new(&Log::default())
+        };
+        let server = handle.get_or_init(|| larry.serve(factory).unwrap());
+        running(server).await;
+        server.call(Ask::Fail("bad call")).await.unwrap_err();
+        larry.leave().await.unwrap();
+        assert_eq!(states.take(), [r#"Restarting { why: "bad call" }"#]);
+        assert_eq!(server.state(), ServerState::Stopped);
+    });
+}
+
 #[test]
 fn errors_of_every_method_restart_it() {
     TestCluster::run(1, |cluster| async move {
