@@ -269,9 +269,12 @@ impl Convergence {
 
     async fn check_placement(&self, settled: &NodeSnapshot, forecast: &mut MoveForecast) -> Result<(), CheckError> {
         let NodeSnapshot { node, status, .. } = settled;
-        let UndeclaredRoles { undecided, dropped } = UndeclaredRoles::of(&self.nodes, self.limit.timeout()).await;
-        self.wait_for(undecided.iter().map(|role| format!("no member declares the spec of the role {role:?}")))?;
-        fail_on(self.health.dropped_roles(&dropped))?;
+        // Each node hashes all specs for this. The wait for a rebalancing takes hundreds of checks, and goes on anyway.
+        if !forecast.still_has_moves(settled) {
+            let UndeclaredRoles { undecided, dropped } = UndeclaredRoles::of(&self.nodes, self.limit.timeout()).await;
+            self.wait_for(undecided.iter().map(|role| format!("no member declares the spec of the role {role:?}")))?;
+            fail_on(self.health.dropped_roles(&dropped))?;
+        }
         let gaps = self.health.missing_instances(status);
         if !gaps.is_empty() && awaits_unready_node(node, status).await {
             self.wait_for(gaps.iter().map(Problem::to_string))?;

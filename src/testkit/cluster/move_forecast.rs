@@ -22,8 +22,17 @@ pub(super) struct MoveForecast {
 }
 
 impl MoveForecast {
+    fn is_current(&self, settled: &NodeSnapshot) -> bool {
+        self.copied.is_some_and(|(digest, at)| digest == settled.digest && at.elapsed() < MAX_INPUT_AGE)
+    }
+
+    /// Whether no row has changed since a recent prediction that has moves.
+    pub(super) fn still_has_moves(&self, settled: &NodeSnapshot) -> bool {
+        self.is_current(settled) && self.moves.as_ref().is_some_and(|moves| !moves.is_empty())
+    }
+
     pub(super) async fn refresh(&mut self, settled: &NodeSnapshot) -> Result<(), WhatIfError> {
-        if self.copied.is_some_and(|(digest, at)| digest == settled.digest && at.elapsed() < MAX_INPUT_AGE) {
+        if self.is_current(settled) {
             return Ok(());
         }
         let input = Some(settled.node.placement_input().await?);
