@@ -4,7 +4,7 @@
 //! format, and keep the others:
 //!
 //! ```text
-//! UNISONO_ACCEPT=1 cargo test --test all data_dirs::the_present_format
+//! UNISONO_ACCEPT=1 cargo test-long --test all data_dirs::the_present_format
 //! ```
 //!
 //! With `UNISONO_RELEASE=VERSION`, that test writes the fixture of this release.
