@@ -13,6 +13,9 @@ use crate::store::{EngineWake, LoneCreation, RowUpdate, StoreTransaction};
 use crate::time::Now;
 use crate::values::{EncodedBytes, RowError};
 
+/// Gets the live value of a row, and decides what replaces it.
+type UpdateFunction<'a> = dyn FnMut(Option<&[u8]>) -> Result<RowUpdate, RowError> + 'a;
+
 /// The parts of a [`Table`](super::Table) that a write needs.
 #[derive(Clone, Copy)]
 pub(super) struct TableWriter<'a> {
@@ -136,7 +139,7 @@ impl TableWriter<'_> {
         key: &[u8],
         ttl: Option<Duration>,
         renews: bool,
-        decide: &mut dyn FnMut(Option<&[u8]>) -> Result<RowUpdate, RowError>,
+        decide: &mut UpdateFunction<'_>,
     ) -> Result<(), WriteError> {
         let stored = &self.table.stored;
         let permanent_row = self.table.check_permanent_row();
