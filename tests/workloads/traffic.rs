@@ -20,7 +20,7 @@ pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The bandwidth of the link to [`Target::Queue`], in each direction.
 const QUEUE_LINK_BYTES_PER_SECOND: u64 = 100_000;
 /// A retry loop makes no attempt after this time.
-const MAX_RETRY_TIME: Duration = Duration::from_secs(120);
+const MAX_RETRY_TIME: Duration = Duration::from_secs(60);
 
 /// A call says how long it takes. The reply is the number of calls so far.
 #[derive(Default, Serialize, Deserialize)]
@@ -108,15 +108,25 @@ pub struct Caller {
     pub timeout: Duration,
     /// After this time the future is dropped, as `tokio::time::timeout` does.
     pub outer_timeout: Option<Duration>,
-    /// Whether it repeats a failed call, without a delay.
+    /// Whether it repeats a failed call.
     pub retries: bool,
+    /// How long it waits before it repeats a refused call. It repeats other calls at once.
+    pub backoff: Duration,
     /// How many calls it makes, one after the other.
     pub calls: u32,
 }
 
 impl Caller {
     pub fn new(cost: Duration) -> Self {
-        Self { start: Duration::ZERO, cost, timeout: DEFAULT_TIMEOUT, outer_timeout: None, retries: false, calls: 1 }
+        Self {
+            start: Duration::ZERO,
+            cost,
+            timeout: DEFAULT_TIMEOUT,
+            outer_timeout: None,
+            retries: false,
+            backoff: Duration::ZERO,
+            calls: 1,
+        }
     }
 
     /// Callers like this one, which start at this interval.
@@ -204,6 +214,8 @@ impl Office {
             };
             if outcome.is_ok() || !caller.retries || began.elapsed() > MAX_RETRY_TIME {
                 outcomes.push(outcome.map(|_| Instant::now()));
+            } else if outcome == Err(CallFailure::Full) && !caller.backoff.is_zero() {
+                sleep(caller.backoff).await;
             }
         }
         outcomes

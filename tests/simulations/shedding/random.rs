@@ -12,6 +12,9 @@ use crate::workloads::traffic::{Caller, MILLISECOND, Target, Traffic};
 
 const JITTERED_RUNS: u32 = 12;
 const MAX_ARRIVAL_JITTER: Duration = Duration::from_millis(20);
+/// A handler gets thousands of retry loops. Without a backoff, those that find its mailbox full would make tens of
+/// millions of calls. With it, they still offer several times its capacity.
+const HANDLER_BACKOFF: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug)]
 enum Shape {
@@ -48,7 +51,10 @@ fn draw_callers(rng: &mut Rng, target: Target, cost: Duration) -> Vec<Caller> {
         // A job has at most 64 KiB.
         Stall if target == Target::Queue => vec![Caller { cost: SECOND / 2, ..caller }; 11],
         Stall => vec![Caller { cost: up_to(rng, 8 * SECOND), ..caller }; target.concurrency() as usize],
-        RetryLoops => vec![Caller { retries: true, ..caller }; calls_in(5 * SECOND)],
+        RetryLoops => {
+            let backoff = if target.concurrency() > 1 { HANDLER_BACKOFF } else { Duration::ZERO };
+            vec![Caller { retries: true, backoff, ..caller }; calls_in(5 * SECOND)]
+        }
         ClosedLoops => vec![Caller { calls: 5, ..caller }; calls_in(4 * SECOND)],
         Stream | MixedStream | Disconnects => {
             let mut callers = vec![caller; calls_in(20 * SECOND)];
