@@ -67,6 +67,8 @@ struct WasteTracker {
     sample_from: Instant,
     started_since_sample: u64,
     wasted_since_sample: u64,
+    /// Calls wasted by outer timeouts, in a mailbox that sheds none of those.
+    ignored_since_sample: u64,
     /// The `unused` of the last samples.
     samples: VecDeque<Duration>,
     /// What is left of their timeout when callers give up.
@@ -90,6 +92,7 @@ impl Shedder {
         let Some(started) = tracker.started.iter().rfind(|started| started.call.tag == tag) else { return };
         let unused = started.call.left(now);
         if self.ignores_outer_timeouts && unused > started.call.timeout / TOLERANCE_DIVISOR {
+            tracker.ignored_since_sample += 1;
             return;
         }
         tracker.wasted_since_sample += 1;
@@ -131,6 +134,7 @@ impl WasteTracker {
             sample_from: now,
             started_since_sample: 0,
             wasted_since_sample: 0,
+            ignored_since_sample: 0,
             samples: VecDeque::new(),
             unused: Duration::ZERO,
             margin_empty_at: now,
@@ -161,9 +165,15 @@ impl WasteTracker {
         }
         self.samples.push_front(unused);
         self.samples.truncate(AGREEING_SAMPLES);
+        let is_mostly_ignored = 2 * self.ignored_since_sample > self.started_since_sample;
         self.sample_from = now;
         self.started_since_sample = 0;
         self.wasted_since_sample = 0;
+        self.ignored_since_sample = 0;
+        // A refused call might have been quick, and its place would go to a call that is wasted too.
+        if is_mostly_ignored {
+            return;
+        }
         // Refusals would hit patient callers too, and cost up to `unused` of the backlog that these can wait for.
         let has_patient_callers = self.longest_wait > started.call.timeout - unused + tolerance;
         if is_new && has_patient_callers && unused > tolerance && self.tolerated_waste < MAX_TOLERATED_WASTE {
