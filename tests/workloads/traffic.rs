@@ -20,7 +20,7 @@ pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The bandwidth of the link to [`Target::Queue`], in each direction.
 const QUEUE_LINK_BYTES_PER_SECOND: u64 = 100_000;
 /// A retry loop makes no attempt after this time.
-const MAX_RETRY_TIME: Duration = Duration::from_secs(60);
+const MAX_RETRY_TIME: Duration = Duration::from_secs(45);
 
 /// A call says how long it takes. The reply is the number of calls so far.
 #[derive(Default, Serialize, Deserialize)]

@@ -6,15 +6,15 @@ use unisono::internal::sabotage::{Rule, break_rules};
 use unisono::internal::testkit::Rng;
 
 use super::SERIAL_TARGETS;
-use crate::seeds::{Seeds, is_single_seed, run_all};
+use crate::seeds::{Seeds, is_single_seed, run_all, run_on_all_cores};
 use crate::workloads::SECOND;
 use crate::workloads::traffic::{Caller, MILLISECOND, Target, Traffic};
 
 const JITTERED_RUNS: u32 = 12;
 const MAX_ARRIVAL_JITTER: Duration = Duration::from_millis(20);
 /// A handler gets thousands of retry loops. Without a backoff, those that find its mailbox full would make tens of
-/// millions of calls. With it, they still offer several times its capacity.
-const HANDLER_BACKOFF: Duration = Duration::from_secs(2);
+/// millions of calls. A backoff of seconds would be too mild: it hides the losses of seed 426.
+const HANDLER_BACKOFF: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Copy, Debug)]
 enum Shape {
@@ -112,7 +112,9 @@ fn judge_seed(seed: u64) -> f64 {
         return single;
     }
     let rng = &mut Rng::new(seed);
-    let sum: f64 = (0..JITTERED_RUNS).map(|_| answer_ratio(&with_jittered_arrivals(&traffic, rng), seed)).sum();
+    let jittered: Vec<_> = (0..JITTERED_RUNS).map(|_| with_jittered_arrivals(&traffic, rng)).collect();
+    let ratio_of_run = |run| answer_ratio(&jittered[usize::try_from(run).unwrap()], seed);
+    let sum: f64 = run_on_all_cores(0..JITTERED_RUNS.into(), ratio_of_run).iter().sum();
     let mean = sum / f64::from(JITTERED_RUNS);
     let Traffic { target, link_delay, .. } = traffic;
     println!("seed {seed}, {target:?}, {link_delay:?} away: {single:.3} in one run, and {mean:.3} with jitter");
