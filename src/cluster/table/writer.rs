@@ -87,7 +87,8 @@ impl TableWriter<'_> {
     }
 
     /// Writes a last-writer-wins row.
-    #[inline]
+    #[expect(clippy::inline_always, reason = "a call would cost two hundredths of a put")]
+    #[inline(always)]
     pub(super) fn put(self, key: &[u8], value: &[u8], ttl: Option<Duration>) -> Result<(), WriteError> {
         let OpenTable { store, stored, .. } = self.table;
         if ttl.is_none() {

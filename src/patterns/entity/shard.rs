@@ -20,7 +20,7 @@ use super::watchdog::Watchdog;
 use crate::cluster::messaging::{KeyReceiver, KeyedInbox, MessageKey, ReceiverEnd};
 use crate::cluster::role::{RoleContext, RoleResult, format_error_chain};
 use crate::cluster::table::{KeyOwner, ShapeGuard};
-use crate::driver::panic_guard::catch_future_panic;
+use crate::driver::panic_guard::{CatchPanic, catch_panic};
 use crate::roles::ShardName;
 use crate::util::log::log;
 use crate::util::poll_when_woken::poll_when_woken;
@@ -171,7 +171,7 @@ impl RunningShard {
         let watchdog = Watchdog { spec: &self.spec, context: &self.context, hosted: &self.hosted };
         let end = tokio::select! {
             biased;
-            end = catch_future_panic(self.run_entity(&factory, receiver)) => end.unwrap_or_else(ReceiverEnd::Failed),
+            end = self.run_entity(&factory, receiver) => end.unwrap_or_else(ReceiverEnd::Failed),
             end = watchdog.watch(signals, permit) => end,
         };
         if let ReceiverEnd::Failed(why) = &end {
@@ -183,18 +183,19 @@ impl RunningShard {
         self.inbox.finish(key, &end);
     }
 
-    async fn run_entity(&self, factory: &EntityFactory, receiver: KeyReceiver) -> ReceiverEnd {
+    /// The error is the message of a panic.
+    async fn run_entity(&self, factory: &EntityFactory, receiver: KeyReceiver) -> Result<ReceiverEnd, String> {
         let owner = self.context.cluster().status().shard_count(&self.spec.name).map(|it| receiver.key().shard(it));
         if owner != Some(self.index) {
-            return ReceiverEnd::Misrouted;
+            return Ok(ReceiverEnd::Misrouted);
         }
-        let entity = match factory(self, receiver) {
+        let entity = match catch_panic(|| factory(self, receiver))? {
             Ok(entity) => entity,
-            Err(end) => return end,
+            Err(end) => return Ok(end),
         };
-        match entity.await {
-            Ok(()) => ReceiverEnd::Returned,
-            Err(error) => ReceiverEnd::Failed(format_error_chain(error.as_ref())),
+        match CatchPanic::new(entity).await? {
+            Ok(()) => Ok(ReceiverEnd::Returned),
+            Err(error) => catch_panic(move || ReceiverEnd::Failed(format_error_chain(error.as_ref()))),
         }
     }
 
