@@ -1,6 +1,5 @@
 //! A data directory that returns under another name costs its former holder the vote, and nothing else.
 
-use unisono::Lww;
 use unisono::testkit::{NodeOptions, TestCluster};
 
 use crate::majority_starts::{start_with_volume_of, voters};

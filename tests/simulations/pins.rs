@@ -1,7 +1,7 @@
 //! Pins and cordons decide which duplicates stay after a partition, and which instances make room.
 
 use unisono::role::{Balance, FencingToken, PartitionPolicy, RoleResult};
-use unisono::testkit::{NodeOptions, TestCluster};
+use unisono::testkit::TestCluster;
 use unisono::{Builder, Cluster, RoleContext, RoleSpec};
 
 use crate::workloads::{MINUTE, SECOND, idle};

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use unisono::config::TimingConfig;
 use unisono::entity::{EntitySpec, SavedContext, SavedEntity};
 use unisono::role::RoleError;
-use unisono::testkit::{NetworkRule, NodeOptions, Partition, RuleGuard, TestCluster};
+use unisono::testkit::{NetworkRule, Partition, RuleGuard, TestCluster};
 use unisono::{Builder, Cluster};
 
 use crate::workloads::saved::{self, FIRST_MERGING_KEY, Ledger, Order, ledger};
