@@ -77,14 +77,20 @@ impl World {
         let machine = self.hosts[host].machine.clone();
         if self.setup.has_disk(host) && self.rng.percent(10) {
             leave_file_mostly_free(&self.node(host), 200, 20).await;
-            for _ in 0..1_000 {
+            // The removal stays in the log for five seconds, and only then frees room in the data file.
+            for _ in 0..7_000 {
                 if is_compacting(&self.cluster, &machine) {
                     break;
                 }
                 self.cluster.advance(MS).await;
             }
+            // An ordinary write may wait for longer than the compaction takes.
+            if let Ok(ballast) = self.node(host).table::<u32, unisono::Lww<String>>("ballast") {
+                let _ = ballast.insert(&0, &String::new());
+            }
+        } else {
+            self.write(host).await;
         }
-        self.write(host).await;
         self.observe();
         self.cluster.unplug_during_commit(&machine).await;
         self.faults.note_check("a compaction outlasts a power cut", is_compacting(&self.cluster, &machine));
