@@ -25,7 +25,7 @@
 //! wrapper may then have calls shed too, if they use the same call timeout as the callers with one. **To protect
 //! background calls, give them a longer timeout with `call_within`.** Prefer `call_within` to a wrapper too, because it
 //! sends each call's deadline to the mailbox. Load shedding for handlers (`Cluster::add_handler`) ignores a caller's
-//! `tokio::time::timeout`.
+//! `tokio::time::timeout`, and stops while such calls exceed twice the handler's capacity.
 //!
 //! **Backpressure.** [`Jobs::enqueue`](crate::job::Jobs::enqueue) limits how many calls are in flight.
 //!

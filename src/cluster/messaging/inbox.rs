@@ -401,7 +401,11 @@ impl Inbox {
             }
             return;
         }
-        state.shedder.on_cancel(tag, Instant::now());
+        let queued = || state.items.iter().find_map(|item| item.time.filter(|call| call.tag == tag));
+        match state.shedder.ignores_outer_timeouts.then(queued).flatten() {
+            Some(call) => state.shedder.on_cancel_in_queue(call, Instant::now()),
+            None => state.shedder.on_cancel(tag, Instant::now()),
+        }
         state.bytes -= remove_cancelled_call(&mut state.items, tag);
     }
 

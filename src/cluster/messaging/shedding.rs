@@ -36,6 +36,9 @@ const MIN_BACKLOG_WAIT: Duration = Duration::from_millis(2);
 const MAX_STARTED_CALLS: usize = 512;
 /// Beside patient callers, an outer timeout must have wasted this much. A shorter overload gains too little.
 const MAX_TOLERATED_WASTE: Duration = Duration::from_secs(30);
+/// Calls with ignored outer timeouts swamp a mailbox if they exceed its capacity by this factor. Nearer to the capacity,
+/// refusing the other calls still saves many of them.
+const SWAMPING_FACTOR: u64 = 2;
 const DELAY_BEFORE_FULL: Duration = Duration::from_millis(10);
 
 /// Tests switch shedding off, to measure what it costs.
@@ -67,7 +70,7 @@ struct WasteTracker {
     sample_from: Instant,
     started_since_sample: u64,
     wasted_since_sample: u64,
-    /// Calls wasted by outer timeouts, in a mailbox that sheds none of those.
+    /// Calls that outer timeouts have ended, started or not, in a mailbox that sheds none of those.
     ignored_since_sample: u64,
     /// The `unused` of the last samples.
     samples: VecDeque<Duration>,
@@ -91,7 +94,7 @@ impl Shedder {
         let Some(tracker) = &mut self.tracker else { return };
         let Some(started) = tracker.started.iter().rfind(|started| started.call.tag == tag) else { return };
         let unused = started.call.left(now);
-        if self.ignores_outer_timeouts && unused > started.call.timeout / TOLERANCE_DIVISOR {
+        if self.ignores_outer_timeouts && is_outer_timeout(started.call, now) {
             tracker.ignored_since_sample += 1;
             return;
         }
@@ -99,6 +102,13 @@ impl Shedder {
         // Concurrent calls waste the same span of time, and a batch that is cancelled together is one event.
         if started.at >= tracker.sample_from {
             tracker.next_sample.get_or_insert((*started, unused));
+        }
+    }
+
+    /// As [`on_cancel`](Self::on_cancel), for a call that still waits.
+    pub(super) fn on_cancel_in_queue(&mut self, call: TimedCall, now: Instant) {
+        if let Some(tracker) = self.tracker.as_mut().filter(|_| is_outer_timeout(call, now)) {
+            tracker.ignored_since_sample += 1;
         }
     }
 
@@ -124,6 +134,10 @@ impl Shedder {
         tracker.started_since_sample += 1;
         false
     }
+}
+
+fn is_outer_timeout(cancelled: TimedCall, now: Instant) -> bool {
+    cancelled.left(now) > cancelled.timeout / TOLERANCE_DIVISOR
 }
 
 impl WasteTracker {
@@ -165,13 +179,13 @@ impl WasteTracker {
         }
         self.samples.push_front(unused);
         self.samples.truncate(AGREEING_SAMPLES);
-        let is_mostly_ignored = 2 * self.ignored_since_sample > self.started_since_sample;
+        let is_swamped = self.ignored_since_sample > SWAMPING_FACTOR * self.started_since_sample;
         self.sample_from = now;
         self.started_since_sample = 0;
         self.wasted_since_sample = 0;
         self.ignored_since_sample = 0;
-        // A refused call might have been quick, and its place would go to a call that is wasted too.
-        if is_mostly_ignored {
+        // Refusals cannot shorten this queue, and a refused call might have been quick.
+        if is_swamped {
             return;
         }
         // Refusals would hit patient callers too, and cost up to `unused` of the backlog that these can wait for.

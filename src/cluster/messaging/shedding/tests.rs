@@ -80,17 +80,20 @@ fn scattered_or_rare_disconnects_are_no_evidence() {
 }
 
 #[test]
-fn a_handler_refuses_nothing_while_outer_timeouts_waste_most_of_its_calls() {
-    let refuses_beside = |outer_timeouts| {
+fn a_handler_refuses_nothing_while_calls_with_outer_timeouts_swamp_it() {
+    let refuses_beside = |never_started| {
         let mut desk = Desk::new();
         desk.shedder.ignores_outer_timeouts = true;
         for _ in 0..AGREEING_SAMPLES {
-            desk.waste(outer_timeouts, 1_000, 4_000);
+            desk.waste(9, 1_000, 4_000);
+            for _ in 0..never_started {
+                desk.shedder.on_cancel_in_queue(desk.call(1_000, 4_000), desk.now);
+            }
             desk.waste(1, 1_000, 0);
         }
         desk.refuses(1_000, 1)
     };
-    assert_eq!([0, 1, 2].map(refuses_beside), [true, true, false]);
+    assert_eq!([0, 11, 12].map(refuses_beside), [true, true, false]);
 }
 
 #[test]
