@@ -378,6 +378,20 @@ rules! {
     FounderClockDecides = "founder-clock-decides";
     /// After a pause of its process, a node neither holds its mailboxes nor refuses the writes of its servers.
     PausedServerGoesOn = "paused-server-goes-on";
+    /// A singleton that was replaced during a pause goes on from its old memory.
+    PausedSingletonStays = "paused-singleton-stays";
+    /// A server replies before another member holds its writes.
+    ServerRepliesBeforeCopy = "server-replies-before-copy";
+    /// A durable server replies before its disk has its writes.
+    ServerRepliesBeforeDisk = "server-replies-before-disk";
+    /// A server asks for a copy without its fencing token.
+    ServerAsksWithoutToken = "server-asks-without-token";
+    /// A server's reply reaches a node that lacks the writes, once another member has confirmed them.
+    CallerLacksRows = "caller-lacks-rows";
+    /// A server goes on from its old memory after a duplicate has written to its table.
+    StaleServerGoesOn = "stale-server-goes-on";
+    /// When a partition heals, callers take turns between the instances of a singleton.
+    CallersChangeSides = "callers-change-sides";
     /// A copy of a data directory joins beside its original.
     CopyJoins = "copy-joins";
     /// A disk is merged although the cluster ran for longer than the grace without it.

@@ -53,7 +53,7 @@ impl PauseGate {
     }
 }
 
-/// Refuses the table writes of a server whose role may have moved during a pause.
+/// Refuses the table writes of a server whose role may have moved during a pause, or has a duplicate that wrote.
 #[derive(Debug)]
 pub(crate) struct WriteFence {
     gate: PauseGate,
@@ -61,12 +61,24 @@ pub(crate) struct WriteFence {
     /// [`PauseFence::takeovers`] when the running handler began, or `u64::MAX` between handlers. A handler that has
     /// read a row before a takeover must not write it afterwards, however long it takes.
     takeovers_before_handler: AtomicU64,
+    is_replaced: AtomicBool,
     has_refused: AtomicBool,
 }
 
 impl WriteFence {
     pub(crate) fn new(gate: PauseGate, role: &str) -> Self {
-        Self { gate, role: role.to_owned(), takeovers_before_handler: u64::MAX.into(), has_refused: false.into() }
+        Self {
+            gate,
+            role: role.to_owned(),
+            takeovers_before_handler: u64::MAX.into(),
+            is_replaced: false.into(),
+            has_refused: false.into(),
+        }
+    }
+
+    /// While this is set, all writes are refused.
+    pub(crate) fn set_replaced(&self, is_replaced: bool) {
+        self.is_replaced.store(is_replaced, Ordering::Relaxed);
     }
 
     pub(crate) fn begin_handler(&self) {
@@ -81,7 +93,8 @@ impl WriteFence {
     }
 
     pub(crate) fn refuses_write(&self) -> bool {
-        let is_refused = !self.gate.is_open(Some(&self.role))
+        let is_refused = self.is_replaced.load(Ordering::Relaxed)
+            || !self.gate.is_open(Some(&self.role))
             || self.takeovers_before_handler.load(Ordering::Relaxed) < self.gate.fence.takeovers();
         if is_refused {
             self.has_refused.store(true, Ordering::Relaxed);

@@ -130,6 +130,11 @@ impl CausalContext {
         self.replicas.get(&dot.replica).is_some_and(|seen| seen.contains(dot.seq))
     }
 
+    /// Whether all writes of a replica from `first` to `last` are known.
+    pub(crate) fn contains_range(&self, replica: ReplicaId, first: u64, last: u64) -> bool {
+        self.replicas.get(&replica).is_some_and(|seen| seen.contains_range(first, last))
+    }
+
     /// Adds one write; returns whether it was unknown. There is no write 0.
     pub fn add(&mut self, dot: Dot) -> bool {
         self.add_range(dot.replica, dot.seq, dot.seq)

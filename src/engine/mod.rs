@@ -50,6 +50,7 @@ use std::sync::Arc;
 
 pub(crate) use api::app_message::REPLY_SEND_TIMEOUT;
 pub use api::app_message::{AppMessage, Arrived, MAX_APP_MESSAGE, MessageEvent, Unsent};
+pub use api::awaited_writes::AwaitedWrites;
 pub use api::blocker::{Blocker, MemberLag, NotReady, RoleLag};
 pub use api::cast_drops::{CastDropReason, CastDrops};
 pub(crate) use api::config::EngineSettings;
@@ -71,7 +72,7 @@ pub use api::stats::EngineStats;
 pub(crate) use api::status::{AwaitedDisks, QueueHost, Uncompared};
 pub use api::status::{Liveness, Member, MemberKeys, Phase, RoleHost, RoleStatus, Status, Unplaced};
 pub(crate) use api::witness::MemberSets;
-pub use api::witness::{PendingReply, Quorum, Verdict, WitnessGoal};
+pub use api::witness::{ConfirmationRequest, PendingReply, Quorum, Verdict, WitnessGoal};
 pub(crate) use dispatch::doctor::DoctorOnlyEngine;
 pub use encryption::EngineEncryptionLayer;
 #[cfg(feature = "internals")]
@@ -347,7 +348,7 @@ impl Engine {
         loop {
             let moved = self.drain_membership_outputs()
                 | self.send_locally_written_rows()
-                | self.placement.reconcile(&mut self.cx, &mut self.members, parts!(self))
+                | self.reconcile_placement()
                 | self.poll_witnesses()
                 | self.poll_name_holder_checks();
             if !moved {
@@ -367,6 +368,11 @@ impl Engine {
         self.publish_status();
         self.end_turn();
         self.renew_pause_fence();
+    }
+
+    /// Returns whether a row was written or an action requested.
+    fn reconcile_placement(&mut self) -> bool {
+        self.resign_replaced_singletons() | self.placement.reconcile(&mut self.cx, &mut self.members, parts!(self))
     }
 
     /// Returns whether the other parts have new work.

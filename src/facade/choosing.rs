@@ -5,7 +5,7 @@
 //! | data that every node reads and writes | a [table] | Replicas are eventually consistent. |
 //! | data that survives a full-cluster restart | a [durable table] | The rows are also on disk. |
 //! | a singleton or other long-running task | a [role] | The task fails over to another node. |
-//! | an actor with its state in a table | a [server] | It handles one call at a time. |
+//! | an actor with its state in a table | a [server] | A reply waits for a copy of the writes. |
 //! | state for each cart, account or device | a [saved entity] | A change is saved before the reply. |
 //! | a virtual actor per key, without saved state | a [plain entity] | The first call starts it. |
 //! | background work with retries | a [job] | It runs at least once. |
@@ -28,7 +28,8 @@
 //! |---|---|---|
 //! | table | Unreplicated writes are lost. | Of two writes to one [`Lww`] row, the later wins. |
 //! | durable table | Unreplicated writes that reached the disk reappear when the node restarts. | It behaves like any table. |
-//! | role, server, plain entity | In-memory state is lost, and in-flight calls fail. | Each side runs its own instance (split brain). |
+//! | role, plain entity | In-memory state is lost, and in-flight calls fail. | Each side runs its own instance (split brain). |
+//! | server | No acknowledged write is lost. | Each side runs its own instance; their writes merge as in a table. |
 //! | saved entity | No acknowledged change is lost. | The sides write conflicting versions, and both are kept. |
 //! | job, timer | Started work may run again. | Each side runs the job or tick. |
 //! | topic | Unsent messages are lost. | Messages do not reach the other side. |

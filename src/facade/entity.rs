@@ -231,8 +231,8 @@
 //! # Lost updates when state is in a table
 //!
 //! **A plain entity that keeps its state in a table can lose acknowledged updates**, and no error or event reports the
-//! loss. Roles and servers also risk lost updates. An [`Lww`](crate::Lww) row is last-writer-wins, even if the last
-//! writer worked from stale state. Updates get lost in three ways:
+//! loss. So can a role. An [`Lww`](crate::Lww) row is last-writer-wins, even if the last writer worked from stale
+//! state. Updates get lost in three ways:
 //!
 //! - **The host freezes** for a few seconds, and the entity fails over. When the frozen host resumes, its
 //!   [queued calls wait](crate::guide#paused-processes). But a call that the old instance had begun can still overwrite

@@ -44,8 +44,8 @@
 //! - **A failed call may still have executed.** Calls are at-most-once, except that a [saved entity](crate::entity) may
 //!   run a call's code again after a failover. Casts and topic messages can be lost.
 //! - **A saved entity can have conflicting versions after a partition**, unless its type uses `Majority`.
-//! - **A role, server or plain entity can lose acknowledged updates**, even with `wait_replicated` and `Majority`. If
-//!   lost updates are unacceptable, use a [saved entity](crate::entity).
+//! - **A role or plain entity can lose acknowledged updates**, even with `wait_replicated` and `Majority`. A
+//!   [server](crate::server#replies) can if both sides of a partition write one row.
 //! - **A job, an alarm or a timer tick can run twice**, so make its handler idempotent.
 //! - **An overloaded mailbox rejects calls** ([load shedding](crate::error#overload)).
 //!
@@ -87,13 +87,13 @@
 //!
 //! While a process is paused for several seconds, for example by a VM migration, other members take over its roles. So
 //! after a pause, a node holds its timers and the mailboxes of its roles, servers and plain entities until it has the
-//! writes of each member that is not Down. A role that was taken over stays held until one of its two instances has
-//! stopped. No hold exceeds 30 s (120 s with `wan`), and a node without other members continues immediately.
+//! writes of each member that is not Down. An unpinned singleton that finds its successor running stops, and hands
+//! nothing over. Any other role that was taken over stays held until one instance has stopped. No hold exceeds 30 s
+//! (120 s with `wan`), and a node without other members continues immediately.
 //!
 //! If a server runs as a role that can move, its running handler is held too, at its next `await`. Its writes to the
 //! server's table fail with [`WriteError::Paused`] before that, and after a takeover, also in `terminate`. That fails
-//! one call or drops one cast, and does not restart the server. Other writes are not refused, and a pause during a
-//! partition can still lose updates.
+//! one message. Other writes are not refused.
 //!
 //! With `own_thread(false)`, code that blocks the node's runtime causes a pause too.
 //!

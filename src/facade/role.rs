@@ -127,7 +127,23 @@
 //! | `Quorum(n)` | every side with at least `n` voters | Several sides can run the role, unless `n` exceeds half of all voters. |
 //!
 //! Under any policy, two sides can run the role until the partition is detected and one task has stopped. When the
-//! partition heals, surplus instances stop, normally the newest.
+//! partition heals, surplus instances stop, normally the newest. If the survivor's token is then raised, another
+//! instance may have written meanwhile. So a role that caches rows reloads them:
+//!
+//! ```
+//! # use unisono::{Lww, RoleContext, role::RoleResult};
+//! # async fn run(context: RoleContext) -> RoleResult {
+//! # let table = context.cluster().table::<u8, Lww<u64>>("prices")?;
+//! # async fn serve(_: Vec<(u8, u64)>, context: &RoleContext) -> RoleResult { Ok(context.stopped().await) }
+//! loop {
+//!     let token = context.token();
+//!     tokio::select! {
+//!         ended = serve(table.iter().collect(), &context) => return ended,
+//!         _ = context.token_changed(token) => {}
+//!     }
+//! }
+//! # }
+//! ```
 //!
 //! The guide has [the conditions for `Majority`](crate::guide#role-guarantees).
 //!

@@ -82,24 +82,31 @@
 //! # }
 //! ```
 //!
+//! # Replies
+//!
+//! **A reply waits until the server's writes so far are on another member**, and on the host's disk if the table is
+//! [durable](ServerConfig::durable). The server handles further messages meanwhile. A caller's node holds the call's
+//! writes when the call returns. So on three or more members, no single crash or freeze loses an acknowledged update.
+//!
+//! A node that sees no other member replies without a copy. At the start of a partition, replies therefore stall until
+//! the unreachable members are Down. While the disk fails, calls behind an uncommitted write fail, and a server role
+//! moves to a host whose disk works. [`ServerConfig`] can switch off either wait.
+//!
+//! If another instance of a singleton has written during a partition, the surviving instance is rebuilt from the table,
+//! without `terminate`.
+//!
 //! # Fail one call
 //!
 //! If a server method returns an error or panics, the server restarts with fresh in-memory state and the same table.
-//! The server answers no calls during the restart backoff. A bad request should not cause a restart, so reject it with
-//! a [`Refusal`]. If callers must distinguish several errors, make `Reply` a `Result` instead.
+//! It answers no calls during the restart backoff. So reject a bad request with a [`Refusal`], or make `Reply` a
+//! `Result`. A write that exceeds a size limit or the quota also fails only its message, if you return its error.
 //!
 //! # Caveats
 //!
-//! - **Two servers that share a table do not coordinate their writes**: each updates its local replica, so one update
-//!   can overwrite another. If several nodes increment one number, use a [`Counter`].
-//! - **A server can lose acknowledged updates.** After a graceful handover (the role moves, or its node leaves), the
-//!   next instance [continues from the last write](crate::guide#role-guarantees). So it does after a
-//!   [frozen host](crate::guide#paused-processes) resumes. But a crash, a freeze or a network partition can lose writes
-//!   that have reached no other member. In contrast, a [saved entity](crate::entity) replies only after its state is
-//!   saved.
-//! - **A full-cluster shutdown loses the server's table**, unless the table is [durable](ServerConfig::durable).
-//! - **A failed call may still have executed**; [`CallError`] tells you whether that is possible. A call never waits
-//!   longer than its timeout.
+//! - **Two servers that share a table do not coordinate their writes**, nor do the instances on two sides of a
+//!   partition. One update can overwrite another, unless the table merges them, as a [`Counter`] does.
+//! - **A full-cluster shutdown loses the server's table**, unless the table is durable.
+//! - **A failed call may still have changed the table**; [`CallError`] tells you whether that is possible.
 
 #[cfg(doc)]
 use crate::{

@@ -76,6 +76,7 @@
 //! | A role hangs during startup (`RoleStartSlow`). | Find what it is waiting for, or set `role_start_deadline`. | `role_start_slow` |
 //! | Quorum is lost because nodes are missing (`MajorityLost`, `EvictedStillCount`). | Start them, or run `unisono forget` for permanently lost nodes. | `majority_lost`, `evicted_still_count` |
 //! | Diskless nodes count towards the quorum (`VotersWithoutDisk`). | Set `founding.non_voting` on diskless nodes. | `unwanted_voters` |
+//! | A server keeps failing (`ServerDown`). | Fix the cause that the event names. | `server_down` |
 //! | A timer is overdue (`timer_overdue_seconds`). | Look for a tick handler that hangs or never calls `done`. | `timer_overdue` |
 //! | A node has reached its entity limit (`entities_active`). | Raise `max_active`, or add nodes. | `entities_full` |
 //! | An entity hangs (`EntityStartSlow`). | Run `unisono end-entity TYPE KEY`. Look for entities that call each other, and set timeouts and `start_deadline`. | `entities_hang` |

@@ -7,15 +7,17 @@
 //! | `timer` | a loop in a role; a row with the last slot |
 //! | `entity` | a role for each shard, whose inbox has a queue for each key; if saved, a table of versions |
 //! | `job` | a saved entity for each job, whose alarm is its next attempt |
-//! | `server` | a loop over a mailbox; a table, and a record of its creation |
+//! | `server` | a loop over a mailbox; a table, and a record of its creation; a hold for its replies |
 //!
 //! A pattern reaches its node only through the handle, and keeps its state in the node's extensions. No lower module
-//! imports a pattern, but some exist only for entities and jobs: `engine::witnesses` confirms saves,
-//! `values::entity_state` has their stored form, and `cluster` has their inboxes, save batches and index of alarms.
+//! imports a pattern, but some exist only for them: `engine::witnesses` confirms the writes of entities and servers,
+//! `values::entity_state` has the stored form of entities, and `cluster` has their inboxes, save batches and index of
+//! alarms, and the hold of replies.
 //!
 //! Two distributed protocols run here: go-back-N for topics, and Lamport's mutual exclusion, which chooses the node
 //! that fills a server's new table.
 
+mod disk_health;
 pub(crate) mod entity;
 pub(crate) mod job;
 pub(crate) mod presence;

@@ -228,7 +228,7 @@ pub struct Claim {
     pub pinned: bool,
     /// The data that the task hands over to its successor, in [`ClaimState::Stopped`]. While the instance is starting:
     /// its `StartAge`. While it is running: whether its task has pinned it. Once it has failed: whether it must not
-    /// displace other roles yet.
+    /// displace other roles yet. While it drains: whether it has resigned.
     pub handed: Option<Bytes>,
 }
 
@@ -239,13 +239,21 @@ impl Claim {
     /// The same for a failed instance.
     pub(super) const DELAYS_DISPLACEMENT: Bytes = Bytes::from_static(&[1]);
 
+    /// The same for an instance that drains.
+    pub(super) const RESIGNED: Bytes = Bytes::from_static(&[1]);
+
+    /// Whether it stops because it was replaced during a pause of its process.
+    pub(crate) fn has_resigned(&self) -> bool {
+        matches!(self.state, ClaimState::Draining { .. }) && self.handed == Some(Self::RESIGNED)
+    }
+
     /// Whether the role has displaced others too recently to do so again.
     pub(super) fn delays_displacement(&self) -> bool {
         matches!(self.state, ClaimState::Failed { .. }) && self.handed == Some(Self::DELAYS_DISPLACEMENT)
     }
 
     /// Unlike the pin after a move, this one may never end.
-    pub(super) fn is_pinned_by_task(&self) -> bool {
+    pub(crate) fn is_pinned_by_task(&self) -> bool {
         self.state == ClaimState::Running && self.handed == Some(Self::PINNED_BY_TASK)
     }
 }

@@ -18,6 +18,7 @@ mod assign;
 mod balance;
 mod change;
 mod claim;
+mod disk_waiters;
 mod handover_plan;
 mod issued_tokens;
 mod majority;
@@ -42,6 +43,7 @@ pub(crate) use assign::{explain_placement, host_requirements, unmet_requirement}
 pub use balance::Balance;
 pub use change::{Outranked, RoleChange, RoleOrigin};
 pub use claim::{Claim, ClaimState, FencingToken, InstanceId};
+pub(crate) use disk_waiters::{disk_waiter_for_users, role_kind_of_disk_waiter, server_disk_waiter};
 pub use issued_tokens::IssuedFencingTokens;
 pub(crate) use issued_tokens::{
     ENDED_INSTANCE_MARKER, fencing_token_row_key, is_plausible_fencing_token, parse_fencing_token_row_key,

@@ -102,6 +102,7 @@ impl NodeStartupPlan {
             converge: validated.converge_timeout,
             leave: validated.leave_timeout,
             stop_grace: validated.stop_grace,
+            mailbox_hold: validated.timing.longest_mailbox_hold(),
         };
         let (keys, key_file) = (watch::Sender::new(validated.keys.clone()), config.security.key_file.clone());
         Self {
@@ -197,6 +198,7 @@ impl ClusterHandleParts {
             node,
             address,
             timeouts: self.timeouts,
+            commits_promptly: self.disk_use == DiskUse::PromptCommits,
             context: local,
             load,
             router,

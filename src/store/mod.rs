@@ -350,6 +350,12 @@ impl Store {
         self.lock().context.contains(dot)
     }
 
+    /// Whether all writes of a replica in these inclusive ranges are known.
+    pub(crate) fn knows_ranges(&self, replica: ReplicaId, ranges: &[(u64, u64)]) -> bool {
+        let core = self.lock();
+        ranges.iter().all(|(first, last)| core.context.contains_range(replica, *first, *last))
+    }
+
     /// The sequence number up to which every write of a replica is known.
     pub fn contiguous_seq(&self, replica: ReplicaId) -> u64 {
         self.lock().context.contiguous_seq(replica)

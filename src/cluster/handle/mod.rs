@@ -40,6 +40,7 @@ mod engine_request;
 mod error;
 mod events;
 mod leave_task;
+mod reply_hold;
 mod save_batches;
 mod witnesses;
 
@@ -51,6 +52,7 @@ pub use explain::ExplainError;
 #[cfg(feature = "testkit")]
 pub(crate) use explain::run_prediction;
 pub use keyring::{Keyring, KeyringError};
+pub(crate) use reply_hold::{PendingWrites, ReplyHold};
 pub use roles::{AddRoleError, RemoveRoleError};
 pub(crate) use round_trip::PROBE_REPLY_TIMEOUT;
 pub use round_trip::RoundTripError;

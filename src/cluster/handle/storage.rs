@@ -66,7 +66,7 @@ impl Cluster {
         disk.wait_for_round(round).await
     }
 
-    /// Tells the engine whether the disk works for a type of saved entities that waits for it.
+    /// Tells the engine whether the disk works for saved entities or servers that wait for it.
     pub(crate) async fn set_disk_health(&self, entity: &str, works: bool) {
         let command = |request| Command::SetDiskHealth { request, entity: entity.to_owned(), works };
         // An error means that the node is gone.

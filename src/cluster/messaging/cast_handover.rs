@@ -109,7 +109,7 @@ impl MessageRouter {
                 Ok(body.into_value().ok().filter(|taken| (1..=offer.casts.len()).contains(taken)))
             }
             Some(CallOutcome::NotBegun(why, _)) => Err(why),
-            Some(CallOutcome::Refused(_) | CallOutcome::Interrupted) | None => Ok(None),
+            Some(CallOutcome::Refused(_) | CallOutcome::Failed(_) | CallOutcome::Interrupted) | None => Ok(None),
         }
     }
 }

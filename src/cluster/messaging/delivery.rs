@@ -155,6 +155,7 @@ impl<'a> Delivery<'a> {
         let (why, body) = match outcome.ok_or_else(|| here.node_stopped_error())? {
             CallOutcome::Reply(answer) => return Ok(Some(Delivered { answer, by })),
             CallOutcome::Refused(why) => return Err(MessageError::Refused { why }),
+            CallOutcome::Failed(why) => return Err(MessageError::Failed { why }),
             CallOutcome::Interrupted => return Err(MessageError::Interrupted { node: node.to_string() }),
             CallOutcome::NotBegun(why, body) => (why, body),
         };

@@ -103,7 +103,8 @@ pub enum MessageError {
         why: String,
     },
     /// The receiver refused the call or dropped it without replying, or the reply failed to deserialize. The receiver
-    /// had started processing the call.
+    /// had started processing the call. From a [server](crate::server), only a [`Refusal`](crate::server::Refusal)
+    /// gives this error.
     #[error("refused: {why}", why = Escaped(.why))]
     Refused {
         /// The reason for the refusal.
@@ -180,6 +181,16 @@ pub enum MessageError {
         /// How long the caller waited.
         after: Duration,
     },
+    /// A [server](crate::server) started the call, and could not reply. The call may have changed the server's table.
+    #[error(
+        "the server failed while handling this call: {why}; check what it wrote before you retry",
+        why = Escaped(.why)
+    )]
+    #[non_exhaustive]
+    Failed {
+        /// A description of the failure.
+        why: String,
+    },
 }
 
 impl MessageError {
@@ -218,6 +229,7 @@ impl MessageError {
             | Self::NotUnderstood { .. }
             | Self::StateNotUnderstood { .. } => true,
             Self::Refused { .. }
+            | Self::Failed { .. }
             | Self::Interrupted { .. }
             | Self::Timeout { .. }
             | Self::Gone(_)

@@ -40,6 +40,8 @@ pub(super) const MAX_INBOX_BYTES: usize = 16 << 20;
 pub(super) enum CallOutcome {
     Reply(MessageBody),
     Refused(String),
+    /// A server has begun the call, and has no answer.
+    Failed(String),
     /// The reason, and the body of the call if it can be given back for a retry.
     NotBegun(UndeliveredReason, Option<MessageBody>),
     /// The connection broke. The call may have been begun.
@@ -50,6 +52,7 @@ pub(super) enum CallOutcome {
 pub(super) trait RemoteReplySender: Send + Sync {
     fn reply(&self, to: ReplicaId, call: u64, body: &[u8]);
     fn refuse(&self, to: ReplicaId, call: u64, why: &str);
+    fn fail(&self, to: ReplicaId, call: u64, why: &str);
     fn reply_not_begun(&self, to: ReplicaId, call: u64, why: UndeliveredReason);
 }
 
@@ -174,6 +177,16 @@ impl CallReplyGuard {
 
     pub(super) fn refuse(mut self, why: &str) {
         self.send_refusal(why);
+    }
+
+    pub(super) fn fail(mut self, why: &str) {
+        match self.0.take() {
+            Some(CallerLocation::Local(sender)) => drop(sender.send(CallOutcome::Failed(why.to_owned()))),
+            Some(CallerLocation::Remote { router, to, call }) => {
+                _ = router.upgrade().inspect(|it| it.fail(to, call, why))
+            }
+            None => {}
+        }
     }
 
     fn send_refusal(&mut self, why: &str) {

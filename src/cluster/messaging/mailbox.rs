@@ -10,10 +10,11 @@ use serde::Serialize;
 
 use super::endpoint::Endpoint;
 use super::error::TryNextError;
+use super::held_reply::HeldReply;
 use super::inbox::{CallReplyGuard, Inbox, InboxItem};
 use super::packet::{AppMessageHeader, UndeliveredReason, encode_app_message};
 use super::protocol::{RoleProtocol, encode_cast};
-use super::router::{MessageRouter, check_body_size};
+use super::router::{MessageRouter, check_body_size, describe_oversized_reply, encode_reason};
 use super::span::MessageSpan;
 use crate::driver::RoleTaskControl;
 use crate::driver::panic_guard::catch_panic;
@@ -238,6 +239,43 @@ impl<R: Serialize + Send + 'static> Responder<R> {
         self.receipt.span.fail("Refused");
         self.caller.refuse(&why.into());
     }
+
+    /// As [`reply`](Self::reply), but a reply that cannot be sent is no refusal.
+    pub(crate) fn reply_or_fail(self, reply: R) {
+        if self.caller.remote_call().is_none() {
+            return self.reply(reply);
+        }
+        match self.encode_reply(&reply) {
+            Ok(body) => self.caller.reply((), |()| Ok(body)),
+            Err(why) => self.fail(&why),
+        }
+    }
+
+    /// A reply, or the reason of a refusal, that leaves later. `None` if it cannot be sent, and the call has failed.
+    pub(crate) fn hold(self, answer: Result<R, String>) -> Option<HeldReply> {
+        let Some((to, call)) = self.caller.remote_call() else {
+            return Some(HeldReply::new(None, move |outcome| match (outcome, answer) {
+                (Err(why), _) => self.fail(why),
+                (Ok(()), Ok(reply)) => self.reply(reply),
+                (Ok(()), Err(why)) => self.refuse(why),
+            }));
+        };
+        let bytes = match answer.map(|reply| self.encode_reply(&reply)) {
+            Ok(Ok(body)) => encode_app_message(&AppMessageHeader::Reply { call }, &body),
+            Ok(Err(why)) => {
+                self.fail(&why);
+                return None;
+            }
+            Err(why) => {
+                self.receipt.span.fail("Refused");
+                encode_app_message(&AppMessageHeader::Refused { call }, encode_reason(&why))
+            }
+        };
+        Some(HeldReply::new(Some(PendingReply { to, bytes }), move |outcome| match outcome {
+            Ok(()) => self.finish_as_replied(),
+            Err(why) => self.fail(why),
+        }))
+    }
 }
 
 impl<R> Responder<R> {
@@ -245,9 +283,21 @@ impl<R> Responder<R> {
     /// [`reply`](Self::reply) would fail.
     pub(crate) fn prepare_reply(&self, reply: &R) -> Option<PendingReply> {
         let (to, call) = self.caller.remote_call()?;
-        let body = (self.encode)(self.encoder, reply, ValueUsage::Message).ok()?;
-        check_body_size(&body).ok()?;
+        let body = self.encode_reply(reply).ok()?;
         Some(PendingReply { to, bytes: encode_app_message(&AppMessageHeader::Reply { call }, &body) })
+    }
+
+    /// A panic of the application's code must not drop the responder, which would refuse the call.
+    fn encode_reply(&self, reply: &R) -> Result<EncodedBytes, String> {
+        let body = catch_panic(|| (self.encode)(self.encoder, reply, ValueUsage::Message))??;
+        check_body_size(&body).map_err(|_| describe_oversized_reply(&body))?;
+        Ok(body)
+    }
+
+    /// The call may have run, and has no answer.
+    pub(crate) fn fail(self, why: &str) {
+        self.receipt.span.fail("Failed");
+        self.caller.fail(why);
     }
 
     /// The engine has sent the prepared reply.

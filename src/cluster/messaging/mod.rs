@@ -35,6 +35,7 @@ mod endpoint;
 mod error;
 mod failures;
 mod handler;
+mod held_reply;
 mod inbox;
 mod keyed_inbox;
 mod mailbox;
@@ -62,6 +63,7 @@ pub use error::{HandlerError, MessageError, TryNextError};
 pub(crate) use failures::{Failure, FailureLog};
 pub use handler::HandlerConfig;
 pub(crate) use handler::{ErasedHandler, erase_handler_types, spawn_handler};
+pub(crate) use held_reply::HeldReply;
 pub(crate) use inbox::Inbox;
 pub(crate) use keyed_inbox::{
     KeyActivity, KeyReceiver, KeyedInbox, OwnCallError, OwnWork, ReceiverEnd, ReceiverSignals, ReceiverState,

@@ -194,6 +194,7 @@ impl NodeRef {
         {
             CallOutcome::Reply(body) => Ok(body),
             CallOutcome::Refused(why) => Err(MessageError::Refused { why }),
+            CallOutcome::Failed(why) => Err(MessageError::Failed { why }),
             CallOutcome::Interrupted => Err(MessageError::Interrupted { node: self.node.to_string() }),
             CallOutcome::NotBegun(why, _) => {
                 if why == UndeliveredReason::Full {

@@ -61,6 +61,11 @@ pub(super) enum AppMessageHeader<'a> {
         #[serde(borrow)]
         to: MessageTarget<'a>,
     },
+    /// A server has begun the call, and has no answer. The reason follows, as text.
+    Failed {
+        /// The number.
+        call: u64,
+    },
 }
 
 /// The receiver of a message.
@@ -142,6 +147,7 @@ mod tests {
             AppMessageHeader::Cancel { call: 1, to: MessageTarget::Role("") },
             AppMessageHeader::Reply { call: u64::MAX },
             AppMessageHeader::Refused { call: 0 },
+            AppMessageHeader::Failed { call: 3 },
             AppMessageHeader::Topic,
             AppMessageHeader::Hurry { to: MessageTarget::Role("entity:cart/7") },
             AppMessageHeader::NotBegun { call: 1, why: UndeliveredReason::NotUnderstood("no".to_owned()) },

@@ -36,6 +36,9 @@ pub trait RoleProtocol: 'static {
     /// version of the types may then misread them**, for example as another variant.
     const NAMED: bool = true;
 
+    #[doc(hidden)]
+    const IS_SERVER: bool = false;
+
     /// The request type of a call. Use an enum if the role accepts several kinds of calls.
     type Call: Serialize + DeserializeOwned + Send + 'static;
     /// The type of the reply to a call.

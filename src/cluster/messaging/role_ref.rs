@@ -80,8 +80,11 @@ impl<P: RoleProtocol> RoleRef<P> {
         let mut call = Some(call);
         let delivered = Delivery::call(&mut call, encoder, began, timeout, span).run(&self.route).await;
         let result = delivered.and_then(|Delivered { answer, by }| {
-            answer.check_encodable::<P::Reply>(encoder).map_err(|why| answer_not_understood(&why))?;
-            Ok((self.receive_reply(by, |dropped| answer.decode(dropped))?, by))
+            let checked = answer.check_encodable::<P::Reply>(encoder).map_err(|why| answer_not_understood(&why));
+            match checked.and_then(|()| self.receive_reply(by, |dropped| answer.decode(dropped))) {
+                Err(MessageError::Refused { why }) if P::IS_SERVER => Err(MessageError::Failed { why }),
+                reply => Ok((reply?, by)),
+            }
         });
         count_call(&self.route.router.call_metrics, || self.endpoint(), began, result.as_ref().err());
         result

@@ -15,6 +15,7 @@ use super::router::MessageRouter;
 use crate::cluster::table::ShapeGuard;
 use crate::engine::{Phase, RoleHost, Status};
 use crate::roles::{ClaimState, PartitionPolicy, ShardName, first_shard_role_name, shard_role_name};
+use crate::sabotage::{Rule, is_broken};
 use crate::values::codec::message_encoder::MessageEncoder;
 
 /// For this long after its start, a node waits for other nodes to declare an entity type.
@@ -118,12 +119,24 @@ impl Route {
     pub(super) fn choose<'a>(&self, status: &'a Status, is_urgent: impl FnOnce() -> bool) -> Option<Destination<'a>> {
         match &self.rule {
             RouteRule::InTurn(_) => {
+                if let Some(host) = self.familiar_remote_host(status) {
+                    return Some(Destination::Remote(host));
+                }
                 let local = self.preferred_local_inbox(status).map(Destination::Local);
                 local.or_else(|| self.next_remote_instance(status).map(Destination::Remote))
             }
             RouteRule::ByKey { is_located: false, .. } => None,
             RouteRule::ByKey { .. } => self.choose_shard_host(status, is_urgent),
         }
+    }
+
+    /// After a partition or a pause, callers stay with the instance of a singleton that they know until it stops. The
+    /// other one lacks its writes, and may not have noticed that yet.
+    fn familiar_remote_host<'a>(&self, status: &'a Status) -> Option<&'a RoleHost> {
+        let role = status.role(&self.role)?;
+        let familiar = role.familiar_host.0.filter(|host| *host != status.replica)?;
+        let is_usable = |host: &&RoleHost| !status.is_stalled(host) && !is_broken(Rule::CallersChangeSides);
+        role.hosts.iter().find(|host| host.replica == familiar).filter(is_usable)
     }
 
     /// Of several instances, as after a partition, all callers choose the one that stays.

@@ -119,20 +119,20 @@ impl RemoteReplySender for MessageRouter {
     fn reply(&self, to: ReplicaId, call: u64, body: &[u8]) {
         match check_body_size(body) {
             Ok(()) => self.send_response(to, &AppMessageHeader::Reply { call }, body),
-            Err(_) => self.refuse(
-                to,
-                call,
-                &format!("the reply has {} bytes, which exceeds the limit of {MAX_BODY_BYTES}", body.len()),
-            ),
+            Err(_) => self.refuse(to, call, &describe_oversized_reply(body)),
         }
     }
 
     fn refuse(&self, to: ReplicaId, call: u64, why: &str) {
-        self.send_response(
-            to,
-            &AppMessageHeader::Refused { call },
-            &why.as_bytes()[..why.len().min(MAX_REFUSAL_REASON_BYTES)],
-        );
+        self.send_response(to, &AppMessageHeader::Refused { call }, encode_reason(why));
+    }
+
+    fn fail(&self, to: ReplicaId, call: u64, why: &str) {
+        if self.local_node.statuses.get().are_all_upgraded.0 {
+            self.send_response(to, &AppMessageHeader::Failed { call }, encode_reason(why));
+        } else {
+            self.refuse(to, call, why);
+        }
     }
 
     fn reply_not_begun(&self, to: ReplicaId, call: u64, why: UndeliveredReason) {
@@ -337,6 +337,14 @@ impl Drop for RoleInboxGuard {
 
 /// Maximum length of the reason in a refusal, in bytes. A longer reason is truncated.
 const MAX_REFUSAL_REASON_BYTES: usize = 4_096;
+
+pub(super) fn encode_reason(why: &str) -> &[u8] {
+    &why.as_bytes()[..why.len().min(MAX_REFUSAL_REASON_BYTES)]
+}
+
+pub(super) fn describe_oversized_reply(body: &[u8]) -> String {
+    format!("the reply has {} bytes, which exceeds the limit of {MAX_BODY_BYTES}", body.len())
+}
 
 pub(super) fn check_body_size(body: &[u8]) -> Result<(), UndeliveredReason> {
     if body.len() > MAX_BODY_BYTES { Err(UndeliveredReason::TooLarge(body.len() as u64)) } else { Ok(()) }

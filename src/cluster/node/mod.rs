@@ -41,6 +41,8 @@ pub(crate) struct ClusterHandleTimeouts {
     pub(crate) converge: Duration,
     pub(crate) leave: Duration,
     pub(crate) stop_grace: Duration,
+    /// How long a server waits at most for a duplicate.
+    pub(crate) mailbox_hold: Duration,
 }
 
 /// A running node, or the last state of one that has ended.
@@ -69,6 +71,8 @@ pub(crate) struct Node {
     pub(crate) preemption: OnceLock<crate::clouds::Preemption>,
     /// Set at the start, if the node has a data directory.
     pub(crate) disk: OnceLock<Arc<Disk>>,
+    /// Whether it has a data directory, and no commit interval.
+    pub(crate) commits_promptly: bool,
     pub(crate) event_log: Arc<EventLogBuffer>,
     pub(crate) recording_writer: Option<Arc<RecordingWriter>>,
     /// Held while `Cluster::what_if` computes, so that all such calls together use one processor at most.
@@ -85,6 +89,7 @@ pub(crate) struct NodeConstructorArgs {
     pub(crate) node: NodeId,
     pub(crate) address: SocketAddr,
     pub(crate) timeouts: ClusterHandleTimeouts,
+    pub(crate) commits_promptly: bool,
     pub(crate) context: TableContext,
     pub(crate) load: LoadTracker,
     pub(crate) router: Arc<MessageRouter>,
@@ -94,8 +99,17 @@ pub(crate) struct NodeConstructorArgs {
 
 impl Node {
     pub(crate) fn new(parts: NodeConstructorArgs, driver: Driver) -> Self {
-        let NodeConstructorArgs { node, address, timeouts, context: local, load, router, keys, recording_writer } =
-            parts;
+        let NodeConstructorArgs {
+            node,
+            address,
+            timeouts,
+            commits_promptly,
+            context: local,
+            load,
+            router,
+            keys,
+            recording_writer,
+        } = parts;
         Self {
             node,
             address,
@@ -115,6 +129,7 @@ impl Node {
             #[cfg(feature = "clouds")]
             preemption: OnceLock::new(),
             disk: OnceLock::new(),
+            commits_promptly,
             event_log: Arc::clone(&driver.event_log),
             recording_writer,
             what_if_lock: Arc::default(),

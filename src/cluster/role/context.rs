@@ -95,6 +95,10 @@ impl RoleContext {
         self.control.child_guard()
     }
 
+    pub(crate) fn forget_handover_state(&mut self) {
+        self.control.forget_handover_state();
+    }
+
     /// The maximum size of the state that an instance can [hand over](Self::hand_over) to its successor, in bytes.
     pub const MAX_HANDED_OVER: usize = 48 * 1024;
 

@@ -24,8 +24,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     ) -> Result<R, WriteError> {
         let key = encode_key_for_layout(key, T::SHARES)?;
         self.check_key(&key, true)?;
-        let now = self.writer().admit()?;
-        self.shared.store.transact(now, |writer| write(&key, writer))
+        self.writer().transact(|writer| write(&key, writer))
     }
 
     /// Removes the rows of one encoded element, or of all elements of a key. Returns whether there were any.

@@ -125,10 +125,13 @@ pub enum WriteError {
         /// The name of the table.
         table: String,
     },
-    /// The table is that of a server that runs as a role, and the [process was paused](crate::guide#paused-processes).
-    /// Another instance may have changed the rows meanwhile. Return this error from the handler: that fails the current
-    /// call, and does not restart the server.
-    #[error("this process was paused, and another instance of the server may have changed the table; repeat the call")]
+    /// The table is that of a server that runs as a role, and the [process was paused](crate::guide#paused-processes)
+    /// or cut off. Another instance may have changed the rows meanwhile. Return this error from the handler: that fails
+    /// the current call, and counts as no failure of the server.
+    #[error(
+        "this process was paused or cut off, and another instance of the server may have changed the table; \
+         repeat the call"
+    )]
     Paused,
     /// The node's store rejected the write for another reason, such as an exceeded quota or a write inside an `update`
     /// closure.
@@ -218,6 +221,18 @@ pub enum WaitError {
 
 fn join_node_names(nodes: &[NodeId]) -> String {
     nodes.iter().map(NodeId::as_str).collect::<Vec<_>>().join(", ")
+}
+
+impl WriteError {
+    /// Whether the size of the row, or the table's quota, has refused the write.
+    pub(crate) fn is_over_limit(&self) -> bool {
+        use store::StoreWriteError::{KeyEmpty, KeyTooLong, Quota, ValueTooLong};
+        matches!(
+            self,
+            Self::Row(RowError::KeyEmpty | RowError::KeyTooLong { .. } | RowError::ValueTooLong { .. })
+                | Self::Store(KeyEmpty | KeyTooLong { .. } | ValueTooLong { .. } | Quota { .. })
+        )
+    }
 }
 
 impl From<store::StoreWriteError> for WriteError {

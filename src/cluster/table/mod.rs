@@ -51,7 +51,9 @@ mod shape_guards;
 mod shape_source;
 mod snapshot;
 mod type_check;
+mod untyped;
 mod watch;
+mod write_tracker;
 mod writer;
 
 use std::fmt;
@@ -82,13 +84,14 @@ pub(crate) use shape_source::KeyOwner;
 pub use snapshot::TableSnapshot;
 pub use sorted::{Index, Ordered};
 pub(crate) use type_check::{DecodedSample, HiddenRows};
+pub(crate) use untyped::UntypedTable;
 pub(crate) use watch::WatchSink;
 pub use watch::{Change, Watch};
+pub(crate) use write_tracker::WriteTracker;
 
 use self::closed_tables::TableTypes;
 use self::open_tables::{OpenTable, TableTypeInfo};
 use self::writer::TableWriter;
-use crate::cluster::pause_gate::WriteFence;
 use crate::store::LoneCreation;
 pub(crate) use crate::values::TypeMismatch;
 use crate::values::{KeyCodec, RowError, TableValue, ValueCodec, check_key_round_trip, is_always_decodable};
@@ -194,8 +197,8 @@ pub struct Table<K, T> {
     checks_values: bool,
     /// Alive while this handle writes initial rows. A clone that outlasts the creation writes ordinary ones.
     creation: Weak<LoneCreation>,
-    /// Set in the handle of a server whose role can move.
-    fence: Option<Arc<WriteFence>>,
+    /// Set in the handle of a server.
+    tracker: Option<Arc<WriteTracker>>,
     types: PhantomData<fn() -> (K, T)>,
 }
 
@@ -212,7 +215,7 @@ impl<K, T: TableValue> Table<K, T> {
             checks_keys: !is_always_decodable::<K>(),
             checks_values: !T::is_always_decodable(),
             creation: Weak::new(),
-            fence: None,
+            tracker: None,
             types: PhantomData,
         })
     }
@@ -224,15 +227,19 @@ impl<K, T: TableValue> Table<K, T> {
         (Self { creation: creation.as_ref().map(Arc::downgrade).unwrap_or_default(), ..self.clone() }, creation)
     }
 
-    /// This handle, with writes that a pause of the process stops.
-    pub(crate) fn with_fence(self, fence: Option<Arc<WriteFence>>) -> Self {
-        Self { fence, ..self }
+    /// This handle, for a server.
+    pub(crate) fn with_tracker(self, tracker: Arc<WriteTracker>) -> Self {
+        Self { tracker: Some(tracker), ..self }
+    }
+
+    pub(crate) fn untyped(&self) -> UntypedTable {
+        UntypedTable(Arc::clone(&self.shared))
     }
 
     #[inline]
     fn writer(&self) -> TableWriter<'_> {
-        let Self { context, shared, reader, creation, fence, .. } = self;
-        TableWriter { context, table: shared, reader, creation, fence: fence.as_deref() }
+        let Self { context, shared, reader, creation, tracker, .. } = self;
+        TableWriter { context, table: shared, reader, creation, tracker: tracker.as_deref() }
     }
 
     /// The node of this table.
@@ -298,7 +305,7 @@ impl<K, T> Clone for Table<K, T> {
             checks_keys: self.checks_keys,
             checks_values: self.checks_values,
             creation: Weak::clone(&self.creation),
-            fence: self.fence.clone(),
+            tracker: self.tracker.clone(),
             types: PhantomData,
         }
     }

@@ -137,6 +137,15 @@ impl<T> LossyReceiver<T> {
         drop(too_many);
     }
 
+    /// Drops the unread items. Returns their number, with those that the reader has missed.
+    pub(super) fn discard(&self) -> u64 {
+        let (unread, missed) = {
+            let mut state = self.queue.lock();
+            (std::mem::take(&mut state.items), std::mem::take(&mut state.missed))
+        };
+        unread.len() as u64 + missed
+    }
+
     /// How many items are unread.
     pub(super) fn len(&self) -> usize {
         self.queue.lock().items.len()

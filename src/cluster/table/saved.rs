@@ -34,7 +34,7 @@ fn retyped<K, V, FormerK, FormerV>(table: Table<FormerK, Saved<FormerV>>) -> Tab
         checks_keys: false,
         checks_values: false,
         creation: Weak::new(),
-        fence: None,
+        tracker: None,
         types: PhantomData,
     }
 }

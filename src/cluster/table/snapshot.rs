@@ -103,7 +103,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> TableSnapshot<K, T> {
         .into_rows()
     }
 
-    pub(super) fn into_rows(self) -> Rows<K, T::Value> {
+    pub(crate) fn into_rows(self) -> Rows<K, T::Value> {
         let expired = self.expired;
         // The guards are constants, so each type of table compiles only its own arm.
         match self.state {

@@ -214,6 +214,17 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
         (Rows::new(rows.map(Ok), self.reader.clone()), watch)
     }
 
+    /// As [`watch_with_rows`](Self::watch_with_rows). With `by_element`, each change of a set or a bag has a value of
+    /// one element.
+    pub(crate) fn watch_with_snapshot(&self, by_element: bool) -> (TableSnapshot<K, T>, Watch<K, T::Value>) {
+        let gone = self.context.membership_end_signal();
+        let (watch, mut sink) = Watch::new(gone, self.reader.clone(), None, decode_table_change::<K, T>);
+        if by_element && self.shared.elements.is_some() {
+            sink.detail = WatchDetail::Elements;
+        }
+        self.attach_watch(watch, sink)
+    }
+
     fn watch_filtered<V>(
         &self,
         wanted: Option<KeyFilter>,

@@ -172,6 +172,15 @@ impl<K: DeserializeOwned, V> Watch<K, V> {
         self
     }
 
+    pub(crate) fn unread(&self) -> usize {
+        self.changes.len()
+    }
+
+    /// Drops the unread changes too, so that all later ones are newer than the lag.
+    pub(crate) fn skip_to_end(&self, lagged: Lagged) -> Lagged {
+        Lagged { missed: lagged.missed + self.changes.discard() }
+    }
+
     /// Waits for the next change or lag, and decodes nothing. Returns `false` after the node has ended.
     pub(super) async fn changed(&mut self) -> bool {
         poll_fn(|context| self.changes.poll_next(context)).await.is_some()
@@ -228,8 +237,8 @@ pub(super) fn decode_table_change<K: DeserializeOwned, T: TableValue>(
         }),
         UndecodedTableChange::Elements(store::RowChange { key, old, new, origin }) => Ok(Change {
             key: decode_key(key)?,
-            old: old.as_ref().and_then(|elements| elements.decode_all::<T>()?.ok()),
-            new: new.as_ref().and_then(WatchedElements::decode_all::<T>).transpose()?,
+            old: old.as_ref().and_then(|elements| elements.decode_as_value::<T>().ok()),
+            new: new.as_ref().map(WatchedElements::decode_as_value::<T>).transpose()?,
             origin: *origin,
         }),
         // Only watches without values receive these.

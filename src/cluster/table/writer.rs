@@ -7,6 +7,7 @@ use super::context::TableContext;
 use super::error::WriteError;
 use super::open_tables::OpenTable;
 use super::row_reader::RowReader;
+use super::write_tracker::WriteTracker;
 use crate::cluster::pause_gate::WriteFence;
 use crate::crdt::Value;
 use crate::store::{EngineWake, LoneCreation, RowUpdate, StoreTransaction};
@@ -22,8 +23,9 @@ pub(super) struct TableWriter<'a> {
     pub(super) context: &'a TableContext,
     pub(super) table: &'a OpenTable,
     pub(super) reader: &'a RowReader,
+    /// Only a handle with a tracker has one.
     pub(super) creation: &'a Weak<LoneCreation>,
-    pub(super) fence: Option<&'a WriteFence>,
+    pub(super) tracker: Option<&'a WriteTracker>,
 }
 
 impl TableWriter<'_> {
@@ -32,7 +34,7 @@ impl TableWriter<'_> {
     #[inline(always)]
     fn admitted_time(self) -> Result<Now, WriteError> {
         let now = self.context.now_if_running()?;
-        if self.table.config.is_durable || self.fence.is_some() {
+        if self.table.config.is_durable || self.tracker.is_some() {
             self.check_disk_and_fence()?;
         }
         self.check_shapes(now)?;
@@ -45,7 +47,7 @@ impl TableWriter<'_> {
         if self.table.config.is_durable && !store.has_known_disk() && store.is_ready() {
             return Err(WriteError::NoDisk { table: self.table.name.to_string() });
         }
-        if self.fence.is_some_and(WriteFence::refuses_write) {
+        if self.tracker.and_then(|tracker| tracker.fence.as_ref()).is_some_and(WriteFence::refuses_write) {
             return Err(WriteError::Paused);
         }
         Ok(())
@@ -69,6 +71,7 @@ impl TableWriter<'_> {
         self.table.store.run_transaction(self.admitted_time()?, EngineWake::Immediate, &mut |writer| {
             writer.creation = self.creation.upgrade();
             write(writer);
+            self.tracker.inspect(|tracker| tracker.note(writer));
         })?;
         Ok(())
     }
@@ -94,7 +97,7 @@ impl TableWriter<'_> {
         if ttl.is_none() {
             self.table.check_permanent_row()?;
         }
-        if self.creation.strong_count() > 0 {
+        if self.tracker.is_some() {
             return self.transact(|writer| Ok(writer.put(stored, key, value, ttl)?));
         }
         store.put_in_table(self.admitted_time()?, stored, key, value, ttl)?;
@@ -114,7 +117,7 @@ impl TableWriter<'_> {
 
     /// Removes a last-writer-wins row, and returns its value unless that had expired.
     pub(super) fn remove(self, key: &[u8]) -> Result<Option<Value>, WriteError> {
-        if self.creation.strong_count() > 0 || self.table.expiry.expired_rows().is_some() {
+        if self.tracker.is_some() || self.table.expiry.expired_rows().is_some() {
             return self.transact(|writer| self.remove_unexpired(writer, key));
         }
         Ok(self.table.store.remove_from_table(self.admitted_time()?, &self.table.stored, key)?)

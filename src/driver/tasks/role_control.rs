@@ -97,6 +97,12 @@ impl RoleTaskControl {
         self.inherited_state.as_ref()
     }
 
+    /// For a task that begins anew: it has no state from its predecessor, and none for its successor.
+    pub(crate) fn forget_handover_state(&mut self) {
+        self.inherited_state = None;
+        self.take_handover_state();
+    }
+
     /// Sets the state that is handed over to the successor. The last call counts.
     pub fn set_handover_state(&self, state: Bytes) {
         *self.output.handover_state.lock().ignore_poison() = Some(state);

@@ -211,6 +211,16 @@ pub struct Timing {
 }
 
 impl Timing {
+    /// How long a start waits for the writes of the previous host: 3 s in the preset `lan`.
+    pub(crate) fn role_handover_timeout(&self) -> Duration {
+        self.gap_timeout.saturating_mul(60)
+    }
+
+    /// How long a mailbox is held at most, after a pause or beside a duplicate.
+    pub(crate) fn longest_mailbox_hold(&self) -> Duration {
+        self.role_handover_timeout().saturating_mul(10)
+    }
+
     /// Returns the timing preset for several nodes on one host.
     pub fn local() -> Self {
         Self {

@@ -550,6 +550,9 @@ pub enum Event {
     ///
     /// The node waited for 60 times [`TimingConfig::gap_timeout`](crate::config::TimingConfig::gap_timeout), which is
     /// 3 s with the `lan` preset. The new instance may read stale rows.
+    ///
+    /// A singleton [server](crate::server#replies) also reports this if it has waited 30 s for a duplicate to stop, and
+    /// goes on without its last writes.
     HandoverIncomplete {
         /// The role name.
         role: String,
@@ -736,17 +739,17 @@ pub enum Event {
         /// How long the new member has waited.
         waited: Duration,
     },
-    /// A node's disk is failing or hanging, and a saved entity type or job queue
+    /// A node's disk is failing or hanging, and a saved entity type, a job queue or a server role
     /// [waits for that disk](crate::entity#saved-entity-guarantees).
     ///
-    /// Members with healthy disks take over the node's shards. Only the affected node emits this event, but every
-    /// member's [doctor](crate::doctor) reports the problem. The node accepts shards again 10 s after its disk
+    /// Members with healthy disks take over the node's instances. Only the affected node emits this event, but every
+    /// member's [doctor](crate::doctor) reports the problem. The node accepts them again 10 s after its disk
     /// recovers.
     #[non_exhaustive]
     HostDiskFails {
         /// The node's name.
         node: NodeId,
-        /// The name of the entity type or job queue.
+        /// The name of the entity type or job queue, or the role kind of the server.
         entity: String,
     },
     /// Some rows have differed between this node and a live member for at least 30 s, despite anti-entropy repair. The
@@ -858,5 +861,16 @@ pub enum Event {
         role: String,
         /// The revision of the effective spec, whose arguments this node ignores.
         revision: u64,
+    },
+    /// A server that [`Cluster::serve`](crate::Cluster::serve) started has failed. The [doctor](crate::doctor) reports
+    /// the server until it runs again.
+    #[non_exhaustive]
+    ServerDown {
+        /// The name of the server's table.
+        table: String,
+        /// The error message.
+        why: String,
+        /// Whether the server restarts after a backoff. Otherwise it has exceeded its restart limit.
+        restarts: bool,
     },
 }

@@ -335,8 +335,8 @@ impl Event {
             }
             Self::HostDiskFails { node, entity } => {
                 let problem = format!(
-                    "the disk of {node} is failing or hanging, so its shards of {entity} move to members with healthy \
-                     disks"
+                    "the disk of {node} is failing or hanging, so its instances of {entity} move to members with \
+                     healthy disks"
                 );
                 EventDescription::new(WARN, problem).with_remedy("free space on that disk, or repair it")
             }
@@ -391,6 +391,14 @@ impl Event {
                 EventDescription::new(WARN, format!("{} failed while it was stopping: {why}", subject(role)))
                     .about_role(role)
                     .with_remedy(remedy)
+            }
+            Self::ServerDown { table, why, restarts: true } => {
+                EventDescription::new(WARN, format!("the server of table {table} has failed, and restarts: {why}"))
+                    .with_remedy("fix the cause of this failure")
+            }
+            Self::ServerDown { table, why, restarts: false } => {
+                EventDescription::new(WARN, format!("the server of table {table} has given up: {why}"))
+                    .with_remedy("fix the cause of this failure, and call `serve` again")
             }
             Self::HandoverTimedOut { role, after } => {
                 let problem = format!(

@@ -298,11 +298,11 @@ pub enum Command {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         replies: Vec<crate::engine::PendingReply>,
     },
-    /// The disk of this node holds up a type of saved entities, or no longer does.
+    /// The disk of this node holds up a type of saved entities or a kind of servers, or no longer does.
     SetDiskHealth {
         /// The number that the reply carries.
         request: RequestId,
-        /// The name of the type.
+        /// Its name: see `roles/disk_waiters.rs`.
         entity: String,
         /// Whether the disk works.
         works: bool,
@@ -334,6 +334,13 @@ pub enum Command {
         request: RequestId,
         /// Whether it is cordoned from now on.
         cordoned: bool,
+    },
+    /// Answer with `Done` once other members hold some writes of this node.
+    ConfirmWrites {
+        /// The number that the reply carries.
+        request: RequestId,
+        /// The writes, and what waits for them.
+        confirmation: Box<crate::engine::ConfirmationRequest>,
     },
 }
 

@@ -1,6 +1,7 @@
 //! The engine's interface to its driver: configuration, inputs, outputs, events, reasons, statistics and status.
 
 pub(super) mod app_message;
+pub(super) mod awaited_writes;
 pub(super) mod blocker;
 mod blocker_text;
 pub(super) mod cast_drops;

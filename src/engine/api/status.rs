@@ -203,6 +203,9 @@ pub struct RoleStatus {
     pub meant: Option<String>,
     /// The role's instances, including those that are about to run, sorted by node.
     pub hosts: Vec<RoleHost>,
+    /// While a singleton has duplicates: the host that this node has seen running for longest.
+    #[serde(skip)]
+    pub(crate) familiar_host: Uncompared<Option<ReplicaId>>,
 }
 
 impl RoleStatus {
@@ -284,6 +287,11 @@ pub struct RoleHost {
     pub token: FencingToken,
     /// The instance's lifecycle state, such as starting, running, stopping, or waiting to restart.
     pub state: ClaimState,
+    #[serde(skip)]
+    pub(crate) is_pinned_by_task: Uncompared<bool>,
+    /// Whether it stops because it was replaced during a pause. A server then writes no more rows.
+    #[serde(skip)]
+    pub(crate) has_resigned: Uncompared<bool>,
 }
 
 impl RoleHost {
@@ -365,6 +373,9 @@ pub struct Status {
     /// In the order of `members`.
     #[serde(skip)]
     pub(crate) queue_hosts: Uncompared<Arc<[QueueHost]>>,
+    /// Whether all members of the view know the protocol of this release.
+    #[serde(skip)]
+    pub(crate) are_all_upgraded: Uncompared<bool>,
 }
 
 /// A member of the view that has registered a job queue.

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::engine::{AwaitedWrites, Term};
 use crate::id::{MemberSetId, ReplicaId};
 
 /// The reply to a call from another node. It may reach its caller only when a copy is confirmed.
@@ -19,6 +20,19 @@ impl std::fmt::Debug for PendingReply {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{} bytes to {}", self.bytes.len(), self.to)
     }
+}
+
+/// Writes for which replies wait.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ConfirmationRequest {
+    /// Other members must hold these. If there are none, the request is confirmed at once.
+    pub writes: AwaitedWrites,
+    /// No member that knows a higher token confirms.
+    pub term: Option<Term>,
+    /// How many must confirm. It is at least one, unless the view has no other member.
+    pub quorum: Quorum,
+    /// The engine sends these, each to a node that holds the writes.
+    pub replies: Vec<PendingReply>,
 }
 
 /// How many other members must confirm.

@@ -57,6 +57,9 @@ impl Engine {
             Command::AskWitnesses { request, term, goal, quorum, replies } => {
                 self.witnesses.add_request(&mut self.cx, request, term, (goal, quorum), replies);
             }
+            Command::ConfirmWrites { request, confirmation } => {
+                self.witnesses.add_confirmation(&self.cx, request, *confirmation);
+            }
             Command::SetDiskHealth { request, entity, works } => {
                 self.local.set_disk_health(&mut self.cx, &self.members, &mut self.system, entity, works);
                 self.cx.reply_to_command(request, Reply::Done);

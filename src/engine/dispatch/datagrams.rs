@@ -251,6 +251,9 @@ impl Engine {
             DatagramMessage::GuardedReplies(query, replies) => {
                 self.witnesses.on_guarded_replies(net!(self), replication, sender, *query, replies);
             }
+            DatagramMessage::WritesQuery(query, ranges, replies) => {
+                self.witnesses.on_writes_query(net!(self), replication, sender, query, ranges, replies);
+            }
             DatagramMessage::WitnessAnswer(answer) => self.witnesses.on_answer(net!(self), sender, answer),
             DatagramMessage::RelayQuery(about) => messaging.on_relay_query(net!(self), replication, sender, about),
             DatagramMessage::RelayOffer(about) => messaging.on_relay_offer(net!(self), sender, about),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::engine::net_context::net;
-use crate::engine::placement::{cluster_state, parts};
+use crate::engine::placement::cluster_state;
 use crate::engine::timers::EngineTimer;
 use crate::engine::{Engine, Event, HOUSEKEEPING_INTERVAL};
 use crate::id::ReplicaId;
@@ -247,7 +247,7 @@ impl Engine {
             self.cx.coalescer.skip_pause();
             self.drain_membership_outputs();
             self.send_locally_written_rows();
-            self.placement.reconcile(&mut self.cx, &mut self.members, parts!(self));
+            self.reconcile_placement();
         }
     }
 }

@@ -5,22 +5,22 @@
 //!                  ▲                                                          │
 //!                  └──────────────── one of the two instances ends ◀──────────┘
 //! ```
+//!
+//! The assigner keeps the older instance, whose memory lacks all that its successor has done. So a singleton resigns if
+//! it finds that successor running. A successor that is only starting has done nothing yet, and holds no mailbox.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::engine::placement::role_handover_timeout;
 use crate::engine::{Engine, HOUSEKEEPING_INTERVAL};
-use crate::roles::{ClaimState, RoleSpec};
+use crate::id::ReplicaId;
+use crate::roles::{Claim, ClaimState, RoleSpec, ShardName};
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
 
 /// The engine is called at least once per [`HOUSEKEEPING_INTERVAL`]. A longer gap than this means that the process was
 /// suspended.
 const SUSPEND_DETECTION_THRESHOLD: Duration = HOUSEKEEPING_INTERVAL.saturating_add(Duration::from_millis(250));
-
-/// Mailboxes are held at most this many times as long as a start waits for the writes of the previous host.
-const MAX_HOLD_FACTOR: u32 = 10;
 
 /// The time from a pause until this node has caught up.
 #[derive(Debug)]
@@ -32,6 +32,14 @@ pub(in crate::engine) struct Resumption {
     is_fetching: bool,
     /// The roles that had another instance when the last fetch began or ended.
     contested: BTreeSet<String>,
+    /// The view when the pause began.
+    former_view: BTreeSet<ReplicaId>,
+    /// The singletons that may resign, each with the members that had a claim when the pause began.
+    singletons: BTreeMap<String, Vec<ReplicaId>>,
+}
+
+fn is_singleton(spec: &RoleSpec) -> bool {
+    spec.count == 1 && ShardName::parse(&spec.name).is_none()
 }
 
 impl Engine {
@@ -58,11 +66,61 @@ impl Engine {
         if self.is_hurt_by_pause() {
             self.cx.store.pause_fence().close();
             self.witnesses.fetch_anew(&self.cx);
-            let give_up_at = self.cx.now.instant + role_handover_timeout(&self.cx).saturating_mul(MAX_HOLD_FACTOR);
-            self.resumption =
-                Some(Resumption { give_up_at, has_caught_up: false, is_fetching: true, contested: BTreeSet::new() });
+            // A pause before this node has caught up continues the earlier one.
+            let (former_view, singletons) = match self.resumption.take().filter(|it| !it.has_caught_up) {
+                Some(earlier) => (earlier.former_view, earlier.singletons),
+                None => (self.view.member_set().clone(), self.claimants_of_local_singletons()),
+            };
+            self.resumption = Some(Resumption {
+                give_up_at: self.cx.now.instant + self.cx.config.timing.longest_mailbox_hold(),
+                has_caught_up: false,
+                is_fetching: true,
+                contested: BTreeSet::new(),
+                former_view,
+                singletons,
+            });
         }
         self.publish_resumption();
+    }
+
+    fn claimants_of_local_singletons(&mut self) -> BTreeMap<String, Vec<ReplicaId>> {
+        self.system.refresh(&self.cx);
+        let singletons = self.placement.locally_running_roles().filter(|(.., spec)| is_singleton(spec));
+        let claimants = |role| self.system.claims_on_role(role).map(|((_, holder), _)| *holder).collect();
+        singletons.map(|(role, ..)| (role.to_owned(), claimants(role))).collect()
+    }
+
+    /// Call this before placement reads new claims: once this node agrees, the successor is stopped. Returns
+    /// whether any was found replaced.
+    pub(in crate::engine) fn resign_replaced_singletons(&mut self) -> bool {
+        let Some(resumption) = self.resumption.as_mut().filter(|_| !is_broken(Rule::PausedSingletonStays)) else {
+            return false;
+        };
+        if !self.system.has_unprocessed_changes() {
+            return false;
+        }
+        self.system.refresh(&self.cx);
+        let Resumption { singletons, former_view, contested, .. } = resumption;
+        let mut replaced = Vec::new();
+        for (role, claimants) in singletons.iter() {
+            let claims = || self.system.claims_on_role(role).map(|((_, holder), claim)| (*holder, claim));
+            let Some((_, own)) = claims().find(|(holder, _)| *holder == self.cx.own_id) else { continue };
+            let is_successor = |(holder, claim): (ReplicaId, &Claim)| {
+                claim.state == ClaimState::Running
+                    && claim.token > own.token
+                    && former_view.contains(&holder)
+                    && !claimants.contains(&holder)
+            };
+            if claims().any(is_successor) {
+                replaced.push(role.clone());
+            }
+        }
+        for role in &replaced {
+            singletons.remove(role);
+            self.placement.resign(&mut self.cx, &mut self.system, &self.local, role);
+        }
+        contested.extend(replaced.iter().cloned());
+        !replaced.is_empty()
     }
 
     /// In a large cluster, pauses come from overload, and a fetch by each paused member would add to it.
@@ -90,6 +148,8 @@ impl Engine {
             resumption.has_caught_up = true;
             resumption.is_fetching = false;
             resumption.contested.extend(self.contested_roles());
+            // The others go on, so their successors would be the ones that lack writes.
+            resumption.singletons.retain(|role, _| resumption.contested.contains(role));
             self.cx.store.pause_fence().hold_roles(resumption.contested.clone());
         }
         if !resumption.is_fetching {
@@ -125,7 +185,15 @@ impl Engine {
             return false;
         };
         let instances = claims().filter(|(holder, claim)| self.view.contains(*holder) && is_active(&claim.state));
-        let is_superseded = spec.count == 1 && self.system.seen_fencing_tokens().highest(&spec.name) > Some(own.token);
+        let highest = self.system.seen_fencing_tokens().highest(&spec.name);
+        let is_starting_successor = |claim: &Claim| claim.state == ClaimState::Starting && Some(claim.token) == highest;
+        if is_singleton(spec) && !own.has_resigned() && !own.is_pinned_by_task() {
+            let mut others = claims().filter(|(holder, claim)| *holder != self.cx.own_id && is_active(&claim.state));
+            if others.next().is_some_and(|(_, claim)| is_starting_successor(claim)) && others.next().is_none() {
+                return false;
+            }
+        }
+        let is_superseded = spec.count == 1 && highest > Some(own.token);
         is_superseded || instances.count() > spec.count as usize
     }
 

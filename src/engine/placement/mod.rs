@@ -23,7 +23,7 @@ mod system_tables;
 mod view;
 mod voters;
 
-pub(in crate::engine) use controller::{PlacementController, role_handover_timeout};
+pub(in crate::engine) use controller::PlacementController;
 pub(in crate::engine) use local_member::LocalMember;
 pub(in crate::engine) use parts::{ClusterState, PlacementParts, cluster_state, parts};
 pub(in crate::engine) use registry::RoleRegistry;

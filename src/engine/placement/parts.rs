@@ -6,8 +6,10 @@ use super::reporter::RoleReporter;
 use super::system_tables::SystemTables;
 use super::view::View;
 use super::voters::Voters;
+use crate::engine::Features;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
+use crate::id::ReplicaId;
 
 /// For a function that needs three or more of them. Any other one borrows its parts by name.
 pub(in crate::engine) struct PlacementParts<'a> {
@@ -52,6 +54,18 @@ pub(in crate::engine) struct ClusterState<'a> {
     pub(in crate::engine) system: &'a SystemTables,
     pub(in crate::engine) view: &'a View,
     pub(in crate::engine) voters: &'a Voters,
+}
+
+impl ClusterState<'_> {
+    /// Whether a member knows the protocol of this release.
+    pub(in crate::engine) fn is_upgraded(self, member: ReplicaId) -> bool {
+        self.system.protocol_features_of(member).contains(Features::RELEASE_0_3)
+    }
+
+    /// The same for all members of the view.
+    pub(in crate::engine) fn are_all_upgraded(self) -> bool {
+        self.view.members().all(|member| self.is_upgraded(member))
+    }
 }
 
 /// Borrows the [`ClusterState`] of an engine, or of its [`PlacementParts`].

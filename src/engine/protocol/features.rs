@@ -21,8 +21,11 @@ impl Features {
     /// refuses a member without the low ones, and silently falls back to older rules beside a member without bit 33.
     pub const BASELINE: Self = Self(0x2_f8cf_ffff);
 
-    /// The features of this build. All protocol behaviour that a release adds shares one bit; the next free one is 35.
-    pub const OURS: Self = Self::BASELINE;
+    /// All protocol behaviour that release 0.3 adds. Each release takes one bit; the next free one is 36.
+    pub(in crate::engine) const RELEASE_0_3: Self = Self(1 << 35);
+
+    /// The features of this build.
+    pub const OURS: Self = Self::BASELINE.union(Self::RELEASE_0_3);
 
     /// A state of the member: it is set not to vote.
     pub(in crate::engine) const IS_NON_VOTER: Self = Self(1 << 20);

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::restart::DiskReport;
-use super::witness::{GuardedReply, WitnessAnswer, WitnessQuery};
+use super::witness::{GuardedReply, SeqRange, WitnessAnswer, WitnessQuery};
 use crate::crdt::{CausalContext, Dot, Roster, codec};
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::{Identity, MemberRecord};
@@ -121,6 +121,8 @@ pub(in crate::engine) enum DatagramMessage {
     InheritedTimersQuery,
     /// Its answer.
     InheritedTimers(Box<InheritedTimers>),
+    /// A query for a copy of these writes only, with replies to calls of the witness.
+    WritesQuery(Box<WitnessQuery>, Vec<SeqRange>, Vec<GuardedReply>),
 }
 
 /// So many replicas fit a datagram with their ages.

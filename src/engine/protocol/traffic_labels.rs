@@ -34,6 +34,7 @@ fn decode_traffic_label(datagram: &[u8]) -> Result<String, Malformed> {
             DatagramMessage::RelayQuery(_) | DatagramMessage::RelayOffer(_) => "relays",
             DatagramMessage::WitnessQuery(_)
             | DatagramMessage::GuardedReplies(..)
+            | DatagramMessage::WritesQuery(..)
             | DatagramMessage::WitnessAnswer(_) => "witnesses",
             DatagramMessage::Leave => "goodbye",
             DatagramMessage::NameConflict { .. }

@@ -15,6 +15,9 @@ pub struct Term {
     pub token: FencingToken,
 }
 
+/// The first and the last of consecutive sequence numbers.
+pub(in crate::engine) type SeqRange = (u64, u64);
+
 /// Who asks whom. A member that is neither of the two passes the message on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(in crate::engine) struct QueryId {
@@ -53,7 +56,8 @@ pub(in crate::engine) struct GuardedReply {
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub(in crate::engine) struct WitnessAnswer {
     pub(in crate::engine) id: QueryId,
-    /// The positions of the terms for whose roles the witness knows a higher token.
+    /// The positions of the terms for whose roles the witness knows a higher token. After a `WritesQuery`, any entry
+    /// means that the witness holds the writes, and does not confirm them.
     pub(in crate::engine) superseded: Vec<u8>,
     /// The number of its own writes.
     pub(in crate::engine) writes: u64,

@@ -95,6 +95,7 @@ pub(in crate::engine) fn build_status(
         readmissions: Uncompared(members.roster.get(own.replica).map_or(0, |entry| entry.length / 2)),
         resumed_at: Uncompared(cx.status.resumed_at),
         queue_hosts: Uncompared(input.queue_hosts.clone()),
+        are_all_upgraded: Uncompared(cluster.are_all_upgraded()),
         missing_voters: Uncompared(voters.missing().to_vec()),
         may_stop_for_minority: Uncompared(placement.may_stop_for_minority(voters)),
         awaited_disks: Uncompared(disks_awaited_before_ready(cx).unwrap_or_else(|| voters.awaited_disks())),

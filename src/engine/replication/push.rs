@@ -41,6 +41,9 @@ const PUSH_ACTIVITY_TIMEOUT: Duration = Duration::from_secs(1);
 /// The limit on datagrams that overtake the pushes, or are sent again.
 const EXTRA_DATAGRAM_RATE: TokenBucketRate = TokenBucketRate { per_second: 100, burst: 32 };
 
+/// A larger burst would overflow the buffers of the receiver.
+const MAX_DATAGRAMS_OF_AWAITED_ROWS: usize = 64;
+
 /// The pushes of this node.
 #[derive(Debug)]
 pub(in crate::engine) struct RowPushState {
@@ -196,6 +199,23 @@ impl Replication {
             let targets = net.members.broadcast_targets(net.cx, None);
             self.send_packed_rows(net, bodies, &targets);
         }
+    }
+
+    /// Sends transactions for which replies wait in datagrams, wherever else they are queued.
+    pub(in crate::engine) fn send_past_pushes<'a>(
+        &mut self,
+        net: &mut NetContext<'_>,
+        transactions: impl Iterator<Item = &'a [Row]>,
+        targets: &[ReplicaId],
+    ) {
+        let (mut rows, mut groups) = (Vec::new(), RowGroups::default());
+        for transaction in transactions {
+            groups.insert(transaction);
+            rows.extend_from_slice(transaction);
+        }
+        let mut bodies = self.pack_rows(net.cx, kind::ROWS, &rows, &groups).bodies;
+        bodies.truncate(MAX_DATAGRAMS_OF_AWAITED_ROWS);
+        self.send_packed_rows(net, bodies, targets);
     }
 
     fn push_rows(&mut self, net: &mut NetContext<'_>, rows: &[Row], groups: &RowGroups) {

@@ -158,6 +158,16 @@ fn sample_messages() -> Vec<DatagramMessage> {
         ),
         DatagramMessage::InheritedTimersQuery,
         DatagramMessage::InheritedTimers(Box::default()),
+        DatagramMessage::WritesQuery(
+            Box::new(WitnessQuery {
+                id: QueryId { asker: PEER, witness: OWN, number: 1 },
+                writes: 0,
+                terms: Vec::new(),
+                absent: None,
+            }),
+            vec![(1, 1)],
+            Vec::new(),
+        ),
     ]
 }
 

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use super::handover::{ConfirmedWrites, is_handover};
 use super::knowledge::{absent_writes, first_pause, is_superseded};
+use crate::engine::context::Context;
 use crate::engine::net_context::NetContext;
 use crate::engine::placement::ClusterState;
 use crate::engine::protocol::message::DatagramMessage;
-use crate::engine::protocol::witness::{GuardedReply, WitnessAnswer, WitnessQuery};
+use crate::engine::protocol::witness::{GuardedReply, SeqRange, WitnessAnswer, WitnessQuery};
 use crate::engine::replication::Replication;
 use crate::engine::{MessageEvent, Output};
 use crate::id::ReplicaId;
@@ -28,6 +29,8 @@ pub(super) struct HeldQueries(VecDeque<HeldQuery>);
 #[derive(Debug)]
 struct HeldQuery {
     query: WitnessQuery,
+    /// Set if the asker wants a [confirmation](super::confirmations) of these writes.
+    ranges: Option<Vec<SeqRange>>,
     replies: Vec<GuardedReply>,
     /// The asker, or the member that passed the query on.
     sender: ReplicaId,
@@ -49,7 +52,7 @@ impl HeldQueries {
     }
 
     pub(super) fn has_query_for_copy(&self) -> bool {
-        self.0.iter().any(|held| held.query.absent.is_none())
+        self.0.iter().any(|held| held.query.absent.is_none() && held.ranges.is_none())
     }
 
     /// Those of takeovers and fetches.
@@ -68,6 +71,7 @@ impl HeldQueries {
         replication: &mut Replication,
         sender: ReplicaId,
         query: WitnessQuery,
+        ranges: Option<Vec<SeqRange>>,
         replies: Vec<GuardedReply>,
     ) {
         let now = net.cx.now.instant;
@@ -75,14 +79,12 @@ impl HeldQueries {
             if self.0.len() == MAX_HELD_QUERIES {
                 self.0.pop_front();
             }
-            return self.0.push_back(HeldQuery { query, replies, sender, since: now });
+            return self.0.push_back(HeldQuery { query, ranges, replies, sender, since: now });
         };
-        if now.since(held.since) >= first_pause(net.cx) && net.cx.store.contiguous_seq(query.id.asker) < query.writes {
+        *held = HeldQuery { query, ranges, replies, sender, since: held.since };
+        if now.since(held.since) >= first_pause(net.cx) && !held.are_writes_here(net.cx) {
             replication.pull_from(net, sender, RepairKind::Rows);
         }
-        held.query = query;
-        held.replies = replies;
-        held.sender = sender;
     }
 
     pub(super) fn answer(
@@ -98,12 +100,13 @@ impl HeldQueries {
                 held.release_replies(net, &held.superseded_terms(cluster));
             }
             let is_refused = held.query.absent.is_none() && confirmed.refuses(net.cx, cluster, held.query.id.asker);
-            if is_refused || !held.can_be_answered(net, cluster, readiness) {
+            if (is_refused && held.ranges.is_none()) || !held.can_be_answered(net, cluster, readiness) {
                 return net.cx.now.instant.since(held.since) < MAX_HOLD_TIME;
             }
-            held.answer(net, cluster, replication);
-            if held.query.absent.is_none() {
-                confirmed.note(net, held.query.id.asker, held.query.writes);
+            let is_refused = is_refused || held.may_have_successor(cluster);
+            held.answer(net, cluster, replication, if is_refused { vec![0] } else { held.superseded_terms(cluster) });
+            if held.query.absent.is_none() && !is_refused {
+                confirmed.note(net, held.query.id.asker, held.confirmed_writes(net.cx));
             }
             false
         });
@@ -115,12 +118,35 @@ impl HeldQuery {
         self.query.absent.is_some() && !self.query.terms.is_empty()
     }
 
+    fn are_writes_here(&self, cx: &Context) -> bool {
+        match &self.ranges {
+            Some(ranges) => cx.store.knows_ranges(self.query.id.asker, ranges),
+            None => cx.store.contiguous_seq(self.query.id.asker) >= self.query.writes,
+        }
+    }
+
+    /// How many of the asker's first writes a leave must hand over. Those after a gap go with all other rows.
+    fn confirmed_writes(&self, cx: &Context) -> u64 {
+        match self.ranges.iter().flatten().last() {
+            Some((_, last)) => cx.store.contiguous_seq(self.query.id.asker).min(*last),
+            None => self.query.writes,
+        }
+    }
+
+    /// The successor of a server fetches before it has a token, from members whose views lack the asker.
+    fn may_have_successor(&self, cluster: ClusterState<'_>) -> bool {
+        self.ranges.is_some() && !self.query.terms.is_empty() && !cluster.view.contains(self.query.id.asker)
+    }
+
     fn can_be_answered(&self, net: &NetContext<'_>, cluster: ClusterState<'_>, readiness: Readiness) -> bool {
         let query = &self.query;
         if !net.cx.is_ready() || net.cx.has_announced_own_departure() {
             return false;
         }
-        let holds_writes = net.cx.store.contiguous_seq(query.id.asker) >= query.writes;
+        let holds_writes = self.are_writes_here(net.cx);
+        if self.ranges.is_some() {
+            return holds_writes;
+        }
         if is_handover(query.id) {
             return holds_writes && !net.cx.is_leaving();
         }
@@ -159,9 +185,14 @@ impl HeldQuery {
         }
     }
 
-    fn answer(&self, net: &mut NetContext<'_>, cluster: ClusterState<'_>, replication: &mut Replication) {
+    fn answer(
+        &self,
+        net: &mut NetContext<'_>,
+        cluster: ClusterState<'_>,
+        replication: &mut Replication,
+        superseded: Vec<u8>,
+    ) {
         let query = &self.query;
-        let superseded = self.superseded_terms(cluster);
         self.release_replies(net, &superseded);
         let absent = query.absent.map(|_| absent_writes(net.cx, cluster));
         if let (Some(ours), Some(theirs)) = (absent, query.absent)

@@ -19,6 +19,7 @@
 //!   what they hold of authors outside the view: the hashes are equal, or a pull from after the answer is complete.
 //!   The verdict says whether a quorum of them has equal hashes.
 //! - A **fetch** is a takeover without a term and without a quorum. It serves the start of any role after a crash.
+//! - A **confirmation** is a copy of certain writes only, for the replies of servers: see `confirmations.rs`.
 //!
 //! If one answer is enough, the first query to a caller's node carries its replies: see `requests.rs`.
 //!
@@ -31,6 +32,7 @@
 //! other one too.
 
 mod answering;
+mod confirmations;
 mod handover;
 mod knowledge;
 mod own_disk;
@@ -41,6 +43,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use self::answering::{HeldQueries, Readiness};
+use self::confirmations::OpenConfirmation;
 use self::handover::{ConfirmedWrites, is_handover};
 use self::own_disk::{AwaitedAddresses, ListingWait, PastContextWait};
 use self::round::{Purpose, Round};
@@ -48,11 +51,11 @@ use crate::engine::context::Context;
 use crate::engine::net_context::NetContext;
 use crate::engine::placement::{ClusterState, SystemTables, View, Voters};
 use crate::engine::protocol::message::DatagramMessage;
-use crate::engine::protocol::witness::{GuardedReply, WitnessAnswer, WitnessQuery};
+use crate::engine::protocol::witness::{GuardedReply, SeqRange, WitnessAnswer, WitnessQuery};
 use crate::engine::replication::Replication;
 use crate::engine::replication::peers::PeerSyncStates;
 use crate::engine::timers::EngineTimer;
-use crate::engine::{AppMessage, PendingReply, Quorum, RequestId, Term, WitnessGoal};
+use crate::engine::{AppMessage, ConfirmationRequest, PendingReply, Quorum, RequestId, Term, WitnessGoal};
 use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
@@ -62,6 +65,7 @@ use crate::time::Instant;
 pub(in crate::engine) struct Witnesses {
     /// Oldest first.
     rounds: Vec<Round>,
+    confirmations: Vec<OpenConfirmation>,
     last_number: u64,
     /// The witness that confirmed a copy last. It is asked first.
     quickest: Option<ReplicaId>,
@@ -118,6 +122,11 @@ impl Witnesses {
         }
     }
 
+    pub(in crate::engine) fn add_confirmation(&mut self, cx: &Context, id: RequestId, request: ConfirmationRequest) {
+        self.last_number += 1;
+        self.confirmations.push(OpenConfirmation::new(cx, self.last_number, id, request));
+    }
+
     fn is_copy_under_way(&self, now: Instant) -> bool {
         self.rounds.iter().any(|round| round.is_copy() && round.is_on_first_way(now))
     }
@@ -132,6 +141,7 @@ impl Witnesses {
         for round in &mut self.rounds {
             round.requests.cancel(request);
         }
+        self.confirmations.retain(|confirmation| !confirmation.is_request(request));
     }
 
     /// Lets takeovers wait for the members at these addresses, if the cluster is new: their disks may be newer.
@@ -171,6 +181,9 @@ impl Witnesses {
     /// The writes of this node have new numbers, so all rounds begin anew.
     pub(in crate::engine) fn on_replica_id_changed(&mut self, cx: &Context) {
         self.held = HeldQueries::default();
+        for confirmation in &mut self.confirmations {
+            confirmation.follow_replica_id(cx);
+        }
         for round in &mut self.rounds {
             self.last_number += 1;
             round.restart(cx, self.last_number);
@@ -185,7 +198,7 @@ impl Witnesses {
         query: Box<WitnessQuery>,
     ) {
         if query.id.witness == net.cx.own_id {
-            self.held.add(net, replication, sender, *query, Vec::new());
+            self.held.add(net, replication, sender, *query, None, Vec::new());
         } else if query.id.asker == sender {
             net.send_to_member(query.id.witness, &DatagramMessage::WitnessQuery(query));
         }
@@ -200,7 +213,25 @@ impl Witnesses {
         replies: Vec<GuardedReply>,
     ) {
         if query.id.witness == net.cx.own_id && query.id.asker == sender {
-            self.held.add(net, replication, sender, query, replies);
+            self.held.add(net, replication, sender, query, None, replies);
+        }
+    }
+
+    /// Only the asker itself can send replies.
+    pub(in crate::engine) fn on_writes_query(
+        &mut self,
+        net: &mut NetContext<'_>,
+        replication: &mut Replication,
+        sender: ReplicaId,
+        query: Box<WitnessQuery>,
+        ranges: Vec<SeqRange>,
+        replies: Vec<GuardedReply>,
+    ) {
+        let is_from_asker = query.id.asker == sender;
+        if query.id.witness == net.cx.own_id && (is_from_asker || replies.is_empty()) {
+            self.held.add(net, replication, sender, *query, Some(ranges), replies);
+        } else if is_from_asker {
+            net.send_to_member(query.id.witness, &DatagramMessage::WritesQuery(query, ranges, Vec::new()));
         }
     }
 
@@ -219,6 +250,12 @@ impl Witnesses {
                 net.send_to_member(id.asker, &DatagramMessage::WitnessAnswer(answer));
             }
             return;
+        }
+        if let Some(confirmation) = self.confirmations.iter_mut().find(|it| it.number == id.number) {
+            if answer.superseded.is_empty() {
+                self.quickest = Some(id.witness);
+            }
+            return confirmation.record(&answer);
         }
         let Some(round) = self.rounds.iter_mut().find(|round| round.number == id.number) else { return };
         if round.is_copy() && !round.has_answers() {
@@ -241,8 +278,9 @@ impl Witnesses {
     ) -> WitnessProgress {
         let is_fetch_awaited = needs.awaits_absent_writes || (net.cx.is_ready() && voters.disks().needs_fetch());
         let is_catch_up_due = !voters.disks().is_waiting() && self.is_catch_up_due(net, view, needs.has_shards);
+        let has_sent_rows = self.poll_confirmations(net, system, view, voters, replication);
         if self.rounds.is_empty() && self.held.is_empty() && !is_fetch_awaited && !is_catch_up_due {
-            return WitnessProgress::default();
+            return WitnessProgress { has_fetched: false, has_new_work: has_sent_rows };
         }
         system.refresh(net.cx);
         let awaits_list = voters.disks().is_waiting();
@@ -266,8 +304,37 @@ impl Witnesses {
         self.has_caught_up = self.has_caught_up || (self.held.has_query_for_copy() && self.has_fetched_view(view));
         let readiness = Readiness { has_caught_up: self.has_caught_up, awaits_disks, lacks_listing };
         self.held.answer(net, cluster, replication, readiness, &mut self.confirmed);
-        let has_sent_rows = self.ask_due_rounds(net, system, view, voters, replication);
+        let has_sent_rows = self.ask_due_rounds(net, system, view, voters, replication) || has_sent_rows;
         WitnessProgress { has_fetched, has_new_work: has_sent_rows || (has_fetched && is_fetch_awaited) }
+    }
+
+    /// Returns whether rows were sent.
+    fn poll_confirmations(
+        &mut self,
+        net: &mut NetContext<'_>,
+        system: &mut SystemTables,
+        view: &View,
+        voters: &Voters,
+        replication: &mut Replication,
+    ) -> bool {
+        if self.confirmations.is_empty() {
+            return false;
+        }
+        system.refresh(net.cx);
+        let (now, mut has_sent_rows) = (net.cx.now.instant, false);
+        self.confirmations.retain_mut(|confirmation| {
+            if confirmation.decide(net, ClusterState { system, view, voters }, &mut self.confirmed_replies) {
+                return false;
+            }
+            if confirmation.ask_at <= now {
+                replication.pushing.end_batch(now);
+                has_sent_rows |= replication.drain_outbox(net, system, view);
+                confirmation.ask(net, ClusterState { system, view, voters }, replication, self.quickest);
+            }
+            net.cx.timers.set_if_earlier(EngineTimer::Witnesses, confirmation.ask_at);
+            true
+        });
+        has_sent_rows
     }
 
     /// In a small cluster with entities, a new process does not wait for the first query: that may come with a

@@ -18,9 +18,9 @@ use crate::id::ReplicaId;
 use crate::wire::{self, MAX_DATAGRAM_BODY_BYTES};
 
 /// The room for terms and replies in a datagram, beside the other fields of a query.
-const QUERY_ROOM_BYTES: usize = MAX_DATAGRAM_BODY_BYTES - 80;
+pub(super) const QUERY_ROOM_BYTES: usize = MAX_DATAGRAM_BODY_BYTES - 80;
 /// The position of the term, and the length.
-const REPLY_OVERHEAD_BYTES: usize = 3;
+pub(super) const REPLY_OVERHEAD_BYTES: usize = 3;
 
 #[derive(Debug, Default)]
 pub(super) struct Requests {

@@ -20,9 +20,9 @@ use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
 
 /// The pause between two queries doubles this often.
-const MAX_PAUSE_DOUBLINGS: u32 = 5;
+pub(super) const MAX_PAUSE_DOUBLINGS: u32 = 5;
 /// After this many queries, each also goes over another member: the direct link may be broken.
-const ASKS_BEFORE_RELAY: u32 = 3;
+pub(super) const ASKS_BEFORE_RELAY: u32 = 3;
 /// After this many queries, a takeover no longer waits for witnesses that hold less.
 const ASKS_BEFORE_GRANT_WITHOUT_COPY: u32 = 5;
 
@@ -294,12 +294,12 @@ impl Round {
 }
 
 /// A takeover asks all witnesses, but only voters make a majority.
-fn may_confirm(cluster: ClusterState<'_>, quorum: Quorum, member: ReplicaId) -> bool {
+pub(super) fn may_confirm(cluster: ClusterState<'_>, quorum: Quorum, member: ReplicaId) -> bool {
     cluster.view.contains(member)
         && (cluster.voters.is_voter(member) || matches!(quorum, Quorum::OneUnlessAlone | Quorum::One))
 }
 
-fn needed_answers(cluster: ClusterState<'_>, quorum: Quorum) -> usize {
+pub(super) fn needed_answers(cluster: ClusterState<'_>, quorum: Quorum) -> usize {
     let other_voters = cluster.voters.electorate().quorum() - 1;
     match quorum {
         Quorum::OneUnlessAlone => usize::from(cluster.view.member_set().len() > 1),
@@ -309,7 +309,7 @@ fn needed_answers(cluster: ClusterState<'_>, quorum: Quorum) -> usize {
     }
 }
 
-fn other_witnesses(cx: &Context, cluster: ClusterState<'_>) -> impl Iterator<Item = ReplicaId> {
+pub(super) fn other_witnesses(cx: &Context, cluster: ClusterState<'_>) -> impl Iterator<Item = ReplicaId> {
     let own = cx.own_id;
     cluster.view.members().filter(move |member| *member != own)
 }

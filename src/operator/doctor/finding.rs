@@ -213,6 +213,9 @@ pub enum Check {
     /// A role that should be spread over zones has several instances in one zone, and none in another zone that has an
     /// eligible node.
     RoleZones,
+    /// A server that [`Cluster::serve`](crate::Cluster::serve) started on this node has failed, and is restarting or
+    /// has given up.
+    ServerDown,
 }
 
 impl Check {

@@ -33,6 +33,8 @@ pub(crate) fn problem_finding(event: &Event) -> Option<Finding> {
         Event::DiskReplaced { .. } => (Check::DiskReplaced, Severity::Warning),
         Event::VotersWithoutDisk { .. } => (Check::UnwantedVoters, Severity::Warning),
         Event::HostDiskFails { .. } => (Check::DiskFails, Severity::Warning),
+        Event::ServerDown { restarts: true, .. } => (Check::ServerDown, Severity::Warning),
+        Event::ServerDown { restarts: false, .. } => (Check::ServerDown, Severity::Error),
         Event::TablesDiffer { .. } => (Check::TablesDiffer, Severity::Warning),
         Event::EntityShardsDiffer { .. } => (Check::SettingDiffers, Severity::Warning),
         Event::NoCommonProtocol { .. } | Event::MemberTooOld { .. } => (Check::NoCommonProtocol, Severity::Error),

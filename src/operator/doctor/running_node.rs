@@ -8,6 +8,7 @@ use crate::driver::DiscoveryTasks;
 use crate::engine::{Command, Event, Reply};
 use crate::operator::doctor;
 use crate::operator::doctor::{Check, DoctorLocalNode, Finding, Severity};
+use crate::patterns::server::{DownServer, DownServers};
 use crate::patterns::timer::OpenTimers;
 use crate::roles::OwnedPlacementInput;
 use crate::util::sync::IgnorePoison as _;
@@ -111,6 +112,7 @@ impl Cluster {
     ) -> Vec<Finding> {
         let (node, status, now) = (&self.node, self.status(), self.node.cluster_time());
         problems.extend(node.event_log.problems());
+        problems.extend(DownServers::of(node).all().iter().map(DownServer::event));
         let mut findings = doctor::diagnose_members(&status, &problems, probed);
         let (input, timeline) = (placement.map(OwnedPlacementInput::as_input), node.context.store.timeline());
         findings.extend(doctor::diagnose_roles(&status, input.as_ref(), &problems, now, &timeline));

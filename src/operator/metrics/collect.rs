@@ -51,6 +51,7 @@ impl Cluster {
         all.add_member_metrics(&status, &engine_metrics);
         all.add_role_metrics(&status, &engine_metrics.counters);
         all.add_timer_metrics(&self.node);
+        all.add_server_metrics(&self.node);
         self.node
             .with_driver_counters(|counts| all.add_traffic_metrics(&engine_metrics, counts))
             .ok_or_else(|| OperateError::Gone(self.node.context.node_end_reason()))?;

@@ -13,6 +13,7 @@ mod entities;
 #[cfg(feature = "metrics-facade")]
 mod facade;
 mod presence;
+mod servers;
 #[cfg(feature = "metrics")]
 mod text;
 mod timers;

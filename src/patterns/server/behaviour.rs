@@ -16,6 +16,9 @@ pub type ServerError = Box<dyn Error + Send + Sync>;
 
 /// The result type of a server's methods. An error restarts the server.
 ///
+/// If the error is, or has as a source, a [`WriteError`](crate::error::WriteError) about a size limit or the quota, it
+/// fails only the current message. The server is then rebuilt at once, keeps its mailbox, and counts no failure.
+///
 /// For an error that concerns only the caller, return a [`Refusal`](super::Refusal), or make [`DistrServer::Reply`] a
 /// `Result`.
 pub type ServerResult<T = ()> = Result<T, ServerError>;
@@ -123,7 +126,7 @@ pub trait DistrServer: Sized + Send + 'static {
     /// Handles a change to the server's table, made by any node. Called only if [`ServerConfig::changes`] is set.
     ///
     /// If the server falls more than 16,384 changes behind, it receives [`Lagged`] with the number of dropped changes,
-    /// and should re-read the whole table.
+    /// and should call [`load_rows`](ServerContext::load_rows). No older change follows.
     ///
     /// # Errors
     ///
@@ -141,7 +144,9 @@ pub trait DistrServer: Sized + Send + 'static {
     ///
     /// It runs if `init` has finished and the server is asked to stop: by
     /// [`LocalServer::stop`](super::LocalServer::stop), by [`Cluster::leave`](crate::Cluster::leave), or because its
-    /// role moves. It does not run after an error or a panic, or when the node crashes.
+    /// role moves. It does not run after an error or a panic, or when the node crashes. Nor does it run before a
+    /// server is rebuilt, or for a singleton's duplicate that has had no message. Its writes fail if another instance
+    /// has replaced this one.
     fn terminate(self, context: &ServerContext<Self>) -> impl Future<Output = ()> + Send {
         let _ = context;
         ready(())

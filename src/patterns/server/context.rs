@@ -1,14 +1,25 @@
 //! [`ServerContext`]: what the methods of a server can use.
 
 use std::fmt;
-use std::sync::Arc;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll, ready};
 
+use futures_core::Stream as _;
+
+use super::config::ChangeDetail;
+use super::duplicates::Duplicates;
 use super::endpoint::SharedDistrServerState;
+use super::replies::ServerReplies;
 use super::{DistrServer, LocalServer};
-use crate::cluster::pause_gate::WriteFence;
-use crate::cluster::{Cluster, RoleContext, Scope, Table};
+use crate::cluster::{Change, Cluster, Lagged, RoleContext, Rows, Table, TableSnapshot, Watch};
 use crate::driver::WatchReceiver;
-use crate::roles::RoleSpec;
+use crate::util::sync::IgnorePoison as _;
+use crate::values::TableValue;
+
+type ValueOf<S> = <<S as DistrServer>::Value as TableValue>::Value;
+type ChangeWatch<S> = Watch<<S as DistrServer>::Key, ValueOf<S>>;
+pub(super) type TableChange<S> = Result<Change<<S as DistrServer>::Key, ValueOf<S>>, Lagged>;
 
 /// The context passed to a [`DistrServer`]'s methods: its table, its node, and a handle to the server itself.
 pub struct ServerContext<S: DistrServer> {
@@ -16,8 +27,10 @@ pub struct ServerContext<S: DistrServer> {
     pub(super) shared: Arc<SharedDistrServerState<S>>,
     pub(super) stop: DistrServerStopSignal,
     table: Table<S::Key, S::Value>,
-    /// That of `table`, if the server is a role that can move.
-    pub(super) fence: Option<Arc<WriteFence>>,
+    pub(super) replies: Arc<ServerReplies>,
+    /// Set if the server is a role that can move. Its count may change while it runs.
+    pub(super) duplicates: Option<Arc<Duplicates>>,
+    changes: Arc<Mutex<Option<ChangeWatch<S>>>>,
 }
 
 /// The source of the request to end.
@@ -31,11 +44,11 @@ pub(super) enum DistrServerStopSignal {
 
 impl<S: DistrServer> ServerContext<S> {
     pub(super) fn new(cluster: Cluster, shared: Arc<SharedDistrServerState<S>>, stop: DistrServerStopSignal) -> Self {
-        let movable_role = stop.role().filter(|role| role.spec().count != RoleSpec::EVERY_NODE);
-        let fence = movable_role
-            .filter(|_| shared.table().scope() == Scope::Replicated)
-            .map(|role| Arc::new(WriteFence::new(cluster.node.router.pause_gate().clone(), role.role())));
-        Self { table: shared.table().clone().with_fence(fence.clone()), cluster, shared, stop, fence }
+        let replies = Arc::new(ServerReplies::new(&cluster, shared.config(), shared.table().untyped(), stop.role()));
+        let movable = stop.role().filter(|_| replies.tracker.fence.is_some());
+        let duplicates = movable.map(|role| Duplicates::watch(role.clone(), Arc::clone(&replies)));
+        let table = shared.table().clone().with_tracker(Arc::clone(&replies.tracker));
+        Self { cluster, shared, stop, table, replies, duplicates, changes: Arc::default() }
     }
 
     /// This context with another handle to its table.
@@ -45,11 +58,77 @@ impl<S: DistrServer> ServerContext<S> {
             shared: Arc::clone(&self.shared),
             stop: self.stop.clone(),
             table,
-            fence: self.fence.clone(),
+            replies: Arc::clone(&self.replies),
+            duplicates: self.duplicates.clone(),
+            changes: Arc::clone(&self.changes),
         }
     }
 
-    /// Returns the server's table, as named in [`config`](DistrServer::config).
+    /// This context for a server that is rebuilt.
+    pub(super) fn without_handover_state(mut self) -> Self {
+        if let DistrServerStopSignal::Role(role) = &mut self.stop {
+            role.forget_handover_state();
+        }
+        self
+    }
+
+    /// Begins a new watch, if the server wants changes, and returns the rows before it.
+    pub(super) fn follow_changes(&self) -> Option<TableSnapshot<S::Key, S::Value>> {
+        let (rows, watch) = self.table.watch_with_snapshot(self.shared.config().changes? == ChangeDetail::Elements);
+        let former = self.changes.lock().ignore_poison().replace(watch);
+        drop(former);
+        Some(rows)
+    }
+
+    pub(super) fn stop_following_changes(&self) {
+        let former = self.changes.lock().ignore_poison().take();
+        drop(former);
+    }
+
+    pub(super) fn queued_changes(&self) -> usize {
+        self.changes.lock().ignore_poison().as_ref().map_or(0, Watch::unread)
+    }
+
+    /// If the node is gone, the server notices that by itself.
+    pub(super) fn poll_change(&self, task: &mut Context<'_>) -> Poll<TableChange<S>> {
+        let mut changes = self.changes.lock().ignore_poison();
+        let Some(watch) = &mut *changes else { return Poll::Pending };
+        match ready!(Pin::new(&mut *watch).poll_next(task)) {
+            Some(change) => Poll::Ready(change.map_err(|lagged| watch.skip_to_end(lagged))),
+            None => Poll::Pending,
+        }
+    }
+
+    /// Waits until a duplicate keeps the server from taking messages.
+    pub(super) async fn wait_for_due_check(&self) {
+        match &self.duplicates {
+            Some(duplicates) => drop(duplicates.due_checks().wait_for(|is_due| *is_due).await),
+            None => std::future::pending().await,
+        }
+    }
+
+    /// Gives the held replies of a server that ends half of its stop grace. Beside a duplicate, they may never be
+    /// confirmed, and the duplicate waits for this end.
+    pub(super) async fn drain_replies(&self) {
+        let grace = self.role().map_or(self.cluster.node.timeouts.stop_grace, RoleContext::stop_grace);
+        tokio::select! {
+            biased;
+            () = self.replies.drain(grace / 2) => {}
+            () = self.wait_for_due_check() => {}
+        }
+    }
+
+    /// Returns the table's current rows, and drops the changes that wait for
+    /// [`handle_change`](DistrServer::handle_change). That method then gets exactly the changes after these rows.
+    ///
+    /// Call this wherever the server rebuilds what it derives from the table: in `init`, and after [`Lagged`].
+    #[doc(alias = "watch_with_rows")]
+    pub fn load_rows(&self) -> Rows<S::Key, ValueOf<S>> {
+        self.follow_changes().map_or_else(|| self.table.iter(), TableSnapshot::into_rows)
+    }
+
+    /// Returns the server's table, as named in [`config`](DistrServer::config). Replies wait for the writes through
+    /// this handle and its clones.
     pub fn table(&self) -> &Table<S::Key, S::Value> {
         &self.table
     }

@@ -19,7 +19,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::{CallError, CastError, DistrServer, ServerConfig, ServerState};
 use crate::cluster::Table;
-use crate::cluster::messaging::{Shedder, TimedCall};
+use crate::cluster::messaging::{HeldReply, Shedder, TimedCall};
 use crate::driver::{WatchReceiver, WatchSender};
 use crate::util::sync::IgnorePoison as _;
 
@@ -35,9 +35,10 @@ pub(super) enum ReplyTo<R> {
 pub(super) trait RoleCallResponder<R>: Send {
     fn is_gone(&self) -> bool;
     fn answer(self: Box<Self>, answer: Result<R, CallError>);
+    fn hold(self: Box<Self>, answer: Result<R, String>) -> Option<HeldReply>;
 }
 
-impl<R> ReplyTo<R> {
+impl<R: Send + 'static> ReplyTo<R> {
     /// Whether the caller no longer waits.
     pub(super) fn is_closed(&self) -> bool {
         match self {
@@ -56,6 +57,17 @@ impl<R> ReplyTo<R> {
             // An error means that the caller no longer waits.
             Self::Handle(sender, _) => drop(sender.send(answer)),
             Self::Role(answers) => answers.answer(answer),
+        }
+    }
+
+    /// A reply, or the reason of a refusal, that leaves later. `None` if it cannot be sent, and the call has failed.
+    pub(super) fn hold(self, answer: Result<R, String>) -> Option<HeldReply> {
+        match self {
+            Self::Role(answers) => answers.hold(answer),
+            Self::Handle(..) => Some(HeldReply::new(None, move |outcome| {
+                let released = outcome.map_err(|why| CallError::Failed { why: why.to_owned() });
+                self.send(released.and(answer.map_err(|why| CallError::Refused { why })));
+            })),
         }
     }
 }
@@ -83,6 +95,8 @@ pub(super) struct SharedDistrServerState<S: DistrServer> {
     starts: AtomicU64,
     gone: WatchReceiver<bool>,
     exceeded_grace: OnceLock<Duration>,
+    /// Called before each change to `Running`. A watcher of the state could miss one.
+    pub(super) on_running: OnceLock<Box<dyn Fn() + Send + Sync>>,
     shedder: Mutex<Shedder>,
 }
 
@@ -102,6 +116,7 @@ impl<S: DistrServer> SharedDistrServerState<S> {
             starts: AtomicU64::new(0),
             gone,
             exceeded_grace: OnceLock::new(),
+            on_running: OnceLock::new(),
             shedder: Mutex::default(),
         })
     }
@@ -151,7 +166,14 @@ impl<S: DistrServer> SharedDistrServerState<S> {
 
     /// Marks the server as running.
     pub(super) fn mark_running(&self) {
+        self.on_running.get().inspect(|on_running| on_running());
         self.endpoint.set(DistrServerStateAndMailbox { state: ServerState::Running, ..self.endpoint.get() });
+    }
+
+    /// Begins a new start with the same mailbox.
+    pub(super) fn mark_rebuilt(&self) {
+        self.starts.fetch_add(1, Ordering::Relaxed);
+        self.endpoint.set(DistrServerStateAndMailbox { state: ServerState::Starting, ..self.endpoint.get() });
     }
 
     /// Sets the state, and takes no more messages.

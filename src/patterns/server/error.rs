@@ -20,8 +20,8 @@ pub enum CallError {
         /// The timeout that expired.
         after: Duration,
     },
-    /// The server failed while handling this call, or was dropped when its node stopped or its shutdown grace period
-    /// expired. The call may have partly executed.
+    /// The server failed while handling this call, a write was refused, or the writes before the reply did not become
+    /// safe. The call may have executed, wholly or partly.
     #[error(
         "the server failed while handling this call: {why}; check what it wrote before you retry",
         why = Escaped(.why)
@@ -91,7 +91,7 @@ pub enum CallError {
 ///
 ///     async fn handle_call(&mut self, cents: String, context: &ServerContext<Self>) -> ServerResult {
 ///         let cents: u32 = cents.parse().map_err(Refusal::new)?; // fails only this call
-///         context.table().insert("hour", &cents)?; // an error here restarts the server
+///         context.table().insert("hour", &cents)?; // a full table fails only this call
 ///         Ok(())
 ///     }
 /// }

@@ -181,7 +181,7 @@ impl<S: DistrServer> LocalServer<S> {
         endpoint.map(|endpoint| endpoint.state).filter(|_| wanted)
     }
 
-    /// Returns how many times the server has started, including restarts.
+    /// Returns how many times the server has started, including restarts and rebuilds.
     #[doc(alias = "start_count")]
     pub fn starts(&self) -> u64 {
         self.shared.start_count()

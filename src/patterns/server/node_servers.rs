@@ -1,7 +1,7 @@
 //! The servers of one node.
 
 use std::any::Any;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -9,8 +9,11 @@ use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
 
 use super::weak_map::WeakMap;
+use crate::cluster::Cluster;
 use crate::cluster::node::{Aborted, Extension, LeaveFuture, LeaveLimits, Node};
 use crate::driver::{WatchReceiver, WatchSender};
+use crate::patterns::disk_health::{DISK_CHECK_INTERVAL, DiskHealth};
+use crate::roles::server_disk_waiter;
 use crate::util::sync::IgnorePoison as _;
 
 /// How long to wait until aborted tasks are dropped, which happens at their next `await`.
@@ -32,6 +35,8 @@ pub(super) struct DistrServerRegistry {
     pub(super) roles: Mutex<WeakMap<dyn Any + Send + Sync>>,
     /// A lock per table: one server of this node at a time tries to create it.
     creation_locks: Mutex<WeakMap<tokio::sync::Mutex<()>>>,
+    /// The role kinds whose servers have waited for the disk of this node.
+    disk_kinds: Mutex<BTreeSet<String>>,
 }
 
 impl Extension for DistrServerRegistry {
@@ -51,6 +56,7 @@ impl DistrServerRegistry {
             next_id: AtomicU64::new(0),
             roles: Mutex::default(),
             creation_locks: Mutex::default(),
+            disk_kinds: Mutex::default(),
         })
     }
 
@@ -92,6 +98,20 @@ impl DistrServerRegistry {
         let mut tables = self.tables.lock().ignore_poison();
         change(&mut tables);
         self.running.set(tables.len());
+    }
+
+    /// From now on, servers of this kind move away while the disk fails.
+    pub(super) fn watch_disk_for(&self, cluster: &Cluster, kind: &str) {
+        if !self.disk_kinds.lock().ignore_poison().insert(kind.to_owned()) {
+            return;
+        }
+        let (handle, waiter) = (cluster.clone_non_owning(), server_disk_waiter(kind));
+        cluster.node.spawner.spawn(async move {
+            let (gone, mut health) = (handle.node.context.node_gone_signal(), DiskHealth::default());
+            while tokio::time::timeout(DISK_CHECK_INTERVAL, gone.wait_for(|gone| *gone)).await.is_err() {
+                health.check(&handle, &waiter).await;
+            }
+        });
     }
 
     /// Waits until no other server of this node is trying to create the table.

@@ -122,11 +122,8 @@ impl<S: DistrServer> DistrServerMailbox<S> {
         self.current_caller = Some(answer);
     }
 
-    /// Answers the call that is being processed.
-    pub(super) fn reply_to_current_call(&mut self, reply: Result<S::Reply, CallError>) {
-        if let Some(answer) = self.current_caller.take() {
-            answer.send(reply);
-        }
+    pub(super) fn take_current_caller(&mut self) -> Option<ReplyTo<S::Reply>> {
+        self.current_caller.take()
     }
 
     /// Takes no more messages, and answers the calls that will not be processed. `why` is the error for the call that

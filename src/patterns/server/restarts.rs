@@ -12,22 +12,30 @@ use crate::time::{FailureWindow, Instant, exponential_backoff};
 pub(super) struct DistrServerFailureHistory {
     limits: RestartLimits,
     failures: FailureWindow,
+    /// Since the server last ran. At the longest backoff, the window holds too few to stay there.
+    failed_starts: usize,
     random: SmallRng,
 }
 
 impl DistrServerFailureHistory {
     /// The random part of the pauses follows from the seed.
     pub(super) fn new(limits: RestartLimits, seed: u64) -> Self {
-        Self { limits, failures: FailureWindow::default(), random: SmallRng::seed_from_u64(seed) }
+        Self { limits, failures: FailureWindow::default(), failed_starts: 0, random: SmallRng::seed_from_u64(seed) }
+    }
+
+    pub(super) fn on_running(&mut self) {
+        self.failed_starts = 0;
     }
 
     /// Notes a failure. Returns the pause before the next start, or the number of failures if the server gives up.
     pub(super) fn record_and_get_restart_delay(&mut self, now: Instant) -> Result<Duration, usize> {
         let failures = self.failures.record(now, self.limits.window);
-        if failures > self.limits.restarts {
+        if self.limits.restarts.is_some_and(|restarts| failures > restarts) {
             return Err(failures);
         }
-        let pause = exponential_backoff(self.limits.initial_delay, self.limits.max_delay, failures);
+        self.failed_starts += 1;
+        let pause =
+            exponential_backoff(self.limits.initial_delay, self.limits.max_delay, failures.max(self.failed_starts));
         // At least half of the pause, so that pauses grow. The rest is random, so that servers that failed together do
         // not restart together.
         Ok(pause.mul_f64(self.random.random_range(0.5..=1.0)))
@@ -39,7 +47,7 @@ mod tests {
     use super::*;
 
     const LIMITS: RestartLimits = RestartLimits {
-        restarts: 5,
+        restarts: Some(5),
         window: Duration::from_secs(60),
         initial_delay: Duration::from_millis(100),
         max_delay: Duration::from_millis(1_000),
@@ -63,6 +71,7 @@ mod tests {
     fn failures_outside_the_window_no_longer_count() {
         let mut restarts = DistrServerFailureHistory::new(LIMITS, 1);
         for seconds in 0..100 {
+            restarts.on_running();
             let pause = restarts.record_and_get_restart_delay(at(seconds * 61)).unwrap();
             assert!(pause <= LIMITS.initial_delay, "{pause:?}");
         }
@@ -81,13 +90,13 @@ mod tests {
 
     #[test]
     fn without_restarts_the_first_failure_is_final() {
-        let mut restarts = DistrServerFailureHistory::new(RestartLimits { restarts: 0, ..LIMITS }, 1);
+        let mut restarts = DistrServerFailureHistory::new(RestartLimits { restarts: Some(0), ..LIMITS }, 1);
         assert_eq!(restarts.record_and_get_restart_delay(at(1)), Err(1));
     }
 
     #[test]
     fn many_failures_do_not_overflow() {
-        let mut restarts = DistrServerFailureHistory::new(RestartLimits { restarts: 1_000, ..LIMITS }, 1);
+        let mut restarts = DistrServerFailureHistory::new(RestartLimits { restarts: Some(1_000), ..LIMITS }, 1);
         assert!(
             (0..1_000)
                 .all(|_| restarts.record_and_get_restart_delay(at(1)).is_ok_and(|pause| pause <= LIMITS.max_delay))

@@ -13,7 +13,7 @@ use super::node_servers::DistrServerRegistry;
 use super::receiver::{DistrServerMailbox, RoleMessageSource};
 use super::run::run_distr_server_without_restart;
 use super::{CallError, DistrServer, LocalServer, ServerContext, ServerLookupError, ServerState};
-use crate::cluster::messaging::{self, Mailbox, MessageSpan, Responder, RoleProtocol};
+use crate::cluster::messaging::{self, HeldReply, Mailbox, MessageSpan, Responder, RoleProtocol};
 use crate::cluster::{Cluster, RoleContext, RoleResult};
 
 /// Opens the mailbox of a role as a source of messages for its server.
@@ -36,6 +36,7 @@ where
     S::Cast: Serialize + DeserializeOwned,
 {
     const NAMED: bool = <S as DistrServer>::NAMED;
+    const IS_SERVER: bool = true;
 
     type Call = S::Call;
     type Reply = S::Reply;
@@ -76,10 +77,15 @@ impl<R: Serialize + Send + 'static> RoleCallResponder<R> for Responder<R> {
 
     fn answer(self: Box<Self>, answer: Result<R, CallError>) {
         match answer {
-            Ok(reply) => self.reply(reply),
+            Ok(reply) => self.reply_or_fail(reply),
             Err(CallError::Refused { why }) => self.refuse(why),
-            Err(error) => self.refuse(error.to_string()),
+            Err(CallError::Failed { why }) => self.fail(&why),
+            Err(error) => self.fail(&error.to_string()),
         }
+    }
+
+    fn hold(self: Box<Self>, answer: Result<R, String>) -> Option<HeldReply> {
+        Responder::hold(*self, answer)
     }
 }
 
@@ -91,7 +97,7 @@ pub(crate) async fn run_server_as_role<S, F>(
 ) -> RoleResult
 where
     S: DistrServer,
-    F: Fn(&RoleContext) -> S,
+    F: Fn(&RoleContext) -> S + Send + Sync,
 {
     let starting = context.starting();
     let cluster = context.cluster().clone();
@@ -108,9 +114,14 @@ where
     );
     let receiver = DistrServerMailbox::open(&shared, &node.router)
         .with_role_message_source(reached.map(|RoleMessageSourceFactory(reached)| reached(&context)));
+    let role = context.clone();
     let context = ServerContext::new(cluster.clone(), shared, DistrServerStopSignal::Role(context));
-    let mut server = Some(server);
-    let mut build = || server.take().expect("the role's supervisor restarts it");
+    if context.replies.needs_commits() && !role.spec().is_on_every_node() {
+        DistrServerRegistry::of(node).watch_disk_for(&cluster, &role.spec().kind);
+    }
+    let mut first = Some(server);
+    let mut build =
+        |context: &ServerContext<S>| first.take().unwrap_or_else(|| factory(context.role().unwrap_or(&role)));
     let mut judge = |why: &str| ServerState::Restarting { why: why.to_owned() };
     let endpoints = context.shared.watch_state_and_mailbox();
     let up = async {
@@ -118,11 +129,15 @@ where
         drop(starting);
         std::future::pending().await
     };
-    tokio::select! {
+    let ended = tokio::select! {
         biased;
-        ended = run_distr_server_without_restart(&context, receiver, &mut build, &mut judge) => Ok(ended?),
+        ended = run_distr_server_without_restart(&context, receiver, &mut build, &mut judge) => ended,
         never = up => never,
+    };
+    if ended.is_err() {
+        context.drain_replies().await;
     }
+    Ok(ended?)
 }
 
 /// # Servers that run as roles

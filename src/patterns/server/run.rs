@@ -2,38 +2,45 @@
 //!
 //! ```text
 //!   ready ─▶ is the table there? ─ no, create it here ──▶ created ─▶ init ─▶ call │ cast │ change ─▶ terminate
-//!                    └──────────── yes ──────────────────────────────▲       ▲      one at a time
+//!                    └──────────── yes ──────────────────────────────▲ ▲             │ a refused write, or
+//!                                                                    │ └─ rebuilt ◀──┘ rows of a duplicate
 //!                                                     changes are kept from here on
 //! ```
 
-use std::pin::pin;
+use std::time::Duration;
 
 use super::context::DistrServerStopSignal;
-use super::endpoint::DistrServerMailboxMessage;
-use super::receiver::{DistrServerMailbox, in_turns};
+use super::message_loop::{LoopEnd, MessageLoop};
+use super::receiver::DistrServerMailbox;
 use super::table_creation::{self, TableCreationLock};
-use super::{CallError, DistrServer, Refusal, ServerContext, ServerError, ServerState};
-use crate::cluster::messaging::MessageSpan;
+use super::{DistrServer, ServerContext, ServerState};
 use crate::cluster::role::format_error_chain;
-use crate::cluster::{Change, Cluster, Lagged, RoleContext, Scope, Watch};
+use crate::cluster::{Cluster, Scope};
 use crate::driver::panic_guard::catch_future_panic;
 use crate::util::log::log;
-use crate::values::TableValue;
 
-type DistrServerTableValue<S> = <<S as DistrServer>::Value as TableValue>::Value;
-type DistrServerTableChange<S> = Result<Change<<S as DistrServer>::Key, DistrServerTableValue<S>>, Lagged>;
-type OptionalTableWatch<S> = Option<Watch<<S as DistrServer>::Key, DistrServerTableValue<S>>>;
+/// A server whose `init` sends it a cast that the table refuses must not spin.
+const PAUSE_BETWEEN_REBUILDS: Duration = Duration::from_millis(1);
+
+/// Builds a server for a context.
+pub(super) type ServerFactory<'a, S> = dyn FnMut(&ServerContext<S>) -> S + Send + 'a;
 
 /// Builds a server and runs it until it is asked to end or fails; a panic is a failure. When this returns, all calls in
-/// the mailbox have an answer. `judge` returns the state of a server that failed.
+/// the mailbox have an answer, or a held reply. `judge` returns the state of a server that failed.
 pub(super) async fn run_distr_server_without_restart<S: DistrServer>(
     context: &ServerContext<S>,
     mut receiver: DistrServerMailbox<S>,
-    build: &mut (dyn FnMut() -> S + Send),
+    build: &mut ServerFactory<'_, S>,
     judge: &mut (dyn FnMut(&str) -> ServerState + Send),
 ) -> Result<(), String> {
-    let lifecycle = hold_after_pause(context, run_distr_server_lifecycle(context, build, &mut receiver));
+    let lifecycle = hold_after_pause(context, run_and_rebuild(context, build, &mut receiver));
     let ended = catch_future_panic(lifecycle).await.and_then(|ended| ended);
+    context.replies.finish_method();
+    context.stop_following_changes();
+    if ended.is_ok() {
+        receiver.close(ServerState::Stopping, "");
+        context.drain_replies().await;
+    }
     let (state, why) = match &ended {
         Ok(()) => (ServerState::Stopped, ""),
         Err(why) => (state_after_failure(context.cluster(), context.table().name(), &context.stop, why, judge), &**why),
@@ -55,7 +62,7 @@ fn state_after_failure(
         cluster.node.router.failures.note("server", table, why);
     }
     if !stop.is_requested() {
-        // The caller logs this failure, or the event about the end of the role reports it.
+        // The caller reports this failure, or the event about the end of the role does.
         return judge(why);
     }
     if !is_role {
@@ -67,36 +74,81 @@ fn state_after_failure(
 /// Lets a running method of a server wait until the node knows whether another instance has taken over. If none has,
 /// its writes are not refused.
 async fn hold_after_pause<S: DistrServer, T>(context: &ServerContext<S>, lifecycle: impl Future<Output = T>) -> T {
-    match context.fence {
+    match context.replies.tracker.fence {
         Some(_) => context.cluster.node.router.pause_gate().hold(None, lifecycle).await,
         None => lifecycle.await,
     }
 }
 
-async fn run_distr_server_lifecycle<S: DistrServer>(
+async fn run_and_rebuild<S: DistrServer>(
     context: &ServerContext<S>,
-    build: &mut (dyn FnMut() -> S + Send),
+    build: &mut ServerFactory<'_, S>,
     receiver: &mut DistrServerMailbox<S>,
 ) -> Result<(), String> {
-    let mut server = build();
+    let mut server = build(context);
+    let mut context = context.with_table(context.table().clone());
+    let (mut is_created, mut has_had_message) = (false, false);
+    loop {
+        let started = start(&mut server, &context, &mut is_created).await;
+        context.replies.finish_method();
+        // The writes of a start are refused once the rows of a duplicate have arrived.
+        let end = match (started, context.duplicates.as_deref().filter(|it| it.is_stale())) {
+            (Ok(false), _) => return Ok(()),
+            (Err(why), None) => return Err(why),
+            (Err(_), Some(duplicates)) => match MessageLoop::<S>::check_duplicates(&context.stop, duplicates).await {
+                Some(LoopEnd::Stop) => return Ok(()),
+                _ => LoopEnd::Rebuild,
+            },
+            (Ok(true), _) => {
+                context.shared.mark_running();
+                MessageLoop::new(&context, receiver, &mut has_had_message).run(&mut server).await?
+            }
+        };
+        if end == LoopEnd::Stop {
+            receiver.close(ServerState::Stopping, "");
+            // Such a duplicate has nothing to save, and would write what it has read at its start.
+            if has_had_message || context.duplicates.as_ref().is_none_or(|it| !it.has_rival()) {
+                server.terminate(&context).await;
+            }
+            return Ok(());
+        }
+        drop(server);
+        context.shared.mark_rebuilt();
+        if end == LoopEnd::RebuildAfterPause {
+            tokio::time::sleep(PAUSE_BETWEEN_REBUILDS).await;
+        }
+        context = context.without_handover_state();
+        server = build(&context);
+    }
+}
+
+/// Runs `created` if the table is new, and `init`. Returns `false` if the server is asked to end before `init`.
+async fn start<S: DistrServer>(
+    server: &mut S,
+    context: &ServerContext<S>,
+    is_created: &mut bool,
+) -> Result<bool, String> {
+    *is_created = *is_created || create_table_if_new(server, context).await?;
+    if !*is_created || context.stop.is_requested() {
+        return Ok(false);
+    }
+    context.follow_changes();
+    server.init(context).await.map_err(|error| format_error_chain(&*error))?;
+    Ok(true)
+}
+
+/// Returns `false` if the server is asked to end before the table exists.
+async fn create_table_if_new<S: DistrServer>(server: &mut S, context: &ServerContext<S>) -> Result<bool, String> {
     let table = context.table();
     let waited = wait_for_table_or_creation_lock(context.cluster(), table.name(), table.scope(), &context.stop).await;
-    let Some(right) = waited else { return Ok(()) };
+    let Some(right) = waited else { return Ok(false) };
     if let Some(right) = right? {
         let (table, _creation) = context.table().begin_creation();
         server.created(&context.with_table(table)).await.map_err(|error| format_error_chain(&*error))?;
         right.mark_created()?;
+        context.replies.await_creation(context.cluster());
     }
-    if context.stop.is_requested() {
-        return Ok(());
-    }
-    let mut changes = context.shared.config().wants_table_changes().then(|| context.table().watch());
-    server.init(context).await.map_err(|error| format_error_chain(&*error))?;
-    context.shared.mark_running();
-    run_distr_server_message_loop(&mut server, context, receiver, &mut changes).await?;
-    receiver.close(ServerState::Stopping, "");
-    server.terminate(context).await;
-    Ok(())
+    Ok(true)
 }
 
 /// Waits until the table is created, or until this node holds the lock to create it. `None` if the server is asked to
@@ -117,98 +169,5 @@ async fn wait_for_table_or_creation_lock(
         biased;
         () = stop.wait_requested() => None,
         lock = lock => Some(lock),
-    }
-}
-
-/// Processes one message or change after the other, until the server is asked to end.
-async fn run_distr_server_message_loop<S: DistrServer>(
-    server: &mut S,
-    context: &ServerContext<S>,
-    receiver: &mut DistrServerMailbox<S>,
-    changes: &mut OptionalTableWatch<S>,
-) -> Result<(), String> {
-    let mut changes_first = false;
-    loop {
-        // Messages and changes take turns, so that neither blocks the other permanently.
-        changes_first = !changes_first;
-        let input = next_distr_server_input(context, receiver, changes, changes_first).await;
-        let span = receiver.take_span();
-        if let Some(fence) = &context.fence {
-            fence.begin_handler();
-        }
-        let done = match input {
-            DistrServerInput::Stop => return Ok(()),
-            DistrServerInput::Message(DistrServerMailboxMessage::Call(call, answer)) => {
-                receiver.set_current_caller(answer);
-                let reply = match span.instrument(server.handle_call(call, context)).await {
-                    Ok(reply) => Ok(Ok(reply)),
-                    Err(error) => error.downcast::<Refusal>().map(|it| Err(CallError::Refused { why: it.why })),
-                };
-                reply.map(|reply| receiver.reply_to_current_call(reply))
-            }
-            DistrServerInput::Message(DistrServerMailboxMessage::Cast(cast)) => {
-                span.instrument(server.handle_cast(cast, context)).await
-            }
-            DistrServerInput::Change(change) => {
-                // Unlike the mailboxes, a watch never yields while it has changes.
-                tokio::task::coop::consume_budget().await;
-                server.handle_change(change, context).await
-            }
-        };
-        let was_fenced = context.fence.as_ref().is_some_and(|fence| fence.end_handler());
-        if let Err(error) = done {
-            let why = judge_handler_error(context.table().name(), &span, &error, was_fenced)?;
-            receiver.reply_to_current_call(Err(CallError::Refused { why }));
-        }
-    }
-}
-
-/// The text of an error. It is `Ok` if the server goes on, because a pause of the process has refused its writes.
-fn judge_handler_error(
-    table: &str,
-    span: &MessageSpan,
-    error: &ServerError,
-    was_fenced: bool,
-) -> Result<String, String> {
-    span.fail("Refused");
-    let why = format_error_chain(&**error);
-    if !was_fenced {
-        return Err(why);
-    }
-    log!(warn, table, why, "a server could not finish a message after a pause");
-    Ok(why)
-}
-
-enum DistrServerInput<S: DistrServer> {
-    Stop,
-    Message(DistrServerMailboxMessage<S>),
-    Change(DistrServerTableChange<S>),
-}
-
-/// The next message, change or request to end. Cancel safe. If several are ready, a fixed order decides and not chance,
-/// so that a simulated run can be repeated.
-async fn next_distr_server_input<S: DistrServer>(
-    context: &ServerContext<S>,
-    receiver: &mut DistrServerMailbox<S>,
-    changes: &mut OptionalTableWatch<S>,
-    changes_first: bool,
-) -> DistrServerInput<S> {
-    let stop = &context.stop;
-    let gate = context.cluster.node.router.pause_gate();
-    let role = stop.role().map(RoleContext::role);
-    let change = pin!(async {
-        if let Some(watch) = changes
-            && let Some(change) = gate.hold(role, watch.next()).await
-        {
-            return DistrServerInput::Change(change);
-        }
-        // If the node is gone, the caller of this function notices that by itself.
-        std::future::pending().await
-    });
-    let message = pin!(async { DistrServerInput::Message(gate.hold(role, receiver.next()).await) });
-    tokio::select! {
-        biased;
-        () = stop.wait_requested() => DistrServerInput::Stop,
-        input = in_turns(change, message, changes_first) => input,
     }
 }

@@ -6,30 +6,34 @@
 //! ```
 
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
 
+use super::config::RestartLimits;
 use super::context::DistrServerStopSignal;
+use super::down::DownServers;
 use super::endpoint::SharedDistrServerState;
 use super::node_servers::DistrServerRegistry;
 use super::receiver::{DistrServerMailbox, in_turns};
 use super::registry::RunningDistrServerGuard;
 use super::restarts::DistrServerFailureHistory;
-use super::run::run_distr_server_without_restart;
+use super::run::{ServerFactory, run_distr_server_without_restart};
 use super::{DistrServer, LocalServer, ServeError, ServerContext, ServerState};
 use crate::cluster::Cluster;
 use crate::cluster::node::Node;
 use crate::engine::Phase;
 use crate::util::log::log;
+use crate::util::sync::IgnorePoison as _;
 
 /// # Servers
 impl Cluster {
     /// Starts a [`DistrServer`] on this node. The server runs until [`LocalServer::stop`], or until the node stops.
     ///
     /// `factory` creates the server, now and at each restart. After an error or a panic, the server restarts with
-    /// exponential backoff, until it exceeds its restart limit; see [`ServerConfig`](super::ServerConfig).
+    /// exponential backoff, and [`Event::ServerDown`](crate::Event::ServerDown) reports it; see
+    /// [`ServerConfig`](super::ServerConfig).
     ///
     /// This method returns immediately. The server starts once this node is ready and the server's table is created;
     /// calls wait until then.
@@ -96,8 +100,10 @@ impl Cluster {
         config.check()?;
         let table = self.table(config.table().clone())?.readable();
         let number = DistrServerRegistry::of(node).next_server_id();
-        let restarts = DistrServerFailureHistory::new(config.limits, node.replica().0 ^ number);
+        let supervisor = Supervisor::new(node, number, table.name(), config.limits);
         let shared = SharedDistrServerState::new(config, table, None, node.context.node_gone_signal());
+        let running = Arc::clone(&supervisor);
+        shared.on_running.get_or_init(|| Box::new(move || running.on_running()));
         let stop =
             DistrServerStopSignal::Standalone { server: shared.stop_signal(), node: node.is_leaving.subscribe() };
         let context = ServerContext::new(self.clone_non_owning(), Arc::clone(&shared), stop);
@@ -105,11 +111,11 @@ impl Cluster {
         // From now on, calls wait for the server.
         let receiver = DistrServerMailbox::open(&shared, &node.router);
         let mut first = Some(first);
-        let build = Box::new(move || first.take().unwrap_or_else(&mut factory));
+        let build = Box::new(move |_: &ServerContext<S>| first.take().unwrap_or_else(&mut factory));
         runtime.spawn(node.spawner.attach(async move {
             let _counted = counted;
-            let _last_word = MarkStoppedOnDrop(Arc::clone(&context.shared));
-            let server = pin!(supervise_distr_server(&context, receiver, build, restarts));
+            let _last_word = MarkStoppedOnDrop(Arc::clone(&context.shared), Arc::clone(&supervisor));
+            let server = pin!(supervise_distr_server(&context, receiver, build, &supervisor));
             in_turns(pin!(wait_for_node_end(&context.cluster.node)), server, true).await;
         }));
         Ok(LocalServer::new(shared))
@@ -139,46 +145,60 @@ async fn wait_for_node_end(node: &Node) {
 async fn supervise_distr_server<S: DistrServer>(
     context: &ServerContext<S>,
     mut receiver: DistrServerMailbox<S>,
-    mut build: Box<dyn FnMut() -> S + Send>,
-    mut restarts: DistrServerFailureHistory,
+    mut build: Box<ServerFactory<'_, S>>,
+    supervisor: &Supervisor,
 ) {
     let (node, table) = (&context.cluster.node, context.table().name());
     let on_expiry = |grace| context.shared.record_stop_grace_exceeded(grace);
     loop {
         let mut pause = None;
-        let mut judge = |why: &str| judge_failure(node, table, &mut restarts, why, &mut pause);
+        let mut judge = |why: &str| supervisor.judge_failure(node, table, why, &mut pause);
         tokio::select! {
             biased;
             _ = run_distr_server_without_restart(context, receiver, &mut *build, &mut judge) => {}
             () = wait_for_stop_grace_expiry(node, table, &context.stop, &on_expiry) => return,
         }
-        let Some(pause) = pause else { return };
-        if is_stopped_within(&context.stop, pause).await {
-            return;
+        match pause {
+            Some(pause) if !is_stopped_within(&context.stop, pause).await => {}
+            None if context.shared.lifecycle_state() == ServerState::Stopped => return,
+            _ => return context.drain_replies().await,
         }
         receiver = DistrServerMailbox::open(&context.shared, &node.router);
     }
 }
 
-/// The state of a server that has failed. If it restarts, `pause` is set to its backoff.
-fn judge_failure(
-    node: &Node,
-    table: &str,
-    restarts: &mut DistrServerFailureHistory,
-    why: &str,
-    pause: &mut Option<Duration>,
-) -> ServerState {
-    match restarts.record_and_get_restart_delay(node.context.now().instant) {
-        Ok(span) => {
-            log!(warn, table, why, "a server failed and will be restarted");
-            *pause = Some(span);
-            ServerState::Restarting { why: why.to_owned() }
-        }
-        Err(failures) => {
-            log!(error, table, failures, why, "a server failed too often and will not be restarted");
-            node.router.failures.note_unclean_stop("server", table, &format!("it has given up: {why}"));
-            ServerState::GaveUp { failures, why: why.to_owned() }
-        }
+/// The failures of one server, and their reports.
+struct Supervisor {
+    number: u64,
+    failures: Mutex<DistrServerFailureHistory>,
+    down: Arc<DownServers>,
+}
+
+impl Supervisor {
+    fn new(node: &Node, number: u64, table: &str, limits: RestartLimits) -> Arc<Self> {
+        let down = DownServers::of(node);
+        down.remove_given_up(table);
+        Arc::new(Self {
+            number,
+            failures: DistrServerFailureHistory::new(limits, node.replica().0 ^ number).into(),
+            down,
+        })
+    }
+
+    fn on_running(&self) {
+        self.failures.lock().ignore_poison().on_running();
+        self.down.remove(self.number);
+    }
+
+    /// The state of a server that has failed. If it restarts, `pause` is set to its backoff.
+    fn judge_failure(&self, node: &Node, table: &str, why: &str, pause: &mut Option<Duration>) -> ServerState {
+        let delay = self.failures.lock().ignore_poison().record_and_get_restart_delay(node.context.now().instant);
+        DownServers::report(node, self.number, table, why, delay.is_ok());
+        *pause = delay.ok();
+        let Err(failures) = delay else { return ServerState::Restarting { why: why.to_owned() } };
+        log!(error, table, failures, why, "a server failed too often and will not be restarted");
+        node.router.failures.note_unclean_stop("server", table, &format!("it has given up: {why}"));
+        ServerState::GaveUp { failures, why: why.to_owned() }
     }
 }
 
@@ -212,11 +232,12 @@ async fn wait_for_stop_grace_expiry(
 }
 
 /// Marks the server as stopped when its task ends for any reason.
-struct MarkStoppedOnDrop<S: DistrServer>(Arc<SharedDistrServerState<S>>);
+struct MarkStoppedOnDrop<S: DistrServer>(Arc<SharedDistrServerState<S>>, Arc<Supervisor>);
 
 impl<S: DistrServer> Drop for MarkStoppedOnDrop<S> {
     fn drop(&mut self) {
         if !matches!(self.0.lifecycle_state(), ServerState::GaveUp { .. }) {
+            self.1.down.remove(self.1.number);
             self.0.close_mailbox(ServerState::Stopped);
         }
     }

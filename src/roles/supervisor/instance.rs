@@ -59,6 +59,7 @@ pub(super) struct RoleInstance {
     /// While the instance starts: the data from the previous instance. When it has stopped: the data for the successor.
     pub(super) handed: Option<Bytes>,
     pub(super) failures: FailureHistory,
+    pub(super) has_resigned: bool,
     pub(super) launched_at: Instant,
     /// Since when no task of this instance has been up. A restart after a failed start does not reset it.
     pub(super) starting_since: Option<Instant>,
@@ -83,6 +84,7 @@ impl RoleInstance {
             delays_displacement_until: None,
             handed: None,
             failures: FailureHistory::default(),
+            has_resigned: false,
             launched_at: Instant::ZERO,
             starting_since: None,
             start_age: StartAge::Recent,
@@ -108,6 +110,7 @@ impl RoleInstance {
         let handed = match state {
             _ if is_pinned_by_task => Some(Claim::PINNED_BY_TASK),
             ClaimState::Stopped { .. } => self.handed.clone(),
+            ClaimState::Draining { .. } => self.has_resigned.then_some(Claim::RESIGNED),
             ClaimState::Starting | ClaimState::Backoff => self.start_age.encode(),
             ClaimState::Failed { .. } => self.delays_displacement_until.map(|_| Claim::DELAYS_DISPLACEMENT),
             _ => None,

@@ -377,6 +377,15 @@ impl RoleSupervisor {
         }
     }
 
+    /// Stops an instance that another one has replaced, unless its task has pinned it. It hands nothing over.
+    pub(crate) fn resign(&mut self, role: &str) {
+        let Some(instance) = self.instances.get_mut(role) else { return };
+        if matches!(instance.phase, RoleInstancePhase::Starting | RoleInstancePhase::Running) && instance.pins == 0 {
+            instance.has_resigned = true;
+            self.release_role(role, None);
+        }
+    }
+
     /// Gives a role up. `to` is the successor.
     pub(crate) fn release_role(&mut self, role: &str, to: Option<ReplicaId>) {
         let Some(instance) = self.instances.get_mut(role) else { return };

@@ -276,6 +276,11 @@ impl StoredTable {
         self.shards.read_shard(shard, look)
     }
 
+    /// When the value or the tombstone of a key was written.
+    pub(crate) fn stamp_of(&self, key: &[u8]) -> Option<Stamp> {
+        self.with_record(self.key_hash(key), key, |record| record.meta().stamp)
+    }
+
     fn with_record<R>(&self, place: u64, key: &[u8], found: impl FnOnce(&Record) -> R) -> Option<R> {
         self.shards.read_shard(shard_of(place), |shard| shard.get(key).map(found))
     }

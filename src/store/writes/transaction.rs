@@ -20,6 +20,7 @@ pub struct StoreTransaction<'a> {
     core: &'a mut StoreState,
     now: Now,
     rows: Vec<Row>,
+    has_written: bool,
     /// While this is set, puts write the initial rows of a server's table.
     pub(crate) creation: Option<Arc<LoneCreation>>,
 }
@@ -63,7 +64,8 @@ impl Store {
             return Err(StoreWriteError::NotReady);
         }
         self.run_local_write_with(now, engine_wake, |core| {
-            let mut writer = StoreTransaction { store: self, core, now, rows: Vec::new(), creation: None };
+            let mut writer =
+                StoreTransaction { store: self, core, now, rows: Vec::new(), has_written: false, creation: None };
             write(&mut writer);
             ((), writer.rows)
         })
@@ -186,6 +188,7 @@ impl StoreTransaction<'_> {
             None => self.core.put_with_expiry(self.now, slot, value, expires).1,
         };
         self.rows.extend(row);
+        self.has_written = true;
         Ok(())
     }
 
@@ -201,6 +204,7 @@ impl StoreTransaction<'_> {
         }
         let (removed, row) = self.core.remove(self.now, slot);
         self.rows.extend(row);
+        self.has_written |= removed.is_some();
         Ok(removed)
     }
 
@@ -233,6 +237,11 @@ impl StoreTransaction<'_> {
     pub fn is_expired(&self, table: &StoredTable, key: &[u8]) -> bool {
         table.may_have_expiring_rows()
             && self.expiry_of(table, key).is_some_and(|end| end <= self.core.clock.estimated_cluster_time(self.now))
+    }
+
+    /// The rows that go to other members; `None` if nothing was written.
+    pub(crate) fn written_rows(&self) -> Option<&[Row]> {
+        self.has_written.then_some(&self.rows)
     }
 
     /// The replica that writes.

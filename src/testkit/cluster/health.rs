@@ -210,7 +210,7 @@ async fn diagnose(node: &Cluster) -> Vec<Finding> {
 
 fn is_application_error(finding: &Finding) -> bool {
     // The other checks report these under the name of the table or role.
-    let is_checked_elsewhere = matches!(finding.check, Check::SchemaDiffers | Check::RoleUnplaced);
+    let is_checked_elsewhere = matches!(finding.check, Check::SchemaDiffers | Check::RoleUnplaced | Check::ServerDown);
     let is_due_to_absent_nodes =
         matches!(finding.check, Check::MajorityLost | Check::EvictedStillCount | Check::DisksAwaited);
     finding.severity == Severity::Error && !is_checked_elsewhere && !is_due_to_absent_nodes

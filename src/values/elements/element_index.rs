@@ -29,11 +29,11 @@ pub(crate) enum WatchedElements {
 }
 
 impl WatchedElements {
-    /// Decodes the value of the key; `None` if this is one element.
-    pub(crate) fn decode_all<T: TableValue>(&self) -> Option<Result<T::Value, RowError>> {
+    /// Decodes the value of the key, or a value that holds only this element.
+    pub(crate) fn decode_as_value<T: TableValue>(&self) -> Result<T::Value, RowError> {
         match self {
-            Self::All(elements) => Some(elements.decode::<T>()),
-            Self::One(_) => None,
+            Self::All(elements) => elements.decode::<T>(),
+            Self::One(row) => T::fold(&[row.share()?]),
         }
     }
 

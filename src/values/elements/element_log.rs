@@ -48,7 +48,7 @@ impl ElementRow {
         decode_value(self.element_of(&self.share()?))
     }
 
-    fn share(&self) -> Result<DecodedReplicaShare<'_>, RowError> {
+    pub(super) fn share(&self) -> Result<DecodedReplicaShare<'_>, RowError> {
         decode_replica_share(&self.key, &self.value)
     }
 

@@ -111,6 +111,18 @@ fn datagram_messages() -> Vec<Sample> {
         message("witness_answer", &(17_u32, (LARRY, GARY, 7_u64), vec![0_u8], 400_u64, absent)),
         message("ages_query", &22_u32),
         message("ages", &(23_u32, vec![(LARRY, age(81))], vec![(GARY, age(82))], Some(age(83)), Some(age(84)))),
+        message(
+            "writes_query",
+            &(
+                24_u32,
+                (LARRY, GARY, 7_u64),
+                0_u64,
+                vec![("gate", Stamp(43), LARRY)],
+                None::<u8>,
+                vec![(300_u64, 302_u64)],
+                vec![(0_u8, "reply")],
+            ),
+        ),
     ]
 }
 

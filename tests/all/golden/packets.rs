@@ -57,6 +57,7 @@ fn exchanges() -> [[Sample; 2]; 3] {
         [
             Sample::new("packet.call.panic", wire::encode(&(0_u32, 10_u64, (HANDLER, "panic"), "no power"))),
             Sample::new("packet.refused", refused),
+            Sample::new("packet.failed", [&wire::encode(&(8_u32, 10_u64))[..], b"panicked: no power"].concat()),
         ],
         [
             Sample::new("packet.call.missing", wire::encode(&(0_u32, 11_u64, (HANDLER, "missing"), 1_u64))),

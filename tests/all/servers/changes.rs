@@ -66,10 +66,9 @@ fn a_slow_server_gets_the_number_of_missed_changes() {
             rows(&larry).insert("a", &number).unwrap();
         }
         cluster.advance(2 * SECOND).await;
-        let seen = log.take();
-        assert_eq!((seen[0].as_str(), seen.len()), ("missed 6", 16_385));
-        assert_eq!(seen[1], "a Some(5) Some(6) Local");
-        assert_eq!(seen[16_384], "a Some(16388) Some(16389) Local");
+        rows(&larry).insert("a", &0).unwrap();
+        settle_tasks().await;
+        assert_eq!(log.take(), ["missed 16390", "a Some(16389) Some(0) Local"], "no older change follows the lag");
     });
 }
 

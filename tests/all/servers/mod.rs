@@ -4,14 +4,19 @@
 mod calls;
 mod changes;
 mod creation;
+mod duplicates;
 mod failures;
 mod islands;
 #[cfg(feature = "storage")]
 mod lone_starts;
+mod numberer;
 mod numbers;
 mod pauses;
 mod refusals;
+mod replies;
 mod roles;
+mod staying_up;
+mod views;
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -22,8 +27,8 @@ use unisono::member::Ended;
 use unisono::testkit::{NetworkRule, TestCluster};
 use unisono::{
     Cluster, DistrServer, Lww, Table,
-    error::{CallError, CastError, ServeError, ServerLookupError, StopError},
-    server::{LocalServer, ServerConfig, ServerContext, ServerResult, ServerState},
+    error::{CallError, CastError, MessageError, ServeError, ServerLookupError, StopError},
+    server::{LocalServer, Refusal, ServerConfig, ServerContext, ServerResult, ServerState},
     table::{Change, Lagged},
 };
 

@@ -1,6 +1,5 @@
 //! A server role whose process is paused in the middle of a call.
 
-use unisono::error::MessageError;
 use unisono::{Builder, RoleContext, RoleSpec};
 
 use super::*;

@@ -31,7 +31,7 @@ use crate::node_trials::Focus::{
     self, ColdStart, CopiedDisk, Entities, Failover, Growth, LongFreeze, MajorityColdStart, OldDisk, Outbox, Shutdown,
     Tables, Wake, WrongClocks,
 };
-use crate::node_trials::{leave_ledger, pause_ledger, restart_ledger};
+use crate::node_trials::{leave_ledger, pause_ledger, restart_ledger, server_ledger};
 use crate::old_clusters::{self, resets};
 use crate::rules::{fault_free, placement, scenarios};
 use crate::schedule;
@@ -78,6 +78,7 @@ const fn behind_restart_quorum(rule: Rule, workload: Workload, expected_message:
 }
 
 const DEPLOY: Workload = Workload::Engines(Plan::Deploy);
+const SERVERS: Workload = Workload::Trials(server_ledger::run_trial);
 const OLD_CLUSTERS: Workload = Workload::Trials(old_clusters::trial::run_trial);
 
 const CANARIES: &[Canary] = &[
@@ -103,6 +104,17 @@ const CANARIES: &[Canary] = &[
     canary(Rule::RestartWithoutQuorum, Workload::Trials(restart_ledger::run_trial), "resume from old disks"),
     canary(Rule::FounderClockDecides, Workload::Trials(restart_ledger::run_trial), "the time is wrong"),
     canary(Rule::PausedServerGoesOn, Workload::Trials(pause_ledger::run_trial), "a passage is lost"),
+    canary(Rule::PausedSingletonStays, Workload::Trials(pause_ledger::run_trial), "a passage is lost"),
+    canary(Rule::ServerRepliesBeforeCopy, SERVERS, "a call is lost"),
+    canary(Rule::ServerRepliesBeforeDisk, SERVERS, "a call is lost"),
+    canary(
+        Rule::ServerAsksWithoutToken,
+        Workload::Scenario(server_ledger::cut_heals_just_after_the_takeover),
+        "a call is lost",
+    ),
+    canary(Rule::CallerLacksRows, SERVERS, "lacks its write"),
+    canary(Rule::StaleServerGoesOn, SERVERS, "a call is lost"),
+    canary(Rule::CallersChangeSides, SERVERS, "a call is lost"),
     canary(Rule::UncalibratedClock, DEPLOY, "know the same and hold"),
     canary(Rule::CounterRepeats, Workload::Engines(Plan::Lossy), "with a counter that it had used"),
     canary(Rule::RemovedKeyStays, Workload::Engines(Plan::Lossy), "under a key that it does not hold"),

@@ -6,6 +6,7 @@ use unisono::entity::{EntityContext, EntitySpec};
 use unisono::internal::engine::Features;
 use unisono::role::{Balance, Message, PartitionPolicy, RoleProtocol};
 use unisono::security::Key;
+use unisono::server::{ServerConfig, ServerContext, ServerResult};
 use unisono::testkit::{Delay, DiskFault, NetworkRule, NodeOptions, Skew};
 use unisono::timer::Every;
 use unisono::{Event, Lww, Status};
@@ -70,6 +71,7 @@ async fn simulate(condition: &str, cluster: &TestCluster) -> Option<DuringAndAft
         "round_trip" => distant_regions(cluster).await,
         "KeyFileIgnored" => bad_key_file(cluster).await,
         "entities_active" => full_entity_type(cluster).await,
+        "ServerDown" => failing_server(cluster).await,
         "presence_bytes" => full_presence(cluster).await,
         _ => return None,
     })
@@ -353,6 +355,34 @@ async fn full_entity_type(cluster: &TestCluster) -> DuringAndAfter {
     cluster.settle().await.unwrap();
     larry.entity::<Cart>("cart", &1_u8).unwrap().call(()).await.unwrap();
     [findings_after(1, &larry).await, findings_after(60, &larry).await]
+}
+
+async fn failing_server(cluster: &TestCluster) -> DuringAndAfter {
+    struct NeedsDatabase;
+    impl unisono::DistrServer for NeedsDatabase {
+        type Call = ();
+        type Reply = ();
+        type Cast = ();
+        type Key = u8;
+        type Value = Lww<u8>;
+
+        fn config(&self) -> ServerConfig {
+            ServerConfig::new("orders")
+        }
+
+        async fn init(&mut self, context: &ServerContext<Self>) -> ServerResult {
+            context.table().get(&0).map(drop).ok_or_else(|| "the database is away".into())
+        }
+
+        async fn handle_call(&mut self, (): (), _: &ServerContext<Self>) -> ServerResult {
+            Ok(())
+        }
+    }
+    let larry = cluster.start("larry", plain).await.unwrap();
+    let server = larry.serve(|| NeedsDatabase).unwrap();
+    let during = findings_after(30, &larry).await;
+    server.table().insert(&0, &0).unwrap();
+    [during, findings_after(11, &larry).await]
 }
 
 async fn full_presence(cluster: &TestCluster) -> DuringAndAfter {

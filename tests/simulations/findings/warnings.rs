@@ -36,6 +36,7 @@ const WARNINGS: &[(&str, &str)] = &[
     ("RoleStopped", "stopped on this node"),
     ("RoleGaveUp", "gave up role"),
     ("RoleStartSlow", "has been starting on this node"),
+    ("ServerDown", "has failed, and restarts"),
     ("EntityRetries", "will be retried"),
     ("EntityAborted", "type cart was aborted"),
     ("RoleSpecDiffers", "runs with a different spec"),

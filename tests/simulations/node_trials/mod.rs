@@ -30,6 +30,7 @@ pub(crate) mod pause_ledger;
 mod process_faults;
 pub(crate) mod restart_ledger;
 mod saved_attempts;
+pub(crate) mod server_ledger;
 mod setup;
 mod starts;
 mod table_history;

@@ -50,20 +50,23 @@ fn passages(node: &Cluster) -> Table<u8, Lww<u32>> {
     node.table("passages").unwrap()
 }
 
-fn count_passage(table: &Table<u8, Lww<u32>>, message: Message<Turnstile>) -> RoleResult {
+/// `cache` has the last count, if the task keeps it in memory.
+fn count_passage(table: &Table<u8, Lww<u32>>, message: Message<Turnstile>, cache: &mut Option<u32>) -> RoleResult {
     if let Message::Call(_, caller) = message {
-        let count = table.get(&0).unwrap_or(0) + 1;
+        let count = cache.or_else(|| table.get(&0)).unwrap_or(0) + 1;
         table.insert(&0, &count)?;
+        *cache = cache.and(Some(count));
         caller.reply(count);
     }
     Ok(())
 }
 
-async fn run_role(context: RoleContext) -> RoleResult {
+async fn run_role(context: RoleContext, has_cache: bool) -> RoleResult {
     let table = passages(context.cluster());
+    let mut cache = has_cache.then(|| table.get(&0).unwrap_or(0));
     let mut mailbox = context.mailbox();
     while let Some(message) = mailbox.next().await {
-        count_passage(&table, message)?;
+        count_passage(&table, message, &mut cache)?;
     }
     Ok(())
 }
@@ -72,7 +75,7 @@ async fn run_entity(context: EntityContext<u8>) -> RoleResult {
     let table = passages(context.cluster());
     let mut mailbox = context.mailbox();
     while let Some(message) = mailbox.next().await {
-        count_passage(&table, message)?;
+        count_passage(&table, message, &mut None)?;
     }
     Ok(())
 }
@@ -81,6 +84,7 @@ async fn run_entity(context: EntityContext<u8>) -> RoleResult {
 enum Counter {
     Server,
     Role,
+    CachingRole,
     Entity,
 }
 
@@ -88,7 +92,9 @@ impl Counter {
     fn add_to(self, builder: Builder) -> Builder {
         match self {
             Self::Server => builder.reachable_server_kind("gate", |_| Turnstile).role(RoleSpec::new("gate")),
-            Self::Role => builder.role_kind("gate", run_role).role(RoleSpec::new("gate")),
+            Self::Role | Self::CachingRole => builder
+                .role_kind("gate", move |role| run_role(role, self == Self::CachingRole))
+                .role(RoleSpec::new("gate")),
             Self::Entity => builder.entity_kind(EntitySpec::new("gate").shards(1), run_entity),
         }
     }
@@ -126,7 +132,7 @@ async fn call_for_ever(counter: Counter, node: Cluster, takes: Duration, acknowl
 async fn run(cluster: TestCluster) {
     let mut rng = Rng::new(cluster.seed());
     let names = &NAMES[..rng.between(2, 4)];
-    let counter = *rng.pick(&[Counter::Server, Counter::Server, Counter::Role, Counter::Entity]);
+    let counter = *rng.pick(&[Counter::Server, Counter::Server, Counter::Role, Counter::CachingRole, Counter::Entity]);
     let takes = if counter == Counter::Server { *rng.pick(&[Duration::ZERO, 25 * MS, SECOND]) } else { Duration::ZERO };
     let latency = *rng.pick(&[Duration::ZERO, 20 * MS]);
     let _latency = cluster.network().add(NetworkRule::delay(Delay::Fixed(latency)));

@@ -28,7 +28,15 @@ fn example_snapshot() -> ClusterSnapshot {
     let started = InstanceId { stamp: Stamp(1), replica: larry.replica };
     let token = FencingToken { stamp: Stamp(1), replica: larry.replica };
     let state = ClaimState::Draining { to: None };
-    let host = RoleHost { node: larry.node.clone(), replica: larry.replica, started, token, state };
+    let host = RoleHost {
+        node: larry.node.clone(),
+        replica: larry.replica,
+        started,
+        token,
+        state,
+        is_pinned_by_task: Default::default(),
+        has_resigned: Default::default(),
+    };
     let failed = ClaimState::Failed { why: "no power".into(), until: crate::time::WallTime::from_millis(0) };
     let failed = RoleHost { state: failed, ..host.clone() };
     let running = RoleHost { state: ClaimState::Running, ..host.clone() };
@@ -36,9 +44,20 @@ fn example_snapshot() -> ClusterSnapshot {
         let assigned = unplaced.map_or_else(|| vec![host.node.clone()], |_| Vec::new());
         let (wanted, origin) = (spec.count, Default::default());
         let meant = (unplaced == Some(Unplaced::NoKind)).then(|| "lamp".to_owned());
-        Arc::new(RoleStatus { candidates, wanted, assigned, unplaced, meant, spec, origin, hosts })
+        Arc::new(RoleStatus {
+            candidates,
+            wanted,
+            assigned,
+            unplaced,
+            meant,
+            spec,
+            origin,
+            hosts,
+            familiar_host: Default::default(),
+        })
     };
     let status = Status {
+        are_all_upgraded: Default::default(),
         node: larry.node.clone(),
         replica: larry.replica,
         phase: Phase::Standalone,

@@ -46,8 +46,8 @@ impl IncomingMessageHandler for MessageRouter {
             }
             MessageEvent::CastsLost { number, count, why } => self.count_casts_lost_by_engine(number, why, count),
             MessageEvent::GuardedReply { from, bytes } => {
-                if let Ok((AppMessageHeader::Reply { call }, body)) = packet::decode_app_message(&bytes) {
-                    self.complete_call(from, call, CallOutcome::Reply(MessageBody::Bytes(body)));
+                if let Ok((head, body)) = packet::decode_app_message(&bytes) {
+                    self.on_answer(from, head, body);
                 }
             }
             MessageEvent::Interrupted { peer } => self.fail_calls_to_peer(peer),
@@ -128,15 +128,10 @@ impl MessageRouter {
                     inbox.cancel_call(MessageKey::split_from(&mut body).as_ref(), CallTag::Remote(from, call));
                 }
             }
-            AppMessageHeader::Reply { call } => {
-                self.complete_call(from, call, CallOutcome::Reply(MessageBody::Bytes(body)));
-            }
-            AppMessageHeader::Refused { call } => {
-                self.complete_call(from, call, CallOutcome::Refused(String::from_utf8_lossy(&body).into_owned()));
-            }
-            AppMessageHeader::NotBegun { call, why } => {
-                self.complete_call(from, call, CallOutcome::NotBegun(why, None));
-            }
+            AppMessageHeader::Reply { .. }
+            | AppMessageHeader::Refused { .. }
+            | AppMessageHeader::Failed { .. }
+            | AppMessageHeader::NotBegun { .. } => self.on_answer(from, head, body),
             AppMessageHeader::Hurry { to } => {
                 if let Some(inbox) = self.inbox(to)
                     && let Some(key) = MessageKey::split_from(&mut body)
@@ -150,6 +145,19 @@ impl MessageRouter {
                 }
             }
         }
+    }
+
+    /// Ignores a message that answers no call.
+    fn on_answer(&self, from: ReplicaId, head: AppMessageHeader<'_>, body: Bytes) {
+        let reason = || String::from_utf8_lossy(&body).into_owned();
+        let (call, outcome) = match head {
+            AppMessageHeader::Refused { call } => (call, CallOutcome::Refused(reason())),
+            AppMessageHeader::Failed { call } => (call, CallOutcome::Failed(reason())),
+            AppMessageHeader::NotBegun { call, why } => (call, CallOutcome::NotBegun(why, None)),
+            AppMessageHeader::Reply { call } => (call, CallOutcome::Reply(MessageBody::Bytes(body))),
+            _ => return,
+        };
+        self.complete_call(from, call, outcome);
     }
 
     #[expect(clippy::result_large_err, reason = "a box would cost an allocation for each refused message")]

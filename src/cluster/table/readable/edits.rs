@@ -142,7 +142,7 @@ impl JsonTable {
             checks_keys: false,
             checks_values: true,
             creation: Weak::new(),
-            fence: None,
+            tracker: None,
             types: PhantomData,
         }
     }

@@ -5,7 +5,6 @@
 
 use std::collections::BTreeMap;
 
-use super::predecessors::role_handover_timeout;
 use crate::engine::Event;
 use crate::engine::context::Context;
 use crate::engine::placement::controller::PlacementController;
@@ -48,7 +47,7 @@ impl PlacementController {
         let Some(token) = system.seen_fencing_tokens().highest(role) else { return };
         if !view.contains(token.replica) {
             self.failover_catch_up.roles.insert(role.to_owned(), token.replica);
-            self.failover_catch_up.deadline.get_or_insert(cx.now.instant + role_handover_timeout(cx));
+            self.failover_catch_up.deadline.get_or_insert(cx.now.instant + cx.config.timing.role_handover_timeout());
         }
     }
 
@@ -69,7 +68,7 @@ impl PlacementController {
         if self.failover_catch_up.deadline.is_none_or(|deadline| cx.now.instant < deadline) {
             return;
         }
-        let waited = role_handover_timeout(cx);
+        let waited = cx.config.timing.role_handover_timeout();
         for (role, replica) in &self.failover_catch_up.roles {
             if self.input.assignment().wants(role, cx.own_id) {
                 cx.emit_event(Event::HandoverIncomplete { role: role.clone(), replica: *replica, waited });

@@ -15,7 +15,8 @@
 //!
 //! 1. **The assignment depends only on `input`**, which follows from replicated rows and the `View`.
 //! 2. **A role starts, stops or moves only under a permit**: [`permits`] lists them. A start also waits for the writes
-//!    of the previous host, in [`predecessors`] if that is alive, and in [`failover_catch_up`] if it is not.
+//!    of the previous host, in [`predecessors`] if that is alive, and in [`failover_catch_up`] if it is not. Only an
+//!    instance that resigns after a pause needs no permit.
 //! 3. **Only `AffectedRoles` are checked.** A change of the view adds those of [`view_change`], and `plan_and_report`
 //!    asserts that no other status has changed.
 //! 4. **A new fencing token is above all that this node has read**: see `observe_read_tokens`.
@@ -32,8 +33,6 @@ mod reconcile;
 mod report_throttle;
 mod view_change;
 
-pub(in crate::engine) use predecessors::role_handover_timeout;
-
 use std::collections::BTreeSet;
 
 use crate::agreement::FingerprintAgreement;
@@ -41,6 +40,7 @@ use crate::engine::Timing;
 use crate::engine::api::config::EngineConfig;
 use crate::engine::context::Context;
 use crate::engine::placement::assignment_input::RoleAssignmentInput;
+use crate::engine::placement::local_member::LocalMember;
 use crate::engine::placement::system_tables::{PlacementDirtyLevel, SystemTables};
 use crate::engine::placement::voters::Voters;
 use crate::roles::{AffectedRoles, AllowedRoleActions, InstanceId, RoleSpec, RoleSupervisor};
@@ -120,6 +120,19 @@ impl PlacementController {
 
     pub(in crate::engine) fn stop_all(&mut self, now: Now) {
         self.supervisor.stop_all(now);
+    }
+
+    /// Stops an instance that was replaced during a pause, without agreement. Its claim is written at once, so no
+    /// fingerprint of this node counts it as an incumbent.
+    pub(in crate::engine) fn resign(
+        &mut self,
+        cx: &mut Context,
+        system: &mut SystemTables,
+        local: &LocalMember,
+        role: &str,
+    ) {
+        self.supervisor.resign(role);
+        self.execute_supervisor_outputs(cx, system, local);
     }
 
     /// The roles that run here until their successors are up.

@@ -10,7 +10,6 @@
 //! [`failover_catch_up`](super::failover_catch_up).
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use crate::engine::Event;
 use crate::engine::context::Context;
@@ -21,16 +20,8 @@ use crate::id::ReplicaId;
 use crate::roles::AffectedRoles;
 use crate::time::Instant;
 
-/// The timeout, in multiples of [`Timing::gap_timeout`](crate::engine::Timing::gap_timeout): 3 s in the preset `lan`.
-const ROLE_HANDOVER_TIMEOUT_FACTOR: u32 = 60;
-
 /// The sequence number that is awaited of a member that left, if that of its last write is unknown.
 const UNKNOWN_LAST_WRITE_SEQ: u64 = u64::MAX;
-
-/// How long a start waits for the writes of the previous host.
-pub(in crate::engine) fn role_handover_timeout(cx: &Context) -> Duration {
-    cx.config.timing.gap_timeout.saturating_mul(ROLE_HANDOVER_TIMEOUT_FACTOR)
-}
 
 /// The previous hosts of roles, as long as this node lacks writes that they made before their release.
 #[derive(Debug, Default)]
@@ -120,7 +111,7 @@ impl PlacementController {
             }
             member.releases.retain(|role, (seq, since)| {
                 let (lacks, waited) = (base < *seq, now.since(*since));
-                if lacks && waited < role_handover_timeout(cx) {
+                if lacks && waited < cx.config.timing.role_handover_timeout() {
                     return true;
                 }
                 if lacks && input.assignment().wants(role, cx.own_id) && !supervisor.has_instance(role) {

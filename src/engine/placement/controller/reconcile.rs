@@ -159,7 +159,12 @@ impl PlacementController {
     }
 
     /// Writes claims and tokens, and asks the driver to start and stop tasks. Returns whether there was any output.
-    fn execute_supervisor_outputs(&mut self, cx: &mut Context, system: &mut SystemTables, local: &LocalMember) -> bool {
+    pub(super) fn execute_supervisor_outputs(
+        &mut self,
+        cx: &mut Context,
+        system: &mut SystemTables,
+        local: &LocalMember,
+    ) -> bool {
         let mut moved = false;
         while let Some(output) = self.supervisor.poll_output() {
             moved = true;

@@ -1,4 +1,4 @@
-//! A node whose disk fails gives away the shards that wait for it.
+//! A node whose disk fails gives away the shards and servers that wait for it.
 //!
 //! It names their types in an owner row. It stops declaring the kind of such a type while a member with a data
 //! directory and without that row can host it. So the shards stay if all disks are full, and nodes of all releases
@@ -13,12 +13,12 @@ use crate::engine::placement::assignment_input::RoleAssignmentInput;
 use crate::engine::placement::local_member::LocalMember;
 use crate::engine::placement::system_tables::{SystemTable, SystemTables};
 use crate::engine::protocol::message::FAILING_DISK_ROW_KEY;
-use crate::roles::{Candidate, entity_role_kind, first_shard_role_name, unmet_requirement};
+use crate::roles::{Candidate, RoleSpec, disk_waiter_for_users, role_kind_of_disk_waiter, unmet_requirement};
 use crate::wire;
 
 #[derive(Debug, Default)]
 pub(super) struct FailingDisk {
-    /// The entity types that it holds up on this node.
+    /// The entity types and the kinds of servers that it holds up on this node.
     entities: BTreeSet<String>,
     /// The role kinds that this node does not declare for that reason.
     pub(super) withdrawn_kinds: BTreeSet<String>,
@@ -36,6 +36,7 @@ impl LocalMember {
         if works {
             self.failing_disk.entities.remove(&entity);
         } else if self.failing_disk.entities.insert(entity.clone()) {
+            let entity = disk_waiter_for_users(&entity).to_owned();
             cx.emit_event(Event::HostDiskFails { node: members.swim.identity().node.clone(), entity });
         }
         system.invalidate_members();
@@ -53,12 +54,8 @@ impl LocalMember {
             return;
         }
         let entities = &self.failing_disk.entities;
-        let mut withdrawn_kinds = BTreeSet::new();
-        for entity in entities {
-            if has_healthy_host(cx, system, input, entity) {
-                withdrawn_kinds.insert(entity_role_kind(entity));
-            }
-        }
+        let kinds = entities.iter().map(|waiter| role_kind_of_disk_waiter(waiter));
+        let withdrawn_kinds = kinds.filter(|kind| has_healthy_hosts(cx, system, input, kind)).collect();
         if system.failing_disks().get(&cx.own_id).unwrap_or(&BTreeSet::new()) != entities {
             let value = wire::encode(entities);
             system.write_own_row(cx, SystemTable::Members, FAILING_DISK_ROW_KEY, Some(&value));
@@ -75,13 +72,17 @@ impl LocalMember {
     }
 }
 
-fn has_healthy_host(cx: &Context, system: &SystemTables, input: &RoleAssignmentInput, entity: &str) -> bool {
-    let Some(spec) = input.placement_input().spec(&first_shard_role_name(entity)) else { return false };
-    let is_healthy = |candidate: &Candidate| {
+/// Whether each role of this kind can move to a member whose disk works.
+fn has_healthy_hosts(cx: &Context, system: &SystemTables, input: &RoleAssignmentInput, kind: &str) -> bool {
+    let has_disk = |candidate: &&Candidate| {
         candidate.replica != cx.own_id
             && system.directories().contains_key(&candidate.replica)
-            && !system.lacks_disk_for(candidate.replica, &spec.kind)
-            && unmet_requirement(spec, candidate).is_none()
+            && !system.lacks_disk_for(candidate.replica, kind)
     };
-    input.candidates.iter().any(is_healthy)
+    let healthy: Vec<_> = input.candidates.iter().filter(has_disk).collect();
+    let can_move = |spec: &RoleSpec| {
+        !spec.is_on_every_node() && healthy.iter().any(|candidate| unmet_requirement(spec, candidate).is_none())
+    };
+    let mut specs = input.roles.iter().filter(|spec| spec.kind == kind).peekable();
+    specs.peek().is_some() && specs.all(can_move)
 }

@@ -37,7 +37,10 @@ impl RoleReporter {
         for (member, entities) in system.failing_disks() {
             let Some(node) = input.node_name_of(*member) else { continue };
             for entity in entities {
-                problems.push(Event::HostDiskFails { node: node.clone(), entity: entity.clone() });
+                problems.push(Event::HostDiskFails {
+                    node: node.clone(),
+                    entity: crate::roles::disk_waiter_for_users(entity).to_owned(),
+                });
             }
         }
         problems

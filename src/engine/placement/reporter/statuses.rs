@@ -8,9 +8,9 @@ use crate::engine::context::Context;
 use crate::engine::placement::assignment_input::RoleAssignmentInput;
 use crate::engine::placement::reporter::RoleReporter;
 use crate::engine::placement::system_tables::SystemTables;
-use crate::engine::{RoleHost, RoleStatus, Unplaced};
-use crate::id::NodeId;
-use crate::roles::{self, AffectedRoles, Balance, ClaimWithHolder, RoleAssignmentCache, RoleSpec};
+use crate::engine::{RoleHost, RoleStatus, Uncompared, Unplaced};
+use crate::id::{NodeId, ReplicaId};
+use crate::roles::{self, AffectedRoles, Balance, ClaimState, ClaimWithHolder, RoleAssignmentCache, RoleSpec};
 
 impl RoleReporter {
     /// Updates the published status of the affected roles: their specs, and where they run.
@@ -89,7 +89,9 @@ fn rebuild_statuses(
         let (replica, claim) = (holding.holder, &holding.claim);
         let node = input.node_name_of(replica)?.clone();
         let (started, token) = (claim.started, claim.token);
-        Some(RoleHost { node, replica, started, token, state: claim.state.clone() })
+        let (is_pinned_by_task, has_resigned) =
+            (Uncompared(claim.is_pinned_by_task()), Uncompared(claim.has_resigned()));
+        Some(RoleHost { node, replica, started, token, state: claim.state.clone(), is_pinned_by_task, has_resigned })
     };
     let hosts_of = |role: &str| {
         let mut hosts: Vec<RoleHost> = input.claims_of(role).iter().filter_map(host).collect();
@@ -102,6 +104,7 @@ fn rebuild_statuses(
         let mut meant = meant.borrow_mut();
         meant.entry(kind.to_owned()).or_insert_with(|| input.most_similar_role_kind_name(kind)).clone()
     };
+    let familiar_hosts = familiar_hosts(statuses, input, affected);
     let status = |spec: &RoleSpec| {
         let unplaced = input.unplaced_reason(spec);
         let assigned = input.assignment().hosts(&spec.name);
@@ -114,11 +117,32 @@ fn rebuild_statuses(
             unplaced,
             meant: unplaced.filter(|why| *why == Unplaced::NoKind).and_then(|_| meant(&spec.kind)),
             hosts: hosts_of(&spec.name),
+            familiar_host: Uncompared(familiar_hosts.get(&spec.name).copied()),
         })
     };
     let one = |role: &str| input.placement_input().spec(role).map(status).into_iter().collect();
     let all = || input.roles.iter().map(status).collect();
     roles::rebuild_affected_role_entries(statuses, affected, |status| &status.spec.name, one, all);
+}
+
+/// The host of each affected singleton with duplicates that the former statuses show running, if it still runs.
+fn familiar_hosts(
+    former: &[Arc<RoleStatus>],
+    input: &RoleAssignmentInput,
+    affected: &AffectedRoles,
+) -> BTreeMap<String, ReplicaId> {
+    let mut hosts = BTreeMap::new();
+    for status in affected.matching_entries(former, |status| &status.spec.name) {
+        let claims = input.claims_of(&status.spec.name);
+        if status.spec.count != 1 || claims.len() < 2 {
+            continue;
+        }
+        let runs =
+            |host: &ReplicaId| claims.iter().any(|it| it.holder == *host && it.claim.state == ClaimState::Running);
+        let candidates = status.familiar_host.0.into_iter().chain(status.running().map(|host| host.replica));
+        hosts.extend(candidates.filter(runs).take(1).map(|host| (status.spec.name.clone(), host)));
+    }
+    hosts
 }
 
 /// See [`RoleStatus::wanted`].

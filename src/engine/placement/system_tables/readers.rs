@@ -11,7 +11,7 @@ use crate::engine::protocol::features::Features;
 use crate::engine::protocol::listed_disk::ListedDisk;
 use crate::engine::protocol::message::MemberInfo;
 use crate::id::{NodeId, ReplicaId};
-use crate::roles::{Claim, FencingToken, IssuedFencingTokens, entity_role_kind};
+use crate::roles::{Claim, FencingToken, IssuedFencingTokens, role_kind_of_disk_waiter};
 
 impl SystemTables {
     pub(in crate::engine) fn names(&self) -> &SystemTableNames {
@@ -25,7 +25,7 @@ impl SystemTables {
 
     /// Whether a member says that its disk holds up the roles of this kind.
     pub(in crate::engine) fn lacks_disk_for(&self, member: ReplicaId, kind: &str) -> bool {
-        self.failing_disks().get(&member).into_iter().flatten().any(|entity| entity_role_kind(entity) == kind)
+        self.failing_disks().get(&member).into_iter().flatten().any(|waiter| role_kind_of_disk_waiter(waiter) == kind)
     }
 
     pub(in crate::engine) fn is_member_cordoned(&self, member: ReplicaId) -> bool {

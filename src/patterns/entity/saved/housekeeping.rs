@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use super::behaviour::SavedEntity;
 use super::saved_type::{SavedType, SavedTypes, states_table};
@@ -11,27 +10,17 @@ use crate::cluster::handle::Cluster;
 use crate::cluster::role::DiskUse;
 use crate::cluster::table::TableError;
 use crate::engine::Event;
+use crate::patterns::disk_health::{DISK_CHECK_INTERVAL, DiskHealth};
 use crate::patterns::entity::EntitySpec;
 use crate::util::log::log;
 use crate::util::text::Escaped;
-
-const ROUND_INTERVAL: Duration = Duration::from_secs(1);
-
-/// A disk that is this far behind counts as failing.
-const MAX_DISK_LAG: Duration = Duration::from_secs(4);
-
-/// After how many rounds in a row a disk counts as failing, and as working again.
-const ROUNDS_UNTIL_DISK_FAILS: u32 = 2;
-const ROUNDS_UNTIL_DISK_WORKS: u32 = 10;
 
 struct TypeHousekeeping {
     cluster: Cluster,
     saved: Arc<SavedType>,
     /// How many resolved conflicts and kept versions were reported.
     reported: (u64, u64),
-    /// What the engine knows of the disk, and how many rounds in a row have found the opposite.
-    disk_works: bool,
-    contrary_rounds: u32,
+    disk_health: DiskHealth,
 }
 
 /// Opens the tables of a type on a node that has just started, and starts its housekeeping.
@@ -63,8 +52,7 @@ fn host_opened_type(cluster: &Cluster, spec: &EntitySpec, disk: DiskUse, opened:
         cluster: cluster.clone_non_owning(),
         saved,
         reported: (0, 0),
-        disk_works: true,
-        contrary_rounds: 0,
+        disk_health: DiskHealth::default(),
     };
     cluster.node.spawner.spawn(housekeeping.run());
 }
@@ -72,28 +60,14 @@ fn host_opened_type(cluster: &Cluster, spec: &EntitySpec, disk: DiskUse, opened:
 impl TypeHousekeeping {
     async fn run(mut self) {
         let gone = self.cluster.node.context.node_gone_signal();
-        while tokio::time::timeout(ROUND_INTERVAL, gone.wait_for(|gone| *gone)).await.is_err() {
+        while tokio::time::timeout(DISK_CHECK_INTERVAL, gone.wait_for(|gone| *gone)).await.is_err() {
             self.saved.configure_pending_effects(&self.cluster);
             self.report_conflicts();
             if self.saved.waits_for_disk {
-                self.report_disk_health().await;
+                let is_overdue = self.disk_health.check(&self.cluster, &self.saved.name).await;
+                self.saved.is_disk_overdue.store(is_overdue, Ordering::Relaxed);
             }
         }
-    }
-
-    async fn report_disk_health(&mut self) {
-        // Without its shards, a host waits for one commit at a time. A call may wait for two.
-        let max_lag = if self.disk_works { MAX_DISK_LAG } else { MAX_DISK_LAG / 2 };
-        let works = self.cluster.storage().is_none_or(|disk| disk.error.is_none() && disk.lag < max_lag);
-        // The engine has known of the failure for a round.
-        self.saved.is_disk_overdue.store(!self.disk_works && !works, Ordering::Relaxed);
-        self.contrary_rounds = if works == self.disk_works { 0 } else { self.contrary_rounds + 1 };
-        if self.contrary_rounds < if works { ROUNDS_UNTIL_DISK_WORKS } else { ROUNDS_UNTIL_DISK_FAILS } {
-            return;
-        }
-        self.disk_works = works;
-        self.contrary_rounds = 0;
-        self.cluster.set_disk_health(&self.saved.name, works).await;
     }
 
     fn report_conflicts(&mut self) {
