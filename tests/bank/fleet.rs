@@ -30,12 +30,15 @@ pub(crate) struct Fleet {
     environment: &'static [(&'static str, &'static str)],
 }
 
-fn await_condition(what: &str, mut holds: impl FnMut() -> bool) {
+fn is_met_in_time(mut holds: impl FnMut() -> bool) -> bool {
     let began = Instant::now();
     while !holds() {
-        assert!(began.elapsed() < TIMEOUT, "{what}");
+        if began.elapsed() >= TIMEOUT {
+            return false;
+        }
         std::thread::sleep(Duration::from_millis(20));
     }
+    true
 }
 
 impl Fleet {
@@ -111,7 +114,12 @@ impl Fleet {
     }
 
     pub(crate) fn await_state(&mut self, node: usize, holds: impl Fn(&Value) -> bool) {
-        await_condition(&format!("n{node} does not get into the state"), || holds(&self.ask(node, "state")));
+        if !is_met_in_time(|| holds(&self.ask(node, "state"))) {
+            let running: Vec<_> = self.nodes.keys().copied().collect();
+            let reports: Vec<_> =
+                running.into_iter().map(|it| [self.ask(it, "state"), self.ask(it, "doctor")]).collect();
+            panic!("n{node} does not get into the state; the nodes report {}", serde_json::json!(reports));
+        }
     }
 
     /// Waits until the disk of a node has all rows of the cluster, and so the whole list of disks. A deposit waits only
@@ -139,13 +147,32 @@ impl Fleet {
         answer["total"].as_u64().unwrap()
     }
 
+    /// Kills the host of the ticket server while callers on it draw tickets, and starts it again. Requires that no
+    /// acknowledged number is given out again.
+    pub(crate) fn kill_ticket_host(&mut self) {
+        let nodes: Vec<_> = self.nodes.keys().copied().collect();
+        self.ask(nodes[0], "ticket");
+        let host = *nodes.iter().find(|node| self.ask(**node, "hosts_tickets") == true).unwrap();
+        let path = self.directory.join("receipts");
+        std::fs::write(&path, "").unwrap();
+        let drawn = || std::fs::read_to_string(&path).unwrap();
+        self.ask(host, "draw");
+        assert!(is_met_in_time(|| drawn().lines().count() >= 100), "no tickets are drawn");
+        self.kill(host);
+        let highest = drawn().lines().map(|number| number.parse::<u64>().unwrap()).max().unwrap();
+        self.start_all(&[host]);
+        self.await_state(host, |state| state["is_ready"] == true);
+        let next = self.ask(host, "ticket").as_u64().unwrap();
+        assert!(next > highest, "a call is lost: ticket {next} follows {highest}");
+    }
+
     /// Requires that each account has this many deposits, and each deposit one receipt.
     pub(crate) fn audit(&mut self, rounds: u64) {
         assert_eq!(self.total(0), rounds * ACCOUNTS);
         let path = self.directory.join("receipts");
         let read = || std::fs::read_to_string(&path).unwrap_or_default();
         let expected = usize::try_from(rounds * ACCOUNTS).unwrap();
-        await_condition("a job is lost", || BTreeSet::from_iter(read().lines()).len() >= expected);
+        assert!(is_met_in_time(|| BTreeSet::from_iter(read().lines()).len() >= expected), "a job is lost");
         self.await_state(0, |state| state["jobs"] == 0);
         assert_eq!(read().lines().count(), expected, "a job has run twice");
         assert_eq!(self.ask(0, "state")["kept"], 0);

@@ -1,4 +1,5 @@
-//! Saved entities and jobs on real processes and disks: starts in a bad order, and an upgrade with its downgrade.
+//! Saved entities, jobs and servers on real processes and disks: starts in a bad order, kills, and an upgrade with its
+//! downgrade.
 //!
 //! `UNISONO_RELEASED_BANK` names `node.rs` as built with a released library. Without it, all nodes run this build.
 
@@ -103,6 +104,24 @@ fn a_web_node_neither_costs_the_majority_nor_keeps_the_cluster_open() {
     assert!(refused["error"].to_string().contains("the disks of n0; start"), "{refused}");
     fleet.start_all(&[0]);
     assert_eq!(fleet.total(3), 5 * ACCOUNTS);
+}
+
+/// `UNISONO_KILLS` sets the number of rounds.
+fn kill_ticket_hosts(mut fleet: Fleet, nodes: &[usize]) {
+    fleet.start_all(nodes);
+    for _ in 0..std::env::var("UNISONO_KILLS").map_or(3, |rounds| rounds.parse().unwrap()) {
+        fleet.kill_ticket_host();
+    }
+}
+
+#[test]
+fn a_killed_server_has_acknowledged_only_what_another_member_holds() {
+    kill_ticket_hosts(Fleet::new(24, &[("BANK_TICKETS", "in memory")]), &THREE);
+}
+
+#[test]
+fn a_killed_lone_server_has_acknowledged_only_what_its_disk_holds() {
+    kill_ticket_hosts(Fleet::new(28, &[("BANK_TICKETS", "durable")]), &[0]);
 }
 
 #[test]

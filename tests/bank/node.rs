@@ -1,9 +1,11 @@
 //! A node with accounts, each deposit of which enqueues a job. It takes its settings from the environment.
 //!
 //! It answers each line of its input with a line of JSON, and leaves at the end of the input. `.ci/mixed` also builds the
-//! last release's copy of this file.
+//! last release's copy of this file. With `BANK_TICKETS`, the node also has the server of `tickets.rs`.
 
 #![allow(clippy::print_stdout, reason = "the output is the interface")]
+
+mod tickets;
 
 use std::io::Write as _;
 use std::path::PathBuf;
@@ -69,6 +71,11 @@ async fn answer(cluster: &Cluster, line: &str) -> Result<Value, RoleError> {
             cluster.wait_converged(PERSIST_TIMEOUT).await?;
             Ok(json!(cluster.wait_durable(PERSIST_TIMEOUT).await?))
         }
+        ["draw"] => Ok(json!(tickets::draw_for_ever(cluster, std::env::var("BANK_RECEIPTS")?.as_ref())?)),
+        ["ticket"] => {
+            Ok(json!(cluster.role::<tickets::Tickets>(tickets::ROLE).call_within((), PERSIST_TIMEOUT).await?))
+        }
+        ["hosts_tickets"] => Ok(json!(cluster.server::<tickets::Tickets>(tickets::ROLE).is_ok())),
         ["doctor"] => Ok(json!(cluster.doctor().await?.iter().map(ToString::to_string).collect::<Vec<_>>())),
         ["state"] if !cluster.is_ready() => Ok(json!({ "is_ready": false, "view": cluster.active_nodes().len() })),
         ["state"] => {
@@ -92,6 +99,10 @@ async fn main() -> Result<(), RoleError> {
     let queue = QueueSpec::new("receipts").shards(6).concurrency(2);
     let builder = Cluster::builder().settings(Settings::default().with_env(std::env::vars_os())?);
     let builder = builder.job_queue(queue, move |_: u64, job| write_receipt(receipts.clone(), job));
+    let builder = match std::env::var("BANK_TICKETS") {
+        Ok(table) => tickets::add_server(builder, table == "durable"),
+        Err(_) => builder,
+    };
     let cluster = builder.saved_entity::<Account>(accounts).start().await?;
     let mut lines = BufReader::new(tokio::io::stdin()).lines();
     while let Some(line) = lines.next_line().await? {
