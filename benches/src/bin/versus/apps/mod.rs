@@ -16,6 +16,7 @@ mod ordinary;
 mod presence;
 mod roles;
 mod saved;
+mod servers;
 mod simulated;
 mod stalls;
 mod stream;
@@ -128,11 +129,15 @@ async fn serve(app: String, side: Side) -> Result<()> {
         ("ordinary-interval", _) => ordinary::serve(commands, Duration::from_secs(1)).await,
         ("presence", _) => presence::serve(commands).await,
         ("roles", _) => roles::serve(commands).await,
-        ("saved" | "saved-on-disk", Side::Valkey) => saved::serve_valkey(commands).await,
+        ("saved" | "saved-on-disk" | "servers" | "servers-on-disk", Side::Valkey) => {
+            saved::serve_valkey(commands).await
+        }
         ("saved", _) => saved::serve(commands, 0, PartitionPolicy::default()).await,
         ("saved-on-disk", _) => saved::serve(commands.with_data_dir(), 0, PartitionPolicy::default()).await,
         ("large-on-disk", _) => saved::serve(commands.with_data_dir(), 8_000, PartitionPolicy::default()).await,
         ("majority-on-disk", _) => saved::serve(commands.with_data_dir(), 0, PartitionPolicy::Majority).await,
+        ("servers", _) => servers::serve(commands).await,
+        ("servers-on-disk", _) => servers::serve(commands.with_data_dir()).await,
         ("simulated", _) => simulated::serve(commands).await,
         ("stalls", Side::Valkey) => stalls::serve_valkey(commands).await,
         ("stalls", _) => stalls::serve(commands).await,

@@ -12,6 +12,7 @@ mod patterns;
 mod roles;
 mod saved;
 mod saved_on_disk;
+mod servers;
 mod stalls;
 mod topics;
 mod writes;
@@ -33,6 +34,7 @@ pub fn all() -> Vec<Scenario> {
         patterns::all,
         saved_on_disk::all,
         saved::all,
+        servers::all,
         jobs::all,
         durable::all,
         roles::all,
