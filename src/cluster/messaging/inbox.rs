@@ -183,7 +183,7 @@ impl CallReplyGuard {
         match self.0.take() {
             Some(CallerLocation::Local(sender)) => drop(sender.send(CallOutcome::Failed(why.to_owned()))),
             Some(CallerLocation::Remote { router, to, call }) => {
-                _ = router.upgrade().inspect(|it| it.fail(to, call, why))
+                _ = router.upgrade().inspect(|it| it.fail(to, call, why));
             }
             None => {}
         }

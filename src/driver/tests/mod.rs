@@ -147,6 +147,7 @@ fn joining_status(replica: ReplicaId) -> Arc<Status> {
         aliases: Vec::new(),
         member_sets: Default::default(),
         readmissions: Default::default(),
+        are_all_upgraded: Default::default(),
         resumed_at: Default::default(),
         queue_hosts: Default::default(),
         awaited_disks: Default::default(),

@@ -33,7 +33,7 @@ const HANDLER: u32 = 1;
 
 pub(super) fn samples() -> Vec<Sample> {
     let exchanges = exchanges().into_iter().flatten();
-    [call(), forget()].into_iter().chain(exchanges).collect()
+    [call(), forget(), failed()].into_iter().chain(exchanges).collect()
 }
 
 /// The first call of a node, of its handler `lamp`.
@@ -44,6 +44,11 @@ fn call() -> Sample {
 /// The caller does not wait for the answer any more.
 fn forget() -> Sample {
     Sample::new("packet.forget", wire::encode(&(2_u32, 1_u64, (HANDLER, "lamp"))))
+}
+
+/// The second call of a node may have run.
+fn failed() -> Sample {
+    Sample::new("packet.failed", [&wire::encode(&(8_u32, 2_u64))[..], b"no power"].concat())
 }
 
 /// Calls of handlers of larry, each with its answer: a reply, a refusal, and that the call was not started.
@@ -57,7 +62,6 @@ fn exchanges() -> [[Sample; 2]; 3] {
         [
             Sample::new("packet.call.panic", wire::encode(&(0_u32, 10_u64, (HANDLER, "panic"), "no power"))),
             Sample::new("packet.refused", refused),
-            Sample::new("packet.failed", [&wire::encode(&(8_u32, 10_u64))[..], b"panicked: no power"].concat()),
         ],
         [
             Sample::new("packet.call.missing", wire::encode(&(0_u32, 11_u64, (HANDLER, "missing"), 1_u64))),
@@ -164,6 +168,13 @@ async fn nodes_send_and_answer_the_pinned_packets() {
         gary.send(larry.replica(), question.bytes);
         assert_eq!(gary.receive().await, answer.bytes, "{}", answer.name);
     }
+
+    let at_gary = larry.on_node(&node("gary")).positional();
+    let (lamp, ()) = tokio::join!(at_gary.call::<_, ()>("lamp", &7_u64), async {
+        gary.receive().await;
+        gary.send(larry.replica(), failed().bytes);
+    });
+    assert!(matches!(lamp, Err(unisono::error::MessageError::Failed { why, .. }) if why == "no power"));
 }
 
 /// gary has no topics, like a node of an earlier version, until the test speaks for it.
