@@ -17,7 +17,7 @@
 
 use std::time::Duration;
 
-use rand::seq::IndexedRandom;
+use rand::seq::{IndexedRandom, SliceRandom};
 
 use super::knowledge::{first_pause, is_superseded};
 use super::requests::{QUERY_ROOM_BYTES, REPLY_OVERHEAD_BYTES};
@@ -211,8 +211,10 @@ impl OpenConfirmation {
                 return asked.push(quickest);
             }
         }
-        let others: Vec<_> = other_witnesses(cx, cluster).filter(|it| is_useful(it) && !asked.contains(it)).collect();
-        asked.extend(others.sample(&mut cx.random, needed + SPARE_WITNESSES));
+        let mut others: Vec<_> =
+            other_witnesses(cx, cluster).filter(|it| is_useful(it) && !asked.contains(it)).collect();
+        others.shuffle(&mut cx.random);
+        asked.extend(others.into_iter().take(needed + SPARE_WITNESSES));
     }
 
     fn ask_witness(&mut self, net: &mut NetContext<'_>, cluster: ClusterState<'_>, witness: ReplicaId) {
