@@ -12,7 +12,7 @@ use tokio::sync::Semaphore;
 
 use crate::cluster::Cluster;
 use crate::cluster::messaging::{Inbox, KeyedInbox, Mailbox, MessageError, RoleProtocol};
-use crate::driver::{RoleNotReadyGuard, RoleTaskControl};
+use crate::driver::{RoleNotReadyGuard, RoleTaskControl, WatchSender};
 use crate::roles::{FencingToken, InstanceId, RoleSpec};
 use crate::util::text::Escaped;
 use crate::values::ValueUsage;
@@ -51,9 +51,11 @@ pub type RoleResult = Result<(), RoleError>;
 pub struct RoleContext {
     pub(super) spec: Arc<RoleSpec>,
     pub(super) started: InstanceId,
-    pub(super) control: RoleTaskControl,
+    pub(crate) control: RoleTaskControl,
     pub(super) cluster: Cluster,
     pub(super) inbox: Arc<Inbox>,
+    /// Only for a server. It tells the tasks of one build that the server was rebuilt in place.
+    pub(super) is_rebuilt: Option<Arc<WatchSender<bool>>>,
 }
 
 /// A guard that keeps a role instance in the starting state until it is dropped; see [`RoleContext::starting`].
@@ -95,8 +97,13 @@ impl RoleContext {
         self.control.child_guard()
     }
 
-    pub(crate) fn forget_handover_state(&mut self) {
-        self.control.forget_handover_state();
+    /// Makes this the context of a server's next build. Clones for the build before see a stop request, and only the
+    /// first build gets the handover state.
+    pub(crate) fn begin_build(&mut self) {
+        if let Some(former) = self.is_rebuilt.replace(Arc::new(WatchSender::new(false))) {
+            former.set(true);
+            self.control.forget_handover_state();
+        }
     }
 
     /// The maximum size of the state that an instance can [hand over](Self::hand_over) to its successor, in bytes.
@@ -259,7 +266,14 @@ impl RoleContext {
     /// This method is cancel safe: a later call still sees the stop request.
     #[doc(alias = "cancelled")]
     pub async fn stopped(&self) {
-        self.control.wait_for_stop_request().await;
+        let Some(is_rebuilt) = self.is_rebuilt.as_deref().map(WatchSender::subscribe) else {
+            return self.control.wait_for_stop_request().await;
+        };
+        tokio::select! {
+            biased;
+            () = self.control.wait_for_stop_request() => {}
+            _ = is_rebuilt.wait_for(|is_rebuilt| *is_rebuilt) => {}
+        }
     }
 
     /// Marks this instance as starting, rather than running, until the returned guard is dropped.
@@ -363,7 +377,7 @@ impl RoleContext {
 
     /// Returns `true` if the task has been asked to stop.
     pub fn is_stopped(&self) -> bool {
-        self.control.is_stop_requested()
+        self.control.is_stop_requested() || self.is_rebuilt.as_deref().is_some_and(WatchSender::get)
     }
 }
 

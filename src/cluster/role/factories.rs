@@ -123,6 +123,7 @@ impl RoleRunner for FactoryRoleRunner {
             let opened = cluster.node.router.open_role_inbox(&spec.name, line.clone());
             let inbox = Arc::clone(opened.inbox());
             let context = RoleContext {
+                is_rebuilt: None,
                 spec: Arc::clone(&spec),
                 started,
                 control: line.clone(),

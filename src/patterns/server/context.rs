@@ -65,9 +65,9 @@ impl<S: DistrServer> ServerContext<S> {
     }
 
     /// This context for a server that is rebuilt.
-    pub(super) fn without_handover_state(mut self) -> Self {
+    pub(super) fn for_next_build(mut self) -> Self {
         if let DistrServerStopSignal::Role(role) = &mut self.stop {
-            role.forget_handover_state();
+            role.begin_build();
         }
         self
     }
@@ -147,6 +147,9 @@ impl<S: DistrServer> ServerContext<S> {
 
     /// Returns the context of the role that runs this server, with the role's name, arguments and fencing token.
     /// Returns `None` if the server does not run as a role.
+    ///
+    /// Its [`stopped`](RoleContext::stopped) also returns when the server is rebuilt, so that the tasks of the former
+    /// `init` end.
     pub fn role(&self) -> Option<&RoleContext> {
         match &self.stop {
             DistrServerStopSignal::Role(context) => Some(context),
@@ -180,7 +183,7 @@ impl DistrServerStopSignal {
 
     pub(super) async fn wait_requested(&self) {
         match self {
-            Self::Role(context) => context.stopped().await,
+            Self::Role(context) => context.control.wait_for_stop_request().await,
             // `None` means that the sender is gone, which is also a request to end.
             Self::Standalone { server, node } => tokio::select! {
                 biased;
@@ -192,7 +195,7 @@ impl DistrServerStopSignal {
 
     pub(super) fn is_requested(&self) -> bool {
         match self {
-            Self::Role(context) => context.is_stopped(),
+            Self::Role(context) => context.control.is_stop_requested(),
             Self::Standalone { server, node } => server.get() || node.get(),
         }
     }

@@ -21,7 +21,7 @@ pub(super) enum LoopEnd {
     Stop,
     Rebuild,
     /// The message that requires it may have come from the server itself.
-    RebuildAfterPause,
+    RebuildAfterFirstInput,
 }
 
 enum ServerInput<S: DistrServer> {
@@ -99,7 +99,7 @@ impl<'a, S: DistrServer> MessageLoop<'a, S> {
                         self.receiver.take_current_caller().map(|it| it.send(Err(CallError::Failed { why })));
                     if needs_rebuild {
                         let may_spin = is_first && was_call.is_none();
-                        return Ok(if may_spin { LoopEnd::RebuildAfterPause } else { LoopEnd::Rebuild });
+                        return Ok(if may_spin { LoopEnd::RebuildAfterFirstInput } else { LoopEnd::Rebuild });
                     }
                     has_written
                 }

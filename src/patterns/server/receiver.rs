@@ -21,6 +21,8 @@ pub(super) struct DistrServerMailbox<S: DistrServer> {
     shared: Arc<SharedDistrServerState<S>>,
     router: Arc<MessageRouter>,
     mailbox: mpsc::Receiver<DistrServerMailboxMessage<S>>,
+    /// The next message, if `wait_for_message` has taken it.
+    peeked: Option<DistrServerMailboxMessage<S>>,
     current_caller: Option<ReplyTo<S::Reply>>,
     open: bool,
     /// The messages to the server's role, if other nodes can send them.
@@ -63,6 +65,7 @@ impl<S: DistrServer> DistrServerMailbox<S> {
             shared,
             router,
             mailbox,
+            peeked: None,
             current_caller: None,
             open: true,
             role_source: outside,
@@ -76,8 +79,16 @@ impl<S: DistrServer> DistrServerMailbox<S> {
         self
     }
 
+    /// Waits until [`Self::next`] has a message. Cancel safe.
+    pub(super) async fn wait_for_message(&mut self) {
+        self.peeked = Some(self.next().await);
+    }
+
     /// The next message. Calls whose callers no longer wait are skipped. Cancel safe.
     pub(super) async fn next(&mut self) -> DistrServerMailboxMessage<S> {
+        if let Some(message) = self.peeked.take() {
+            return message;
+        }
         let Self { mailbox, shared, router, role_source: outside, role_source_first: outside_first, .. } = self;
         // The two sources take turns, so that neither blocks the other permanently.
         *outside_first = !*outside_first;
@@ -139,7 +150,7 @@ impl<S: DistrServer> DistrServerMailbox<S> {
         let refusal = CallError::from(self.shared.rejection_error());
         let mut lost = 0_u64;
         // A message that is sent at this moment is dropped with the mailbox, and its sender notices that.
-        while let Ok(message) = self.mailbox.try_recv() {
+        while let Some(message) = self.peeked.take().or_else(|| self.mailbox.try_recv().ok()) {
             match message {
                 DistrServerMailboxMessage::Call(_, answer) => answer.send(Err(refusal.clone())),
                 DistrServerMailboxMessage::Cast(cast) => match &self.role_source {

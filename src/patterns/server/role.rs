@@ -93,12 +93,13 @@ impl<R: Serialize + Send + 'static> RoleCallResponder<R> for Responder<R> {
 pub(crate) async fn run_server_as_role<S, F>(
     factory: Arc<F>,
     reached: Option<RoleMessageSourceFactory<S>>,
-    context: RoleContext,
+    mut context: RoleContext,
 ) -> RoleResult
 where
     S: DistrServer,
     F: Fn(&RoleContext) -> S + Send + Sync,
 {
+    context.begin_build();
     let starting = context.starting();
     let cluster = context.cluster().clone();
     let server = factory(&context);

@@ -7,8 +7,6 @@
 //!                                                     changes are kept from here on
 //! ```
 
-use std::time::Duration;
-
 use super::context::DistrServerStopSignal;
 use super::message_loop::{LoopEnd, MessageLoop};
 use super::receiver::DistrServerMailbox;
@@ -17,10 +15,8 @@ use super::{DistrServer, ServerContext, ServerState};
 use crate::cluster::role::format_error_chain;
 use crate::cluster::{Cluster, Scope};
 use crate::driver::panic_guard::catch_future_panic;
+use crate::time::exponential_backoff;
 use crate::util::log::log;
-
-/// A server whose `init` sends it a cast that the table refuses must not spin.
-const PAUSE_BETWEEN_REBUILDS: Duration = Duration::from_millis(1);
 
 /// Builds a server for a context.
 pub(super) type ServerFactory<'a, S> = dyn FnMut(&ServerContext<S>) -> S + Send + 'a;
@@ -88,6 +84,7 @@ async fn run_and_rebuild<S: DistrServer>(
     let mut server = build(context);
     let mut context = context.with_table(context.table().clone());
     let (mut is_created, mut has_had_message) = (false, false);
+    let mut futile_builds = 0;
     loop {
         let started = start(&mut server, &context, &mut is_created).await;
         context.replies.finish_method();
@@ -114,12 +111,31 @@ async fn run_and_rebuild<S: DistrServer>(
         }
         drop(server);
         context.shared.mark_rebuilt();
-        if end == LoopEnd::RebuildAfterPause {
-            tokio::time::sleep(PAUSE_BETWEEN_REBUILDS).await;
+        context = context.for_next_build();
+        futile_builds = if end == LoopEnd::RebuildAfterFirstInput { futile_builds + 1 } else { 0 };
+        if futile_builds > 1 && !pause_while_idle(&context, receiver, futile_builds - 1).await {
+            return Ok(());
         }
-        context = context.without_handover_state();
         server = build(&context);
     }
+}
+
+/// A server whose `init` causes a cast or a change that the table refuses must not spin. A message ends the backoff, so
+/// no caller waits for it. Returns `false` if the server is asked to end.
+async fn pause_while_idle<S: DistrServer>(
+    context: &ServerContext<S>,
+    receiver: &mut DistrServerMailbox<S>,
+    pauses: usize,
+) -> bool {
+    let limits = context.shared.config().limits;
+    tokio::select! {
+        biased;
+        () = context.stop.wait_requested() => return false,
+        () = context.wait_for_due_check() => {}
+        () = receiver.wait_for_message() => {}
+        () = tokio::time::sleep(exponential_backoff(limits.initial_delay, limits.max_delay, pauses)) => {}
+    }
+    true
 }
 
 /// Runs `created` if the table is new, and `init`. Returns `false` if the server is asked to end before `init`.

@@ -113,11 +113,37 @@ impl DistrServer for Awkward {
 }
 
 #[test]
-fn a_server_whose_own_cast_is_refused_still_answers() {
+fn a_server_whose_own_cast_is_refused_backs_off_and_still_answers_at_once() {
     TestCluster::run(1, |cluster| async move {
         let server = start_single_node(&cluster).await.serve(|| Awkward { casts_in_init: true }).unwrap();
-        cluster.advance(SECOND / 10).await;
-        assert_eq!(server.call(1).await.unwrap(), "x");
+        cluster.advance(10 * SECOND).await;
+        assert!(server.starts() < 12, "{}", server.starts());
+        assert_eq!(server.call_within(1, SECOND / 100).await.unwrap(), "x");
+    });
+}
+
+#[test]
+fn a_rebuild_stops_the_tasks_that_wait_for_the_end_of_the_role() {
+    TestCluster::run(1, |cluster| async move {
+        let (builds, contexts) = std::sync::mpsc::channel();
+        let build = move |context: &unisono::RoleContext| {
+            builds.send(context.clone()).unwrap();
+            Numberer::new()
+        };
+        let role = move |builder: unisono::Builder| {
+            builder.reachable_server_kind(ROLE, build.clone()).role(RoleSpec::new(ROLE))
+        };
+        let larry = cluster.start("larry", role).await.unwrap();
+        cluster.settle().await.unwrap();
+        let first = contexts.try_recv().unwrap();
+        let task = tokio::spawn(async move {
+            first.stopped().await;
+            first.is_stopped()
+        });
+        ask(&larry, Request::Note("x".repeat(1_100))).await.unwrap_err();
+        assert_eq!(ask(&larry, Request::Next).await, Ok(1));
+        assert!(tokio::time::timeout(SECOND, task).await.unwrap().unwrap());
+        assert!(!contexts.try_recv().unwrap().is_stopped());
     });
 }
 
