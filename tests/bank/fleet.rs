@@ -147,12 +147,26 @@ impl Fleet {
         answer["total"].as_u64().unwrap()
     }
 
+    pub(crate) fn draw_ticket(&mut self, node: usize) -> u64 {
+        self.ask(node, "ticket").as_u64().unwrap()
+    }
+
+    /// Waits until one of these nodes hosts the ticket server.
+    pub(crate) fn await_ticket_host(&mut self, nodes: &[usize]) -> usize {
+        let mut host = None;
+        is_met_in_time(|| {
+            host = nodes.iter().copied().find(|node| self.ask(*node, "hosts_tickets") == true);
+            host.is_some()
+        });
+        host.expect("a node hosts the ticket server")
+    }
+
     /// Kills the host of the ticket server while callers on it draw tickets, and starts it again. Requires that no
     /// acknowledged number is given out again.
     pub(crate) fn kill_ticket_host(&mut self) {
         let nodes: Vec<_> = self.nodes.keys().copied().collect();
-        self.ask(nodes[0], "ticket");
-        let host = *nodes.iter().find(|node| self.ask(**node, "hosts_tickets") == true).unwrap();
+        self.draw_ticket(nodes[0]);
+        let host = self.await_ticket_host(&nodes);
         let path = self.directory.join("receipts");
         std::fs::write(&path, "").unwrap();
         let drawn = || std::fs::read_to_string(&path).unwrap();
@@ -162,7 +176,7 @@ impl Fleet {
         let highest = drawn().lines().map(|number| number.parse::<u64>().unwrap()).max().unwrap();
         self.start_all(&[host]);
         self.await_state(host, |state| state["is_ready"] == true);
-        let next = self.ask(host, "ticket").as_u64().unwrap();
+        let next = self.draw_ticket(host);
         assert!(next > highest, "a call is lost: ticket {next} follows {highest}");
     }
 

@@ -125,6 +125,20 @@ fn a_killed_lone_server_has_acknowledged_only_what_its_disk_holds() {
 }
 
 #[test]
+fn a_frozen_server_does_not_go_on_from_its_old_number() {
+    let mut fleet = Fleet::new(32, &[("BANK_TICKETS", "in memory")]);
+    fleet.start_all(&THREE);
+    fleet.persist(0);
+    let first = fleet.draw_ticket(0);
+    let frozen = fleet.await_ticket_host(&THREE);
+    fleet.signal(&[frozen], "-STOP");
+    let successor = fleet.await_ticket_host(&Vec::from_iter(THREE.into_iter().filter(|node| *node != frozen)));
+    assert_eq!(fleet.draw_ticket(successor), first + 1);
+    fleet.signal(&[frozen], "-CONT");
+    assert_eq!([frozen, successor].map(|node| fleet.draw_ticket(node)), [first + 2, first + 3]);
+}
+
+#[test]
 fn deposits_and_jobs_outlast_an_upgrade_and_a_downgrade() {
     let released = std::env::var_os("UNISONO_RELEASED_BANK").map_or_else(this_build, PathBuf::from);
     let mut fleet = Fleet::new(16, &[]);

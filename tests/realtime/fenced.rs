@@ -53,6 +53,8 @@ async fn increment_once(
 }
 
 async fn count(context: &RoleContext) -> Result<(), RoleError> {
+    // An unpinned instance would resign after its pause, and never get a new token.
+    let _pinned = context.pin().await?;
     let mut resource = BufReader::new(TcpStream::connect(context.arguments()).await?);
     let node = context.cluster().node().to_string();
     loop {
