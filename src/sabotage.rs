@@ -390,6 +390,10 @@ rules! {
     CallerLacksRows = "caller-lacks-rows";
     /// A server goes on from its old memory after a duplicate has written to its table.
     StaleServerGoesOn = "stale-server-goes-on";
+    /// A singleton server takes messages while no member confirms its token.
+    CutOffServerGoesOn = "cut-off-server-goes-on";
+    /// A server runs the calls of a member that does not respond.
+    LateCallsRun = "late-calls-run";
     /// When a partition heals, callers take turns between the instances of a singleton.
     CallersChangeSides = "callers-change-sides";
     /// A copy of a data directory joins beside its original.

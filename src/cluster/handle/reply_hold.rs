@@ -14,8 +14,9 @@ use tokio::sync::Notify;
 
 use super::Cluster;
 use crate::cluster::messaging::HeldReply;
+use crate::crdt::Dot;
 use crate::driver::WatchSender;
-use crate::engine::{AwaitedWrites, Command, ConfirmationRequest, Quorum, Term};
+use crate::engine::{AwaitedWrites, Command, ConfirmationRequest, PendingReply, Quorum, Term};
 use crate::persistence::FlushError;
 use crate::roles::FencingToken;
 use crate::util::sync::IgnorePoison as _;
@@ -114,6 +115,13 @@ impl ReplyHold {
         }
     }
 
+    /// Waits until a reply after a new write could leave, without making one. Cancel safe.
+    pub(crate) async fn confirm_term(&self, cluster: &Cluster) {
+        // Every member holds the first write of this node.
+        let writes = AwaitedWrites::up_to(Dot { replica: cluster.node.context.store.replica(), seq: 1 });
+        self.0.confirm(cluster, &writes, Vec::new).await;
+    }
+
     fn held_replies(&self) -> usize {
         let state = self.0.lock();
         state.next_replies.len() + state.current_replies.len()
@@ -178,7 +186,8 @@ impl SharedHold {
                 asked = AwaitedWrites::default();
             }
             asked.append(&mut batch.needs_copy);
-            if (has_remote_callers || !asked.is_empty()) && !self.confirm(cluster, &asked).await {
+            let messages = || self.lock().current_replies.iter().filter_map(|reply| reply.message.clone()).collect();
+            if (has_remote_callers || !asked.is_empty()) && !self.confirm(cluster, &asked, messages).await {
                 return;
             }
             let replies = {
@@ -220,17 +229,21 @@ impl SharedHold {
     }
 
     /// Returns `false` if the node is gone.
-    async fn confirm(&self, cluster: &Cluster, writes: &AwaitedWrites) -> bool {
+    async fn confirm(
+        &self,
+        cluster: &Cluster,
+        writes: &AwaitedWrites,
+        replies: impl Fn() -> Vec<PendingReply>,
+    ) -> bool {
         let terms = self.term.subscribe();
         loop {
             // In this order: replies that were failed before a new term must not leave under it.
             let term = terms.get();
-            let replies = self.lock().current_replies.iter().filter_map(|reply| reply.message.clone()).collect();
             let confirmation = Box::new(ConfirmationRequest {
                 writes: writes.clone(),
                 term: term.clone(),
                 quorum: self.quorum,
-                replies,
+                replies: replies(),
             });
             let (request, answer) =
                 cluster.node.commander.prepare(|request| Command::ConfirmWrites { request, confirmation });

@@ -20,6 +20,7 @@ use crate::driver::RoleTaskControl;
 use crate::driver::panic_guard::catch_panic;
 use crate::engine::{CastDropReason, PendingReply};
 use crate::id::ReplicaId;
+use crate::sabotage::{Rule, is_broken};
 use crate::values::codec::message_encoder::MessageEncoder;
 use crate::values::{EncodedBytes, ValueUsage};
 
@@ -209,6 +210,17 @@ impl<P: RoleProtocol> Message<P> {
         let encoder = MessageRouter::encoder(body.has_names(), None);
         let source = || (Endpoint::of_role(role), from);
         match caller {
+            // Such a call may have waited through a partition, and would replace what a successor has acknowledged.
+            // A caller that still waits sends it again.
+            Some(caller)
+                if P::IS_SERVER
+                    && caller.remote_call().is_some()
+                    && router.local_node.is_silent(from)
+                    && !is_broken(Rule::LateCallsRun) =>
+            {
+                caller.reply_undelivered(UndeliveredReason::Ended, None);
+                return None;
+            }
             Some(caller) => match router.receive("calls to", source, |dropped| body.decode(dropped)) {
                 Ok(call) => {
                     let responder =

@@ -26,7 +26,7 @@ use super::undecoded::RecentByWriter;
 use crate::cluster::pause_gate::PauseGate;
 use crate::driver::channels::end_state::NodeShutdownState;
 use crate::driver::{AppMessages, Clock, Ended, EnqueueError, RoleTaskControl, WatchReceiver};
-use crate::engine::{AppMessage, CastDropReason, REPLY_SEND_TIMEOUT, Status};
+use crate::engine::{AppMessage, CastDropReason, Liveness, REPLY_SEND_TIMEOUT, Status};
 use crate::id::{NodeId, ReplicaId};
 use crate::util::sync::IgnorePoison as _;
 use crate::values::codec::dropped_fields::DroppedFields;
@@ -59,6 +59,11 @@ impl LocalNodeView {
     /// The error of a message after the node has ended.
     pub(super) fn node_stopped_error(&self) -> MessageError {
         MessageError::Gone(self.end_reason())
+    }
+
+    /// Whether a member is Suspect or Down.
+    pub(super) fn is_silent(&self, node: ReplicaId) -> bool {
+        self.statuses.get().members.iter().any(|member| member.replica == node && member.liveness != Liveness::Alive)
     }
 
     /// The current status; `None` once the node is gone.

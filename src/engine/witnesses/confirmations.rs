@@ -134,9 +134,12 @@ impl OpenConfirmation {
             Stage::Confirmed(until) => until,
         };
         self.stage = Stage::Confirmed(until);
-        let can_answer = |member| net.members.live_roster_peers().contains(&member) && cluster.is_upgraded(member);
+        // Also a node that is Down: it may return before its call times out.
         let is_awaited = |caller: &CallerNode| {
-            needs_copy && !caller.holds_writes && can_answer(caller.replica) && !is_broken(Rule::CallerLacksRows)
+            needs_copy
+                && !caller.holds_writes
+                && cluster.is_upgraded(caller.replica)
+                && !is_broken(Rule::CallerLacksRows)
         };
         for caller in self.callers.extract_if(.., |caller| !is_awaited(caller)) {
             let until = Some(now + REPLY_SEND_TIMEOUT);

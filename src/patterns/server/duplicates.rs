@@ -13,6 +13,9 @@
 //! A *rival* is an instance on another node, other than the partner of a `MakeBeforeBreak` move. An isolated node
 //! duplicates every singleton, so a rival alone restarts nothing. But an instance takes no message under a lower token:
 //! no witness would confirm its writes, and they could still replace rows that the rival has acknowledged.
+//!
+//! The same holds for a rival that this node has not heard of yet. So when a member stops responding, the server takes
+//! no message until another member has confirmed its token, or it is alone.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
@@ -25,7 +28,7 @@ use crate::cluster::RoleContext;
 use crate::cluster::handle::{QueryTiming, WitnessRequest};
 use crate::cluster::messaging::CancelGuard;
 use crate::driver::{WatchReceiver, WatchSender};
-use crate::engine::{Event, Quorum, RoleHost, Status, Verdict, WitnessGoal};
+use crate::engine::{Event, Liveness, Quorum, RoleHost, Status, Verdict, WitnessGoal};
 use crate::id::ReplicaId;
 use crate::roles::{ClaimState, FencingToken};
 use crate::sabotage::{Rule, is_broken};
@@ -54,7 +57,9 @@ struct DuplicatesState {
     remote_rows: BTreeMap<ReplicaId, RemoteRow>,
     /// The predecessor or the successor of a planned move.
     partner: Option<ReplicaId>,
-    /// When the due check became necessary.
+    /// The members that do not respond, and are not Down yet.
+    silent_members: Vec<ReplicaId>,
+    /// When the due check became necessary. `None` if only a silent member requires it.
     first_sign: Option<Instant>,
     /// The author of the rows that the memory lacks.
     stale_by: Option<ReplicaId>,
@@ -169,8 +174,18 @@ impl Duplicates {
             self.require_check(&mut state);
             self.judge_rows(&mut state, |_| false);
         }
+        self.follow_silent_members(&mut state, status);
         if state.first_sign.is_none() && state.remote_rows.len() > 2 * status.members.len() {
             state.remote_rows.retain(|author, _| status.members.iter().any(|member| member.replica == *author));
+        }
+    }
+
+    fn follow_silent_members(&self, state: &mut DuplicatesState, status: &Status) {
+        let silent = status.members.iter().filter(|member| member.liveness == Liveness::Suspect);
+        let former = std::mem::replace(&mut state.silent_members, silent.map(|member| member.replica).collect());
+        let may_be_cut_off = state.silent_members.iter().any(|member| !former.contains(member));
+        if may_be_cut_off && state.is_singleton && self.replies.waits_for_copy && !is_broken(Rule::CutOffServerGoesOn) {
+            self.is_check_due.set(true);
         }
     }
 
@@ -249,6 +264,10 @@ impl Duplicates {
         let node = &self.role.cluster().node;
         let waited = node.timeouts.mailbox_hold;
         let still_due = CancelGuard::new(|| self.is_check_due.set(true));
+        if self.confirm_unless_rivalled().await {
+            still_due.disarm();
+            return false;
+        }
         let token = tokio::time::timeout(waited, self.take_over()).await.ok();
         still_due.disarm();
         let status = node.status();
@@ -276,6 +295,25 @@ impl Duplicates {
         let _state = self.lock();
         self.replies.hold.raise_token(token.unwrap_or_else(|| self.role.token()));
         stale_by.is_some()
+    }
+
+    /// Waits until a member has confirmed this instance's token. Returns `false` at the first sign of a rival.
+    async fn confirm_unless_rivalled(&self) -> bool {
+        let due_checks = self.due_checks();
+        loop {
+            {
+                let state = self.lock();
+                if state.first_sign.is_some() {
+                    return false;
+                }
+                self.is_check_due.set(false);
+            }
+            tokio::select! {
+                biased;
+                _ = due_checks.wait_for(|is_due| *is_due) => {}
+                () = self.replies.hold.confirm_term(self.role.cluster()) => return true,
+            }
+        }
     }
 
     /// Returns a token for which this node holds all writes that lower tokens can have acknowledged. If the memory is

@@ -20,7 +20,7 @@ pub(super) struct ServerReplies {
     pub(super) tracker: Arc<WriteTracker>,
     pub(super) hold: ReplyHold,
     pub(super) table: UntypedTable,
-    waits_for_copy: bool,
+    pub(super) waits_for_copy: bool,
     /// If the table is durable.
     waits_for_disk: bool,
 }

@@ -79,6 +79,7 @@ const fn behind_restart_quorum(rule: Rule, workload: Workload, expected_message:
 
 const DEPLOY: Workload = Workload::Engines(Plan::Deploy);
 const SERVERS: Workload = Workload::Trials(server_ledger::run_trial);
+const SHORT_CUTS: Workload = Workload::Trials(server_ledger::run_short_cut);
 const OLD_CLUSTERS: Workload = Workload::Trials(old_clusters::trial::run_trial);
 
 const CANARIES: &[Canary] = &[
@@ -114,6 +115,9 @@ const CANARIES: &[Canary] = &[
     ),
     canary(Rule::CallerLacksRows, SERVERS, "lacks its write"),
     canary(Rule::StaleServerGoesOn, SERVERS, "a call is lost"),
+    // The second rule keeps most of the same calls from the server.
+    Canary { also_broken: &[Rule::LateCallsRun], ..canary(Rule::CutOffServerGoesOn, SHORT_CUTS, "a call is lost") },
+    canary(Rule::LateCallsRun, SHORT_CUTS, "a call is lost"),
     canary(Rule::CallersChangeSides, SERVERS, "a call is lost"),
     canary(Rule::UncalibratedClock, DEPLOY, "know the same and hold"),
     canary(Rule::CounterRepeats, Workload::Engines(Plan::Lossy), "with a counter that it had used"),

@@ -115,6 +115,14 @@ impl Setup {
         }
     }
 
+    /// The cut heals when the others have taken over, and the host has not found all of them Down. Calls from the start
+    /// of the cut then reach it before it knows of its successor.
+    fn draw_short_cut(rng: &mut Rng) -> Self {
+        let span = MS * u32::try_from(rng.between(1_700, 2_800)).unwrap();
+        let workload = *rng.pick(&[Workload::Reading, Workload::Caching]);
+        Self { fault: Fault::Cut, callers: Callers::Elsewhere, span, workload, ..Self::draw(rng) }
+    }
+
     fn config(self) -> ServerConfig {
         let config = ServerConfig::new("numbers");
         if self.has_disks { config.durable() } else { config }
@@ -290,9 +298,13 @@ enum Outcome {
 }
 
 async fn run(cluster: TestCluster) -> (Setup, Outcome) {
+    run_setup(cluster, Setup::draw).await
+}
+
+async fn run_setup(cluster: TestCluster, draw: fn(&mut Rng) -> Setup) -> (Setup, Outcome) {
     LEDGER.take();
     let rng = &mut Rng::new(cluster.seed());
-    let setup = Setup::draw(rng);
+    let setup = draw(rng);
     if is_single_seed() {
         println!("{setup:?}");
     }
@@ -398,6 +410,15 @@ fn no_acknowledged_call_to_a_server_is_lost_to_one_fault() {
         let one_sided = excused().filter(|(setup, _)| setup.callers != Callers::Everywhere).count();
         println!("excused as {excuse:?}: {}, {one_sided} of them with callers on one side", excused().count());
     }
+}
+
+pub(crate) fn run_short_cut(seed: u64) {
+    TestCluster::run(seed, |cluster| run_setup(cluster, Setup::draw_short_cut));
+}
+
+#[test]
+fn late_calls_to_a_replaced_server_overwrite_nothing() {
+    run_all(Seeds { quick: 30, long: 1_000 }, run_short_cut);
 }
 
 /// The cut heals before the host has found the others Down, so its reply is still held.
