@@ -107,7 +107,7 @@ impl<S: DistrServer> ServerContext<S> {
         }
     }
 
-    /// Gives the held replies of a server that ends half of its stop grace. Beside a duplicate, they may never be
+    /// Waits for the held replies, for up to half of the stop grace. While a duplicate runs, they may never be
     /// confirmed, and the duplicate waits for this end.
     pub(super) async fn drain_replies(&self) {
         let grace = self.role().map_or(self.cluster.node.timeouts.stop_grace, RoleContext::stop_grace);

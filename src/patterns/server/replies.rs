@@ -15,7 +15,7 @@ use crate::engine::{AwaitedWrites, Quorum};
 use crate::roles::PartitionPolicy;
 use crate::sabotage::{Rule, is_broken};
 
-/// The writes of a server, and the replies that wait for them. It outlasts the restarts of a server that is no role.
+/// The writes of a server, and the replies that wait for them. A standalone server keeps it across restarts.
 pub(super) struct ServerReplies {
     pub(super) tracker: Arc<WriteTracker>,
     pub(super) hold: ReplyHold,

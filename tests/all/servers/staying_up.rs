@@ -1,4 +1,4 @@
-//! A server outlasts an outage of what it needs, and requests that its table refuses.
+//! A server survives an outage of a dependency, and writes that its table refuses.
 
 use unisono::doctor::Check;
 use unisono::{Event, RoleSpec, TableConfig};
